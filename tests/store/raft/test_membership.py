@@ -345,6 +345,15 @@ def test_follower_that_is_asked_for_a_change_leaves_it_to_the_leader():
     assert "N" not in cluster.journals["L"].configuration.members
 
 
+def test_voter_that_lags_is_refused_a_promotion_because_it_is_no_learner():
+    """By this refusal, a member that repeats a promotion learns that its first request has succeeded."""
+    cluster, membership, sent = led_by_hand()
+    membership.on_message("F", MembershipChange(7, "add learner", "N", "N", 1))
+    cluster.settle("L", "F")
+    membership.on_message("F", MembershipChange(8, "promote", "G", "", 0))
+    assert [reply.refusal for _, reply in sent] == ["", "MemberNotLearner"]
+
+
 def test_sole_voter_accepts_a_second_one_that_has_not_started_yet():
     cluster, membership, sent = led_by_hand("L")
     membership.on_message("L", MembershipChange(7, "add voter", "N", "N", 1))

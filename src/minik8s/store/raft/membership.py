@@ -218,8 +218,9 @@ class RaftMembership:
         journal = core.journal
         if core.commit_index() < max(core.own_term_index(), journal.configuration_index) or self.is_handing_over:
             raise ChangeUnderWay("an earlier change is not committed yet: try again")
-        is_known = change.name in journal.configuration.members
-        if change.kind == "promote" and is_known and core.match_index(change.name) < _READY_SHARE * journal.last_index:
+        member = journal.configuration.members.get(change.name)
+        is_promotion = change.kind == "promote" and member is not None and member.is_learner
+        if is_promotion and core.match_index(change.name) < _READY_SHARE * journal.last_index:
             raise LearnerNotReady("can only promote a learner member which is in sync with leader")
 
     def _check_quorum(
