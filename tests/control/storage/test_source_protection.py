@@ -71,6 +71,24 @@ async def test_deleted_claim_stays_until_its_clone_is_bound():
 
 
 @without_threads
+async def test_no_snapshot_is_begun_of_a_claim_that_is_protected_only_in_the_cache():
+    """The snapshot of its successor would have the old claim's data."""
+    driver = MemoryDriver()
+    async with driver.controllers() as (client, transport):
+        await create_source(client)
+        await define_snapshots(client)
+        driver.is_busy = True
+        await take_snapshot(client, "first")
+        [first] = await names(client, VOLUMESNAPSHOTCONTENTS)
+        with transport.lagging("persistentvolumeclaims"):
+            await client.patch(PERSISTENTVOLUMECLAIMS, "data", {"metadata": {"finalizers": None}}, namespace="default")
+            await client.delete(PERSISTENTVOLUMECLAIMS, "data", namespace="default")
+            await request_volume(client, "data")
+            await take_snapshot(client, "second")
+            assert await names(client, VOLUMESNAPSHOTCONTENTS) == [first]
+
+
+@without_threads
 async def test_volume_without_the_finalizer_gets_it_while_bound_and_is_deleted_when_released():
     driver = MemoryDriver()
     async with driver.controllers() as (client, _):

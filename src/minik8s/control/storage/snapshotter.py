@@ -147,7 +147,8 @@ class Snapshotter:
         if not taking and is_protected(claim, SNAPSHOT_SOURCE):
             await release_source(claim, SNAPSHOT_SOURCE, is_unused, writes)
         is_begun = any(SNAPSHOT_FINALIZER in (snapshot.metadata.finalizers or ()) for snapshot in taking)
-        if is_begun and not claim.metadata.deletionTimestamp:  # Its release may have crossed with the next snapshot.
+        # Its release may have crossed with the next snapshot.
+        if is_begun and not claim.metadata.deletionTimestamp and not is_protected(claim, SNAPSHOT_SOURCE):
             await protect_source(claim, SNAPSHOT_SOURCE, writes)
 
     async def _bind_to_content(self, snapshot: VolumeSnapshot, content: VolumeSnapshotContent, writes: Writes) -> None:

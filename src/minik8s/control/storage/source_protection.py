@@ -19,13 +19,14 @@ def is_protected(claim: PersistentVolumeClaim, finalizer: str) -> bool:
 
 
 async def protect_source(claim: PersistentVolumeClaim, finalizer: str, writes: Writes) -> None:
-    """Gives a claim a finalizer, unless it has it. Raises StatusError, also if it is too late for that."""
-    meta = claim.metadata
-    if is_protected(claim, finalizer):
-        return
-    if meta.deletionTimestamp:
+    """Gives a claim a finalizer. Raises StatusError, also if it is too late for that.
+
+    If the cached claim has the finalizer, the patch changes nothing, but confirms that the server has this claim.
+    """
+    meta, added = claim.metadata, [] if is_protected(claim, finalizer) else [finalizer]
+    if added and meta.deletionTimestamp:
         raise internal(f"the source claim {key_of(claim)} is being deleted")
-    change = {"metadata": {"finalizers": [*(meta.finalizers or ()), finalizer]}}
+    change = {"metadata": {"finalizers": [*(meta.finalizers or ()), *added]}}
     patch = volume_matching.patch_with_precondition(claim, change)
     await writes.patch(PERSISTENTVOLUMECLAIMS, meta.name, patch, namespace=meta.namespace)
 
