@@ -150,7 +150,19 @@ def waits_for_volume(world: World, state: State, pod: Object) -> bool:
         is_elsewhere = world.driver.attached[volume["spec.csi.volumeHandle"]] - {pod["spec.nodeName"]}
         if is_elsewhere or world.was_forced("PersistentVolumeClaim") or _was_disk_forced(world, volume):
             return True
+        if _is_held_by_deleted_volume(state, volume):
+            return True
     return False
+
+
+def _is_held_by_deleted_volume(state: State, volume: Object) -> bool:
+    """Whether the disk has a VolumeAttachment of another PersistentVolume, which is too late for the attacher."""
+    named = {attachment["spec.source.persistentVolumeName"] for attachment in state.all("VolumeAttachment")}
+    handle = volume["spec.csi.volumeHandle"]
+    return any(
+        other.is_deleting and other.name in named and other["spec.csi.volumeHandle"] == handle
+        for other in state.all("PersistentVolume")
+    )
 
 
 def _has_lost_csi_node(state: State, name: str) -> bool:

@@ -6,6 +6,7 @@
 As upstream's attachdetach-controller, it compares the desired with the actual state (attachment_state.py). Each
 reconcile of a node makes at most one write, and changes volumesAttached only if the Node is unchanged since it was
 read. So a volume that a kubelet has begun to mount stays attached. If only one node may use a volume, others wait.
+Unlike upstream, they also wait while attaching it to the first node fails, as the driver may have attached it.
 
 A machine may keep writing to a volume although its Node is lost or deleted. Each volume is therefore detached from such
 a node only after its own six minutes, or at once if the node has the taint `out-of-service`. As upstream, a
