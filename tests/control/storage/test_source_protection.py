@@ -13,7 +13,7 @@ from tests.control.storage.memory_driver import (
     request_volume,
     take_snapshot,
 )
-from tests.control.storage_objects import DRIVER, create_attachment, create_volume, set_phase
+from tests.control.storage_objects import DRIVER, create_attachment, create_claim, create_volume, set_phase
 from tests.node.kubelet.simulated_node import without_threads
 from tests.sim.control.steered import settle
 
@@ -86,6 +86,23 @@ async def test_no_snapshot_is_begun_of_a_claim_that_is_protected_only_in_the_cac
             await request_volume(client, "data")
             await take_snapshot(client, "second")
             assert await names(client, VOLUMESNAPSHOTCONTENTS) == [first]
+
+
+@without_threads
+async def test_no_clone_is_made_of_a_claim_that_is_protected_only_in_the_cache():
+    driver = MemoryDriver()
+    async with driver.controllers() as (client, transport):
+        await create_source(client)
+        driver.is_busy = True
+        await request_volume(client, "copy", dataSource={"kind": "PersistentVolumeClaim", "name": "data"})
+        await settle()
+        with transport.lagging("persistentvolumeclaims"):
+            await client.patch(PERSISTENTVOLUMECLAIMS, "data", {"metadata": {"finalizers": None}}, namespace="default")
+            await client.delete(PERSISTENTVOLUMECLAIMS, "data", namespace="default")
+            await create_claim(client, "data")
+            driver.is_busy = False
+            await settle(120)
+            assert await names(client, PERSISTENTVOLUMES) == ["data"]
 
 
 @without_threads
