@@ -25,6 +25,7 @@ _DEFINITIONS = list(yaml.safe_load_all((Path(__file__).parents[3] / "docs/exampl
 class MemoryDriver:
     def __init__(self):
         self.is_busy = False
+        self.busy_code = "UNAVAILABLE"
         self.size_bytes = 0  # of new volumes; 0: as requested
         self.destroyed = []  # the requests that have deleted or detached something
 
@@ -36,7 +37,7 @@ class MemoryDriver:
 
     async def call(self, request):
         if self.is_busy:
-            raise CsiConnectionError("UNAVAILABLE", "busy")
+            raise CsiConnectionError(self.busy_code, "busy")
         match request:
             case csi.CreateVolumeRequest():
                 volume = csi.Volume(volume_id=request.name, capacity_bytes=self.size_bytes)

@@ -101,7 +101,7 @@ class Attacher:
         Returns None if the finalizers or annotations had to be written first. Raises StatusError.
         """
         try:
-            volume, node_id = self._persistent_volume_of(attachment), self._node_id(attachment)
+            volume, node_id = await self._volume_to_attach(attachment), self._node_id(attachment)
             assert volume.spec.csi is not None
             if await self._add_finalizers(attachment, volume, node_id, writes):
                 return None
@@ -120,6 +120,17 @@ class Attacher:
         except (CsiConnectionError, StatusError) as error:
             await self._write_error_status(attachment, "attachError", error, writes)
             raise internal(str(error)) from error
+
+    async def _volume_to_attach(self, attachment: VolumeAttachment) -> PersistentVolume:
+        """Reads the PersistentVolume from the server. Raises StatusError if it is gone, or is being deleted.
+
+        The cache cannot decide this: without its PersistentVolume, an attached volume could never be detached.
+        """
+        cached = self._persistent_volume_of(attachment)
+        volume = await read_again(self._client, PERSISTENTVOLUMES, cached)
+        if volume is None or volume.metadata.deletionTimestamp:
+            raise internal(f'PersistentVolume "{key_of(cached)}" is marked for deletion')
+        return volume
 
     async def _add_finalizers(
         self, attachment: VolumeAttachment, volume: PersistentVolume, node_id: str, writes: Writes
