@@ -22,6 +22,8 @@ async def test_deleting_a_crd_deletes_its_custom_objects(is_served):
             await call(handler, "update", CRDS, name="gadgets.example.com", document=made)
         marked = await call(handler, "delete", CRDS, name="gadgets.example.com")
         assert marked["metadata"]["finalizers"] == ["customresourcecleanup.apiextensions.k8s.io"]
+        conditions = {each["type"]: (each["status"], each["reason"]) for each in marked["status"]["conditions"]}
+        assert conditions["Terminating"] == ("True", "InstanceDeletionPending")
 
         async def is_gone() -> bool:
             try:

@@ -1,7 +1,7 @@
 """CustomResourceDefinition: adds a custom kind to the API. Defines its defaults, validation and table columns."""
 
 from minik8s.api import apiextensions_v1
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, conditions_of, find_condition
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.schemas import definition_validation, schema_encoding
 
@@ -53,6 +53,19 @@ def _prepare_delete(document: Document) -> None:
         finalizers.append(CLEANUP_FINALIZER)
 
 
+def _mark_as_terminating(document: Document) -> None:
+    """Adds the condition Terminating with the deletion itself, as upstream. The controller then updates it."""
+    if find_condition(document, TERMINATING) is None:
+        pending = {
+            "type": TERMINATING,
+            "status": "True",
+            "lastTransitionTime": document["metadata"]["deletionTimestamp"],
+            "reason": "InstanceDeletionPending",
+            "message": "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon",
+        }
+        document.setdefault("status", {})["conditions"] = [*conditions_of(document), pending]
+
+
 def _collect_warnings(document: Document, old: Document | None) -> list[str]:
     old_formats = schema_encoding.unknown_formats(old) if old else ()
     return [
@@ -72,6 +85,7 @@ CUSTOMRESOURCEDEFINITIONS = Resource(
     on_create=_prepare_for_create,
     on_update=_prepare_for_update,
     prepare_delete=_prepare_delete,
+    on_terminate=_mark_as_terminating,
     validate_create=definition_validation.validate_create,
     validate_update=definition_validation.validate_update,
     warn=_collect_warnings,
