@@ -6,7 +6,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from minik8s.cluster.clients.api import ApiClient
+from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
+from minik8s.cluster.faults import clock_skip
 from minik8s.cluster.faults.clock_skip import advance_clock, split_off_heartbeat_checkers
 from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.processes.process_identity import Process, find_process
@@ -29,9 +32,29 @@ def test_clock_skip_rejects_negative_durations(tmp_path: Path, by_s: float, step
         advance_clock(resolve_settings(tmp_path / "a", wanted(links=True)), tmp_path, by_s, step_s)
 
 
-def test_clock_skip_fails_without_a_ready_api_server(tmp_path: Path) -> None:
+@pytest.fixture
+def cluster(tmp_path: Path) -> Cluster:
+    """A cluster in `tmp_path` that runs no component."""
     supervisor = find_process(os.getpid())
     assert supervisor
     (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(SupervisorState(supervisor=supervisor, tasks=[])))
+    return resolve_settings(tmp_path / "a", wanted(links=True))
+
+
+def test_clock_skip_fails_without_a_ready_api_server(
+    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(clock_skip, "_READY_S", 0.0)
     with pytest.raises(FaultError, match="no API server of cluster a is ready"):
-        advance_clock(resolve_settings(tmp_path / "a", wanted(links=True)), tmp_path, 60)
+        advance_clock(cluster, tmp_path, 60)
+
+
+def test_clock_skip_waits_for_an_api_server_that_fails_one_check(
+    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    answers, skipped = iter([False, True]), []
+    monkeypatch.setattr(ApiClient, "is_ready", lambda _: next(answers))
+    monkeypatch.setattr(clock_skip.ClusterClock, "skip", lambda _, by_s: skipped.append(by_s))
+    monkeypatch.setattr(clock_skip, "_delete_expired_events", lambda *_: None)
+    advance_clock(cluster, tmp_path, 60)
+    assert skipped == [60]

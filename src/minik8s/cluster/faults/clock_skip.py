@@ -28,6 +28,7 @@ STEP_S_MIN = 60.0
 _WATCHERS = ("controllers", "scheduler", "cloud")
 """The components that check heartbeats."""
 _ANSWER_S = 60.0  # A component that has not moved by then hangs.
+_READY_S = 10.0  # On a busy machine, a healthy API server can fail some checks.
 _QUIET_S, _SETTLE_S = 0.1, 1.0
 _FIRST_PAUSE_S, _LOOK_EVERY_S = 0.0005, 0.005
 _EVENTS_S = 3600.0  # the TTL of events
@@ -52,7 +53,7 @@ def advance_clock(cluster: Cluster, directory: Path, by_s: float, step_s: float 
         raise FaultError("time can only move forward")
     clock.component_processes()
     api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
-    if not api.is_ready():
+    if not _becomes_ready(api):
         raise FaultError(
             f"no API server of cluster {cluster.name} is ready, so nothing would happen: minik8s status shows what is "
             "missing"
@@ -156,6 +157,15 @@ def _delete_expired_events(api: ApiClient, now_s: float) -> None:
         if last < oldest:
             meta = event["metadata"]
             api.delete(f"/api/v1/namespaces/{meta['namespace']}/events/{meta['name']}")
+
+
+def _becomes_ready(api: ApiClient) -> bool:
+    deadline_s = monotonic() + _READY_S
+    while not api.is_ready():
+        if monotonic() >= deadline_s:
+            return False
+        sleep(_QUIET_S)
+    return True
 
 
 def _wait_until_writes_stop(api: ApiClient) -> None:
