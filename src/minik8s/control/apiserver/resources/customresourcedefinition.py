@@ -1,7 +1,7 @@
 """CustomResourceDefinition: adds a custom kind to the API. Defines its defaults, validation and table columns."""
 
 from minik8s.api import apiextensions_v1
-from minik8s.api.documents import Document, conditions_of, find_condition
+from minik8s.api.documents import Document, condition_status, conditions_of
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.schemas import definition_validation, schema_encoding
 
@@ -55,7 +55,7 @@ def _prepare_delete(document: Document) -> None:
 
 def _mark_as_terminating(document: Document) -> None:
     """Adds the condition Terminating with the deletion itself, as upstream. The controller then updates it."""
-    if find_condition(document, TERMINATING) is None:
+    if condition_status(document, TERMINATING) is None:
         pending = {
             "type": TERMINATING,
             "status": "True",
