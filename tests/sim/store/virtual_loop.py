@@ -45,6 +45,9 @@ class VirtualLoop(asyncio.SelectorEventLoop):
             future.set_exception(error)
         return future
 
+    async def shutdown_default_executor(self, timeout: float | None = None) -> None:
+        """Does nothing, as the executor has run nothing. asyncio would wait for a thread here."""
+
 
 def run(main: Coroutine[Any, Any, T]) -> T:
     """asyncio.run in virtual time."""
