@@ -75,7 +75,7 @@ async def end(client, one, phase="Succeeded"):
 async def test_completed_job_removes_its_pod_finalizers_and_is_deleted_after_its_ttl():
     async with local_api() as api, controllers(api, JobController, TtlAfterFinishedController) as manager:
         client = manager._client
-        await client.create(JOBS, document(completions=3, parallelism=2, ttlSecondsAfterFinished=1))
+        await client.create(JOBS, document(completions=3, parallelism=2))
 
         async def unfinished():
             pods = (await client.list(PODS, namespace="default")).items
@@ -92,6 +92,7 @@ async def test_completed_job_removes_its_pod_finalizers_and_is_deleted_after_its
         assert (done.status.succeeded, done.status.failed, done.status.active) == (3, None, None)
         pods = (await client.list(PODS, namespace="default")).items
         assert [one.metadata.finalizers for one in pods] == [None] * 3
+        await client.patch(JOBS, "sum", {"spec": {"ttlSecondsAfterFinished": 1}}, namespace="default")
 
         async def gone():
             return not (await client.list(JOBS, namespace="default")).items
