@@ -89,8 +89,7 @@ async def measure(
             first = servers["on"].api
             await first.ask("POST", SERVICE_ACCOUNTS, b'{"metadata":{"name":"default"}}')
             await first.ask("POST", _BINDINGS, json.dumps(_RIGHTS).encode())
-            while not await first.names():
-                await first.load(job="create", connections=4, seconds=0.5)
+            await first.load(job="create", connections=4, seconds=0.5)
 
             async def has_schemas() -> bool:
                 return (await first.ask("GET", _SCHEMA))[0] == 200

@@ -143,8 +143,9 @@ class Load:
         return request("PATCH", f"{PODS}/{name}", patch, "application/merge-patch+json")
 
     async def work(self, end_s: float, connection: Connection | None = None) -> None:
+        """Asks until `end_s`, and at least once: on a busy machine, the TLS handshake can use up all the time."""
         connection = connection or await self.connect()
-        while time.monotonic() < end_s and (asked := self.next()):
+        while asked := self.next():
             begun_s = time.monotonic()
             status, body = await connection.ask(asked)
             while status == 429 and self.spec.get("comes_back"):  # As client-go: after the second that it is told.
@@ -153,6 +154,8 @@ class Load:
             self.latencies.append(time.monotonic() - begun_s)
             if status >= 300:
                 raise RuntimeError(f"{status}: {body[:300]!r}")
+            if time.monotonic() >= end_s:
+                break
         connection.transport.close()
 
     async def run(self) -> dict[str, float]:

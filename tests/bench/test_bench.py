@@ -76,7 +76,8 @@ def test_api_benchmark_reports_throughput_latency_and_cpu():
 
 @pytest.mark.slow
 def test_impact_of_a_greedy_user_on_others_is_measured():
-    found = asyncio.run(fairness.measure(("get",), rounds=1, clients=8, seconds=0.2, modes=("on",)))
+    """No time is left after the TLS handshake, as on a busy machine. Each client still asks once."""
+    found = asyncio.run(fairness.measure(("get",), rounds=1, clients=8, seconds=0, modes=("on",)))
     assert found["get_on"]["factor"] > 0 and found["get_on"]["greedy_per_s"] > 0
 
 
