@@ -81,7 +81,8 @@ def damage_file(directory: Path, file: str, damage: str) -> None:
     else:
         path.rename(directory / "original")
     if damage in REPLACEMENTS:
-        source = sorted((directory / damage.removeprefix("of ")).glob(pattern))[place]
+        # Timing decides where segments end, so another member may have only one. It then is also the middle one.
+        source = sorted((directory / damage.removeprefix("of ")).glob(pattern))[place:][0]
         target = path.with_name(source.name) if file == "snapshot" else path
         (shutil.copytree if source.is_dir() else shutil.copy)(source, target)
 
