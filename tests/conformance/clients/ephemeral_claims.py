@@ -15,6 +15,7 @@ GROUP, VERSION, PLURAL = "example.dev", "v1", "ephemeralvolumeclaims"
 def configure(settings: kopf.OperatorSettings, **_: Any) -> None:
     settings.persistence.finalizer = "example.dev/finalizer"
     settings.posting.enabled = True
+    settings.background.cancellation_polling = 0.5  # By default, a deletion that meets a running timer waits for 60 s.
     config.load_kube_config()
 
 
@@ -46,4 +47,8 @@ def tick(patch: kopf.Patch, status: kopf.Status, **_: Any) -> None:
 
 @kopf.on.delete(PLURAL)
 def delete(name: str, namespace: str, **_: Any) -> None:
-    client.CoreV1Api().create_namespaced_config_map(namespace, {"metadata": {"name": f"last-will-of-{name}"}})
+    try:
+        client.CoreV1Api().create_namespaced_config_map(namespace, {"metadata": {"name": f"last-will-of-{name}"}})
+    except client.ApiException as error:
+        if error.status != 409:  # kopf calls this handler again if it had to wait for the timer.
+            raise
