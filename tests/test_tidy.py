@@ -144,7 +144,7 @@ ORDER = {
     "node/runtime/engines/oci": "cni plugins *",
     "rehearsal": "errors observation setup verdict runs events reports production_runs rehearsal",
     "store": """
-        errors steps protobuf_encoding initial_cluster state raft cluster_record consensus backups services
+        errors write_ids steps protobuf_encoding initial_cluster state raft cluster_record consensus backups services
         in_process_store servers member
         client embedded verify
     """,

@@ -94,6 +94,21 @@ ELECTION_NO_LEADER = EtcdErrorKind("UNKNOWN", "election: no leader")
 ELECTION_NOT_LEADER = EtcdErrorKind("UNKNOWN", "election: not leader")
 MISSING_LEADER_KEY = EtcdErrorKind("UNKNOWN", '"leader" field must be provided')
 
+# Errors of writes with an id, which etcd does not have.
+SESSION_NOT_FOUND = EtcdErrorKind(
+    "FAILED_PRECONDITION", "minik8s store: the session has expired, or the store was restored"
+)
+WRITE_SUPERSEDED = EtcdErrorKind("FAILED_PRECONDITION", "minik8s store: the session has a later write")
+WRITE_ID_REUSED = EtcdErrorKind("INVALID_ARGUMENT", "minik8s store: the write id was used for another request")
+INVALID_WRITE_ID = EtcdErrorKind(
+    "INVALID_ARGUMENT",
+    "minik8s store: minik8s-write-id must be SESSION-NUMBER, on a put, a deletion, a transaction, or the grant or "
+    "revocation of a lease",
+)
+RESPONSE_FORGOTTEN = EtcdErrorKind(
+    "DATA_LOSS", "minik8s store: the write was applied, but its response was too large to keep"
+)
+
 # No call returns this error. The name stays for programs that import it.
 NO_USERS = EtcdErrorKind(
     "UNIMPLEMENTED",

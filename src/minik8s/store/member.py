@@ -35,6 +35,7 @@ from minik8s.wire.etcd import rpc_pb2
 log = get_logger(__name__)
 
 _PROTOCOL_OF_FORMAT_2 = 4
+_PROTOCOL_OF_FORMAT_3 = 5
 _STRAY_LEASE_TTL_S = 1_000_000_000
 _HAND_OVER_S = 0.5  # for a leader that is asked to stop
 _LOG_ENTRY_SLACK_BYTES = 64 * 1024  # for the data around the largest request
@@ -93,7 +94,7 @@ class Member(StoreIdentity):
             disk=FileRaftStorage(raft_config, slow_disk),
             has_run=machine.was_in_cluster,
             state_bytes=lambda: machine.space.mvcc.size_bytes,
-            oldest_protocol=lambda: _PROTOCOL_OF_FORMAT_2 if snapshot.needs_format_2(machine) else 0,
+            oldest_protocol=partial(_oldest_protocol, machine),
             may_need_auth=self._may_need_auth,
             is_damaged=lambda name: any(peer.name == name and peer.isCorrupt for peer in machine.members.values()),
             identity=self,
@@ -200,6 +201,12 @@ class Member(StoreIdentity):
         write = partial(cluster_record.write_cluster, is_synced=not config.unsafe_no_fsync)
         await get_running_loop().run_in_executor(None, write, config.data_dir, config.cluster)
         self.is_recorded = True
+
+
+def _oldest_protocol(machine: StoreStateMachine) -> int:
+    if machine.sessions.head.incarnation:
+        return _PROTOCOL_OF_FORMAT_3
+    return _PROTOCOL_OF_FORMAT_2 if snapshot.needs_format_2(machine) else 0
 
 
 def _enables_auth(command: bytes) -> bool:

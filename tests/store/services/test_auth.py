@@ -230,7 +230,7 @@ async def test_users_are_refused_until_all_members_are_upgraded():
     world = World()
     world.add_member("old", state_format=0)
     assert "upgrade old" in (await error_of(add_users(world.service))).text
-    world.add_member("old", state_format=snapshot.FORMAT)
+    world.add_member("old", state_format=snapshot.FORMAT_WITH_USERS)
     await add_users(world.service)
 
 

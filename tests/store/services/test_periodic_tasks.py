@@ -126,7 +126,7 @@ async def test_state_keeps_format_1_until_the_upgrade_of_the_last_member_cannot_
     await world.grant(7, 3660)
     world.add_member(name, state_format=0)
     async with world:
-        for state_format, seconds, written in ((0, 1000, 1), (snapshot.FORMAT, 590, 1), (snapshot.FORMAT, 20, 2)):
+        for state_format, seconds, written in ((0, 1000, 1), (2, 590, 1), (snapshot.FORMAT, 20, 2)):
             world.add_member(name, state_format=state_format)
             for _ in range(seconds // 10):
                 await world.pass_s(10)

@@ -196,5 +196,5 @@ def test_damaged_snapshot_is_restored_or_rejected_leaving_the_state_unchanged(da
 
 
 def test_snapshot_in_a_newer_format_is_rejected_with_the_format_version():
-    with pytest.raises(DataFormatTooNewError, match="the store's state has format 3"):
-        restored([msgspec.msgpack.encode([3, "what a later release has here"])])
+    with pytest.raises(DataFormatTooNewError, match="the store's state has format 4"):
+        restored([msgspec.msgpack.encode([4, "what a later release has here"])])

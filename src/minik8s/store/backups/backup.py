@@ -14,6 +14,7 @@ from functools import partial
 from typing import BinaryIO, NamedTuple
 
 from minik8s.kit.process import format_versions
+from minik8s.store.state.sessions import SessionTable
 from minik8s.store.state.snapshot import SnapshotUnreadable, encode_state
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.store.steps import frame_in_pieces
@@ -52,7 +53,7 @@ def encode_backup(machine: StoreStateMachine) -> Iterator[bytes]:
     Each piece takes a short time, and may be empty.
     """
     pin = machine.space.mvcc.snapshot()
-    chunks = encode_state(machine, pin)
+    chunks = encode_state(machine, pin, with_sessions=False)
     for _ in pin.detach_steps():  # The reader may stall at any piece that has data.
         yield b""
     digest = hashlib.sha256()
@@ -75,13 +76,14 @@ def read(file: BinaryIO) -> StoreStateMachine:
 
 
 def clear_old_cluster_identity(machine: StoreStateMachine, *, skipped_revisions: int = 0) -> None:
-    """Remove the data of the old cluster from a restored state: its members, id and alarms, and the age of leases.
+    """Remove the data of the old cluster from a restored state: members, id, alarms, sessions, and the age of leases.
 
     `skipped_revisions` is added to the revision. Clients that watch from an earlier revision then get the error that it
     is compacted.
     """
     machine.members = {}
     machine.cluster_id = 0
+    machine.sessions = SessionTable()  # The new store may lack writes that they have made since.
     machine.alarms.raised.clear()  # The new members check their states and their free space themselves.
     machine.space.leases.term = 0
     machine.space.leases.forget_checkpoints()

@@ -9,9 +9,9 @@ from minik8s.kit.crypto import tls
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
 
-PROTOCOLS = (3, 4)
+PROTOCOLS = (3, 4, 5)
 """The versions of the protocol between members. A release that adds a version keeps the latest one of the last
-release. Version 4 has the messages of version 3, and tells that the member reads format 2 of the state."""
+release. Versions 4 and 5 have the messages of version 3, and tell that the member reads format 2 or 3 of the state."""
 
 ITEM_OVERHEAD_BYTES = 16
 """The most that the encoding adds to a command in an entry, or to an entry in a message."""

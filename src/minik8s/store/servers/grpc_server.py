@@ -24,9 +24,10 @@ from minik8s.kit.rpc.methods import Method, Resolve, StreamingMethod, UnaryMetho
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
-from minik8s.store import protobuf_encoding
+from minik8s.store import protobuf_encoding, write_ids
 from minik8s.store.errors import (
     INVALID_AUTH_TOKEN,
+    INVALID_WRITE_ID,
     PERMISSION_DENIED,
     STOPPED,
     USER_EMPTY,
@@ -42,11 +43,14 @@ from minik8s.store.services.concurrency import ElectionService, LockService
 from minik8s.store.services.maintenance import MaintenanceService
 from minik8s.store.services.membership import ClusterMembershipService
 from minik8s.store.services.service import KvWatchLeaseService
+from minik8s.store.services.sessions import SessionService
 from minik8s.store.services.watch_permissions import WatchPermissions
 from minik8s.store.services.watch_stream import WatchStream
+from minik8s.store.state import commands
 from minik8s.store.state.key_versions import FROM_KEY
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
 from minik8s.wire.grpc import health_pb2, reflection_pb2
+from minik8s.wire.minik8s import sessions_pb2
 from minik8s.wire.reflection import METHODS as REFLECTION_METHODS
 from minik8s.wire.reflection import Reflection
 
@@ -54,9 +58,20 @@ _RECEIVE_SLACK_BYTES = 512 * 1024  # as in etcd, for the data around the largest
 _HAS_LEADER = ("hasleader", "true")
 _STOP_GRACE_S = 0.5
 _WRITE_BYTES = 64 << 10  # of the watch responses that are sent together
-_REFLECTION = Reflection([file.DESCRIPTOR for file in (rpc_pb2, lock_pb2, election_pb2, health_pb2)])
+_REFLECTION = Reflection([file.DESCRIPTOR for file in (rpc_pb2, lock_pb2, election_pb2, health_pb2, sessions_pb2)])
+_PING_INTERVAL_MIN_S = 0.4  # etcd's 5 s would keep a client with a frozen member for that long
+_RANGE = "/etcdserverpb.KV/Range"
+_WRITES = {
+    "/etcdserverpb.KV/Put": commands.PUT,
+    "/etcdserverpb.KV/DeleteRange": commands.DELETE_RANGE,
+    "/etcdserverpb.KV/Txn": commands.TXN,
+    "/etcdserverpb.Lease/LeaseGrant": commands.LEASE_GRANT,
+    "/etcdserverpb.Lease/LeaseRevoke": commands.LEASE_REVOKE,
+}
+"""The calls that can have an id."""
 
 _Handler = Callable[[Any, Caller], Awaitable[Message]]
+_EncodedHandler = Callable[[bytes, Caller], Awaitable[bytes]]
 _StreamHandler = Callable[[Any, Caller], AsyncGenerator[Message, None]]
 
 
@@ -92,7 +107,10 @@ class Server:
     async def run(self, over_http: Callable[[], Protocol] | None = None) -> None:
         """Serve until cancelled. `over_http` serves HTTP/1 clients. Raises StartError for a used address or a bad
         certificate."""
-        limits = RpcLimits(message_bytes_max=self._service.config.request_bytes_max + _RECEIVE_SLACK_BYTES)
+        limits = RpcLimits(
+            message_bytes_max=self._service.config.request_bytes_max + _RECEIVE_SLACK_BYTES,
+            ping_interval_min_s=_PING_INTERVAL_MIN_S,
+        )
         server = RpcServer(self._find_method, limits, context=self._tls_context(), fallback=over_http)
         try:
             for host, port in self._config.addresses:
@@ -135,11 +153,12 @@ class _MethodTable:
         streams, lock, election = _BidiStreamHandlers(service), LockService(service), ElectionService(service)
         membership, maintenance = ClusterMembershipService(service), MaintenanceService(service)
         auth, guard, health = AuthService(service), _AccessGuard(service), _HealthService(service.life)
+        sessions = SessionService(service)
         hot = {"Range": service.range, "Put": service.put, "DeleteRange": service.delete_range, "Txn": service.txn}
         # Each handler either takes the caller and checks its permissions, or has a guard.
         cold: dict[str, tuple[type[Message], _Handler]] = {
             "etcdserverpb.KV/Compact": (rpc_pb2.CompactionRequest, guard.root(service.compact)),
-            "etcdserverpb.Lease/LeaseGrant": (rpc_pb2.LeaseGrantRequest, guard.any_user(service.lease_grant)),
+            "etcdserverpb.Lease/LeaseGrant": (rpc_pb2.LeaseGrantRequest, guard.lease_grant(service.lease_grant)),
             "etcdserverpb.Lease/LeaseRevoke": (rpc_pb2.LeaseRevokeRequest, service.lease_revoke),
             "etcdserverpb.Lease/LeaseTimeToLive": (rpc_pb2.LeaseTimeToLiveRequest, service.lease_time_to_live),
             "etcdserverpb.Lease/LeaseLeases": (rpc_pb2.LeaseLeasesRequest, service.lease_leases),
@@ -190,11 +209,20 @@ class _MethodTable:
             "/grpc.health.v1.Health/Watch": _server_streaming_method(health_pb2.HealthCheckRequest, health.watch),
             **dict.fromkeys(REFLECTION_METHODS, _streaming_method(streams.reflection)),
         }
-        for name, call in hot.items():
-            self._methods[f"/etcdserverpb.KV/{name}"] = _unary_method(call, service.config.response_bytes_max)
+        unary: dict[str, _EncodedHandler] = {f"/etcdserverpb.KV/{name}": call for name, call in hot.items()}
+        unary[write_ids.OPEN_PATH] = _serialized_handler(sessions_pb2.OpenSessionRequest, sessions.open)
+        unary[write_ids.IDENTIFY_PATH] = _serialized_handler(sessions_pb2.IdentifyStoreRequest, sessions.identify)
         for name, (kind, typed_call) in cold.items():
             handler = typed_call if name.startswith("etcdserverpb.") else _with_unknown_code_for_denials(typed_call)
-            self._methods[f"/{name}"] = _unary_method(_serialized_handler(kind, handler))
+            unary[f"/{name}"] = _serialized_handler(kind, handler)
+        bytes_max = service.config.response_bytes_max
+        for path, encoded_call in unary.items():
+            self._methods[path] = _unary_method(encoded_call, bytes_max if path.split("/")[-1] in hot else math.inf)
+        # Other calls refuse an id, so that no client relies on one that has no effect.
+        self._methods_with_id = dict.fromkeys(unary, always_failing_method(_to_rpc_error(EtcdError(INVALID_WRITE_ID))))
+        self._methods_with_id[_RANGE] = self._methods[_RANGE]
+        for path, command in _WRITES.items():
+            self._methods_with_id[path] = _unary_method(partial(sessions.write_once, command, unary[path]), bytes_max)
         self._service = service
 
     def find_method(self, head: GrpcRequestHeaders) -> Method:
@@ -204,6 +232,8 @@ class _MethodTable:
                 self._service.require_leader()
         except EtcdError as error:
             return always_failing_method(_to_rpc_error(error))
+        if write_ids.METADATA_KEY in dict(head.metadata) and head.path in self._methods_with_id:
+            return self._methods_with_id[head.path]
         return self._methods.get(head.path) or always_failing_method(_to_rpc_error(unimplemented(head.path)))
 
 
@@ -221,6 +251,15 @@ class _AccessGuard:
         async def guarded(request: Any, caller: Caller) -> Message:
             self._auth.check_authenticated(await self._user_of(caller, kind))
             return await handler(request)
+
+        return guarded
+
+    def lease_grant(self, handler: _Handler) -> _Handler:
+        """As `any_user`, but the handler needs the caller for the id of its write."""
+
+        async def guarded(request: Any, caller: Caller) -> Message:
+            self._auth.check_authenticated(await self._user_of(caller, CallKind.CURRENT))
+            return await handler(request, caller)
 
         return guarded
 
@@ -341,7 +380,7 @@ class _BidiStreamHandlers:
 
 
 def _unary_method(
-    method: Callable[[bytes, Caller], Awaitable[bytes]], response_bytes_max: float = math.inf
+    method: Callable[[bytes, ServerCall], Awaitable[bytes]], response_bytes_max: float = math.inf
 ) -> UnaryMethod:
     async def serve(request: bytes, call: ServerCall) -> bytes:
         try:
@@ -382,7 +421,7 @@ def _server_streaming_method(kind: type[Message], method: _StreamHandler) -> Str
     return _streaming_method(stream)
 
 
-def _serialized_handler(kind: type[Message], call: _Handler) -> Callable[[bytes, Caller], Awaitable[bytes]]:
+def _serialized_handler(kind: type[Message], call: _Handler) -> _EncodedHandler:
     async def of_bytes(request: bytes, caller: Caller) -> bytes:
         return (await call(protobuf_encoding.decode(kind, request), caller)).SerializeToString()
 

@@ -14,7 +14,7 @@ from minik8s.kit.crypto.subject import identity_in_certificate
 from minik8s.kit.time.clock import Clock
 from minik8s.store.errors import INVALID_AUTH_TOKEN, EtcdError
 from minik8s.store.state.auth_store import AuthStore
-from minik8s.store.state.commands import IssuedToken
+from minik8s.store.state.commands import IssuedToken, WriteId
 
 _CLOCK_SKEW_MAX_S = 60
 
@@ -29,6 +29,19 @@ class CallCredentials(Protocol):
     @property
     def peer_certificate(self) -> bytes:
         """The client's verified certificate (DER); empty if there is none."""
+
+
+class IdentifiedWrite:
+    """A call whose write has an id. It stands for its caller, so that the id reaches the command."""
+
+    __slots__ = ("id", "is_applied", "metadata", "peer_certificate")
+
+    def __init__(self, call: CallCredentials, write_id: WriteId) -> None:
+        self.metadata = call.metadata
+        self.peer_certificate = call.peer_certificate
+        self.id = write_id
+        self.is_applied = False
+        """Whether the state machine has given its result, which may be an error."""
 
 
 Caller = CallCredentials | str

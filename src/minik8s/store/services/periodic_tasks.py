@@ -1,4 +1,4 @@
-"""The periodic tasks of a store member: expire and checkpoint leases, report watch progress, publish its URLs, compact.
+"""The periodic tasks of a store member: age leases and sessions, report watch progress, publish its URLs, compact.
 
 All of them run in one slow loop. All changes go through the log, like requests of clients. Failures are retried in the
 next round, and become a problem of the member if they last.
@@ -16,7 +16,7 @@ from minik8s.store.errors import NO_LEADER, EtcdError
 from minik8s.store.services.autocompaction import AutoCompaction, Retention
 from minik8s.store.services.pending_expiries import PendingExpiries
 from minik8s.store.services.service import KvWatchLeaseService, convert_consensus_errors
-from minik8s.store.state import commands
+from minik8s.store.state import commands, sessions, snapshot
 from minik8s.store.state.lease import CHECKPOINT_INTERVAL_S
 from minik8s.wire.etcd import rpc_pb2
 
@@ -53,6 +53,8 @@ class PeriodicTasks:
         self._index_at_last_beat = 0
         self._checkpoints: int | None = None  # the number of checkpoints of leases that this member saw last
         self._checkpoint_due_s = 0.0
+        self._ticks: int | None = None  # likewise, of the sessions
+        self._tick_due_s = 0.0
         self._rollback_possible_until_s = -math.inf
         self._compaction: AutoCompaction | None = None
         self._expiries = PendingExpiries()
@@ -101,6 +103,7 @@ class PeriodicTasks:
             await self._auto_compact()
             await self._expire_leases()
             await self._checkpoint_leases()
+            await self._age_sessions()
         await self._service.purge_compacted()  # after a compaction that another member has proposed
 
     def _notify_progress(self) -> None:
@@ -128,8 +131,13 @@ class PeriodicTasks:
 
     def _note_older_releases(self) -> None:
         service = self._service
-        if not service.machine.space.leases.checkpoints and service.members_of_older_releases(with_this_one=True):
-            self._rollback_possible_until_s = self._clock.monotonic_s() + _ROLLBACK_WINDOW_S
+        now_s = self._clock.monotonic_s()
+        if not service.members_of_older_releases(snapshot.FORMAT_WITH_SESSIONS, with_this_one=True):
+            return
+        service.saw_release_without_sessions_s = now_s
+        older = service.members_of_older_releases(snapshot.FORMAT_WITH_USERS, with_this_one=True)
+        if older and not service.machine.space.leases.checkpoints:
+            self._rollback_possible_until_s = now_s + _ROLLBACK_WINDOW_S
 
     async def _auto_compact(self) -> None:
         if not self._compaction:
@@ -150,8 +158,18 @@ class PeriodicTasks:
         if now_s < max(self._checkpoint_due_s, self._rollback_possible_until_s) or not service.consensus.is_leader:
             return
         self._checkpoint_due_s = now_s + CHECKPOINT_INTERVAL_S
-        if any(lease.is_long for lease in leases) and not service.members_of_older_releases():
+        if any(lease.is_long for lease in leases) and not service.members_of_older_releases(snapshot.FORMAT_WITH_USERS):
             await service.propose(commands.lease_checkpoint_command(leases.checkpoints))
+
+    async def _age_sessions(self) -> None:
+        service = self._service
+        now_s = self._clock.monotonic_s()
+        table = service.machine.sessions
+        if table.head.ticks != self._ticks or not len(table):
+            self._ticks = table.head.ticks
+            self._tick_due_s = now_s + sessions.TICK_INTERVAL_S
+        elif now_s >= self._tick_due_s and service.consensus.is_leader:
+            await service.propose(commands.session_tick_command(table.head.ticks))
 
     async def _expire_leases(self) -> None:
         consensus, leases = self._service.consensus, self._service.machine.space.leases

@@ -9,6 +9,7 @@ the state machine. Calls that take no `caller` need no permission for keys: the 
 Before a permission is checked, `admit` waits until the member's state (`raft.life`) allows the call.
 """
 
+import math
 import random
 from asyncio import sleep
 from contextlib import closing
@@ -24,6 +25,7 @@ from minik8s.store.errors import (
     NO_LEADER,
     NO_SPACE,
     REQUEST_TOO_LARGE,
+    SESSION_NOT_FOUND,
     TOO_MANY_REQUESTS,
     USER_EMPTY,
     EtcdError,
@@ -33,7 +35,7 @@ from minik8s.store.errors import (
 from minik8s.store.raft import errors as raft
 from minik8s.store.raft.life import Admission, CallKind
 from minik8s.store.services import request_validation, space_quota
-from minik8s.store.services.callers import ANONYMOUS, Caller, CallerIdentifier
+from minik8s.store.services.callers import ANONYMOUS, Caller, CallerIdentifier, IdentifiedWrite
 from minik8s.store.services.consensus_errors import convert_consensus_errors, to_etcd_error
 from minik8s.store.services.lease_timers import LeaseTimers
 from minik8s.store.services.response_headers import ResponseHeaderEncoder
@@ -82,6 +84,7 @@ class KvWatchLeaseService:
         self.pending = 0
         self.failed = 0  # proposals that failed, as far as is known
         self.comparisons = 0  # of this member's state with the others' that came to a result
+        self.saw_release_without_sessions_s = -math.inf  # when a member last ran one, as far as this one knows
         self.clock = clock
         self.rng = rng
         self.auth = machine.auth
@@ -124,14 +127,14 @@ class KvWatchLeaseService:
 
     async def delete_range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         request_validation.check_delete_range(protobuf_encoding.decode(rpc_pb2.DeleteRangeRequest, request))
-        return await self._encode_large_response(await self.propose(commands.DELETE_RANGE + request, caller))
+        return await self.encode_large_response(await self.propose(commands.DELETE_RANGE + request, caller))
 
     async def txn(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         decoded = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
         request_validation.check_txn(decoded, self.config.operations_max)
         if not txn.is_read_only(decoded):
             result = await self._propose_puts(commands.TXN + request, caller, txn.kept_value_keys(decoded))
-            return await self._encode_large_response(result)
+            return await self.encode_large_response(result)
         await (self.admit(CallKind.LOCAL_READ) if txn.is_serializable(decoded) else self.read_index())
         if self._step_runner.is_busy() and long_reads.may_be_long(self.mvcc):
             await self._wait_for_first_step()
@@ -141,7 +144,7 @@ class KvWatchLeaseService:
         self.machine.alarms.check_read()
         revision = self.mvcc.revision
         body = await self._read_txn(decoded)
-        return await self._encode_large_response(ApplyResult(revision, body))
+        return await self.encode_large_response(ApplyResult(revision, body))
 
     async def _propose_puts(self, command: bytes, caller: Caller, kept_keys: list[bytes]) -> ApplyResult:
         """Limit the kept values in flight. Each is copied, so many tiny requests could overrun the quota by far."""
@@ -218,7 +221,10 @@ class KvWatchLeaseService:
 
     # Lease
 
-    async def lease_grant(self, request: rpc_pb2.LeaseGrantRequest) -> rpc_pb2.LeaseGrantResponse:
+    async def lease_grant(
+        self, request: rpc_pb2.LeaseGrantRequest, caller: Caller = ANONYMOUS
+    ) -> rpc_pb2.LeaseGrantResponse:
+        """Grant a lease. The server decides who may do so, and `caller` matters only if the write has an id."""
         self.machine.alarms.check_command(commands.LEASE_GRANT, b"")
         if request.TTL > _LEASE_TTL_MAX_S:
             raise EtcdError(LEASE_TTL_TOO_LARGE)
@@ -232,7 +238,8 @@ class KvWatchLeaseService:
         grant = rpc_pb2.LeaseGrantRequest(
             ID=request.ID or self._new_lease_id(), TTL=max(request.TTL, self.config.lease_ttl_min_s)
         )
-        result = await self.propose(commands.LEASE_GRANT + grant.SerializeToString())
+        owner = caller if isinstance(caller, IdentifiedWrite) else None
+        result = await self.propose(commands.LEASE_GRANT + grant.SerializeToString(), owner)
         return rpc_pb2.LeaseGrantResponse.FromString(self._encode_response(result))
 
     async def lease_revoke(
@@ -321,14 +328,16 @@ class KvWatchLeaseService:
         """Return the alarms of one kind as clients see them; with NONE, all alarms."""
         return self.machine.alarms.list_alarms(kind, self.corrupt_members())
 
-    def members_of_older_releases(self, *, with_this_one: bool = False) -> list[str]:
-        """Return the names of the members that last ran a release which cannot apply all of our commands.
+    def members_of_older_releases(
+        self, state_format: int = snapshot.FORMAT, *, with_this_one: bool = False
+    ) -> list[str]:
+        """Return the names of the members that last ran a release which cannot apply the commands of a format.
 
         This member counts only `with_this_one`, and only until it has published its new format.
         """
         names = (name for name in self.consensus.configuration if with_this_one or name != self.consensus.name)
         members = map(self.member_by_name, names)
-        return sorted(member.name for member in members if member.clientURLs and member.stateFormat < snapshot.FORMAT)
+        return sorted(member.name for member in members if member.clientURLs and member.stateFormat < state_format)
 
     async def admit(self, kind: CallKind) -> None:
         """Wait until this member may answer a call of this kind. Raises EtcdError."""
@@ -372,19 +381,25 @@ class KvWatchLeaseService:
             self.auth.check_authenticated(user)
         if caller is not None and len(command) > self.config.request_bytes_max:
             raise EtcdError(REQUEST_TOO_LARGE)
+        write = caller if isinstance(caller, IdentifiedWrite) else None
+        if write and not self.machine.sessions.head.incarnation:
+            await self._require_sessions()
         if self.pending >= self.config.pending_max:
             raise EtcdError(TOO_MANY_REQUESTS)
         if space_quota.is_exceeded_by(command, self.config, self.mvcc):
             await space_quota.raise_alarm(self.config, self.machine, self.propose)
             raise EtcdError(NO_SPACE)
+        logged = commands.with_id(write.id, command) if write else command
         self.pending += 1
         try:
-            result: object = await self.consensus.propose(commands.as_user(user, command) if user else command)
+            result: object = await self.consensus.propose(commands.as_user(user, logged) if user else logged)
         except raft.RaftError as error:
             self.failed += 1
             raise to_etcd_error(error) from error
         finally:
             self.pending -= 1
+        if write:
+            write.is_applied = True
         if isinstance(result, EtcdError):
             if result.kind == USER_EMPTY and not user and self.auth.is_enabled:
                 # Authentication was enabled while the command was on its way. It had no effect, and now needs its user.
@@ -393,6 +408,12 @@ class KvWatchLeaseService:
             raise EtcdError(result.kind)
         assert isinstance(result, ApplyResult)
         return result
+
+    async def _require_sessions(self) -> None:
+        """Before the first session, a member may run a release that would stop at a command with an id."""
+        await self.read_index()
+        if not self.machine.sessions.head.incarnation:
+            raise EtcdError(SESSION_NOT_FOUND)
 
     async def transfer_leadership(self, name: str) -> None:
         """Transfer leadership to another member. Raises EtcdError."""
@@ -420,7 +441,7 @@ class KvWatchLeaseService:
     def _encode_response(self, result: ApplyResult) -> bytes:
         return self._encode_header(result.revision) + result.body
 
-    async def _encode_large_response(self, result: ApplyResult) -> bytes:
+    async def encode_large_response(self, result: ApplyResult) -> bytes:
         if not is_large(len(result.body)):
             return self._encode_response(result)
         return await self.run_steps(join_steps([self._encode_header(result.revision), result.body]))

@@ -29,3 +29,5 @@ class ServiceConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     index_quota_bytes_min: int = 256 << 20  # The index of the versions may be as large as the quota, or as this.
     watchers_max: int = 1_000_000  # on one member
     leases_max: int = 1_000_000  # Grants that are in flight can exceed it.
+    sessions_max: int = 50_000  # A further one ends the session that was used longest ago.
+    large_responses_bytes_max: int = 32 << 20  # that all sessions keep for repeated writes

@@ -3,8 +3,8 @@
 Decisions that depend on a clock or on chance (the id of a lease, which leases have expired) are made by the proposer,
 and are part of the command. So applying a command has the same result on every member.
 
-A member cannot apply a kind of command that its release does not know. So the commands of format 2 (`snapshot.FORMAT`)
-are only proposed when all members have published that they read this format.
+A member cannot apply a kind of command that its release does not know. So the commands of formats 2 and 3
+(`snapshot.FORMAT`) are only proposed when all members have published that they read their format.
 """
 
 import struct
@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from minik8s.store.errors import EtcdErrorKind
 from minik8s.wire.etcd import rpc_pb2
 
 PUT = b"p"  # PutRequest
@@ -31,12 +32,19 @@ LEASE_CHECKPOINT = b"h"  # the number of checkpoints before this one
 AS_USER = b"u"  # the name of a user, and the command that the user has requested
 AUTH = b"A"  # the name of a call of the Auth service, and its request, with a hash in place of a password
 ISSUE_TOKEN = b"T"  # IssuedToken
+# The commands of format 3.
+OPEN_SESSION = b"s"  # SessionOpening
+SESSION_TICK = b"S"  # the number of ticks before this one
+WITH_ID = b"w"  # WriteId, and the command of the write, or REFUSAL
+REFUSAL = b"n"  # the EtcdErrorKind with which a member has refused a write with an id
 
 _EXPIRATION = struct.Struct(">QqQ")
 _CLUSTER = struct.Struct(">Q")
 _TERM = struct.Struct(">Q")
 _COUNT = struct.Struct(">Q")
 _NAME_LENGTH = struct.Struct(">I")
+_OPENING = struct.Struct(">QQQQ")
+_WRITE_ID = struct.Struct(">QQI")
 
 
 class LeaseExpiration(NamedTuple):
@@ -139,3 +147,56 @@ def issue_token_command(token: IssuedToken) -> bytes:
 
 def decode_issued_token(payload: bytes) -> IssuedToken:
     return msgspec.msgpack.decode(payload, type=IssuedToken)
+
+
+class SessionOpening(NamedTuple):
+    """The content of the command that opens a session, with the limits of the member that has proposed it."""
+
+    session_id: int
+    incarnation: int  # for a store that has none yet
+    sessions_max: int
+    large_responses_bytes_max: int
+
+
+def open_session_command(opening: SessionOpening) -> bytes:
+    return OPEN_SESSION + _OPENING.pack(*opening)
+
+
+def decode_session_opening(payload: bytes) -> SessionOpening:
+    return SessionOpening(*_OPENING.unpack(payload))
+
+
+def session_tick_command(ticks: int) -> bytes:
+    """Create the command that makes all sessions older. It has no effect unless exactly `ticks` were before it."""
+    return SESSION_TICK + _COUNT.pack(ticks)
+
+
+def decode_ticks(payload: bytes) -> int:
+    return int(_COUNT.unpack(payload)[0])
+
+
+class WriteId(NamedTuple):
+    """The id that a client has given a write, and the checksum of its request."""
+
+    session_id: int
+    number: int
+    checksum: int
+
+
+def with_id(write: WriteId, command: bytes) -> bytes:
+    """Add an id to the command of a write."""
+    return WITH_ID + _WRITE_ID.pack(*write) + command
+
+
+def split_write_id(payload: bytes) -> tuple[WriteId, bytes]:
+    """Split the payload of WITH_ID into the id and the command."""
+    return WriteId(*_WRITE_ID.unpack_from(payload)), payload[_WRITE_ID.size :]
+
+
+def refusal_command(error: EtcdErrorKind) -> bytes:
+    """Create a command that only fails with this error."""
+    return REFUSAL + msgspec.msgpack.encode(error)
+
+
+def decode_refusal(payload: bytes) -> EtcdErrorKind:
+    return msgspec.msgpack.decode(payload, type=EtcdErrorKind)

@@ -1,4 +1,4 @@
-"""Computes a digest of the keys with their history, the leases, and the users and roles. Pure.
+"""Computes a digest of the keys with their history, the leases, the users and roles, and the sessions. Pure.
 
 Members that have applied the same log get the same digest. It is a sum of checksums, so it does not depend on the
 order in memory, which a snapshot changes. It leaves out compacted versions, which each member deletes at its own pace.
@@ -14,7 +14,7 @@ from minik8s.store.state.key_versions import MvccSnapshot
 from minik8s.store.state.snapshot import SnapshotContents
 
 METHOD = 1
-"""Only digests of one method are compared. Any change of what this module computes needs a new number."""
+"""Only digests of one method are compared. Any change of the digest of a state needs a new number."""
 
 _ITEMS_PER_STEP = 2000
 _BYTES_PER_STEP = 1 << 20
@@ -27,7 +27,9 @@ def digest_steps(state: SnapshotContents) -> Iterator[int]:
     pin = state.space.mvcc.snapshot()
     head = (pin.revision, pin.compact_revision, _encode(state.auth.records))
     leases = ((lease.id, lease.ttl_s) for lease in list(state.space.leases))
-    return chain(_sum_in_steps(chain([head], leases, chain.from_iterable(pin.batches))), _sum_older_versions(pin))
+    sessions = [state.sessions.head, *state.sessions.pin()] if state.sessions.head.incarnation else []
+    items = chain([head], leases, sessions, chain.from_iterable(pin.batches))
+    return chain(_sum_in_steps(items), _sum_older_versions(pin))
 
 
 def _sum_older_versions(pin: MvccSnapshot) -> Iterator[int]:

@@ -8,7 +8,8 @@ stream has chunks without content.
     Head, then the versions older than the available history, by key; then the history, revision by revision
 
 Format 2 adds two chunks after the head: the users and roles, and the checkpoints of leases. A state that has neither is
-written in format 1, which members of older releases can read during an upgrade.
+written in format 1, which members of older releases can read during an upgrade. Format 3 adds the sessions, and is
+written only after the first one was opened.
 
 `encode_state(state)` pins the state at the call. `decode_state` returns a new state or raises SnapshotUnreadable, and
 changes nothing else.
@@ -27,6 +28,7 @@ from minik8s.kit.process import format_versions
 from minik8s.store.state.auth_store import AuthRecords, AuthStore
 from minik8s.store.state.key_versions import KeyVersion, MvccSnapshot
 from minik8s.store.state.mvcc import Mvcc
+from minik8s.store.state.sessions import SessionTable, SessionTableHead, WriteSession
 from minik8s.store.state.txn import Keyspace
 from minik8s.store.steps import Steps, collect_steps, finish, in_parts, is_large, join_steps
 from minik8s.wire.etcd import rpc_pb2
@@ -35,7 +37,9 @@ _RECORDS_PER_CHUNK = 500
 _CHUNK_BYTES = 256 << 10
 _VERSIONS_PER_STEP = 20_000
 _ARRAY_HEADER, _ARRAY_32 = struct.Struct(">BI"), 0xDD  # of MessagePack
-FORMAT = 2
+FORMAT = 3
+FORMAT_WITH_USERS = 2
+FORMAT_WITH_SESSIONS = 3
 
 
 class SnapshotUnreadable(ValueError):
@@ -101,14 +105,25 @@ class _LeaseCheckpointsChunk(msgspec.Struct, frozen=True, array_like=True, tag=4
     renewed_at_checkpoint: dict[int, int]
 
 
+class _SessionTableChunk(msgspec.Struct, frozen=True, array_like=True, tag=5):
+    """The chunk of a snapshot that comes before those with the sessions."""
+
+    head: SessionTableHead
+
+
+class _SessionsChunk(msgspec.Struct, frozen=True, array_like=True, tag=6):
+    """A chunk of a snapshot with sessions, in their order."""
+
+    sessions: list[WriteSession]
+
+
+_Addition = _AuthChunk | _LeaseCheckpointsChunk | _SessionTableChunk | _SessionsChunk
 _encode = msgspec.msgpack.Encoder().encode
 _encode_sorted = msgspec.msgpack.Encoder(order="deterministic").encode  # Sets have another order on each member.
 _decode_mark = msgspec.msgpack.Decoder(_FormatMarker).decode
 _decode_head = msgspec.msgpack.Decoder(_SnapshotMetadataChunk).decode
-_decode_part = msgspec.msgpack.Decoder(_OldVersionsChunk | _RevisionsChunk | _AuthChunk | _LeaseCheckpointsChunk).decode
-_decode_large_part = msgspec.msgpack.Decoder(
-    _OldVersionsChunk | _UndecodedRevisionsChunk | _AuthChunk | _LeaseCheckpointsChunk
-).decode
+_decode_part = msgspec.msgpack.Decoder(_OldVersionsChunk | _RevisionsChunk | _Addition).decode
+_decode_large_part = msgspec.msgpack.Decoder(_OldVersionsChunk | _UndecodedRevisionsChunk | _Addition).decode
 _decode_version = msgspec.msgpack.Decoder(KeyVersion).decode
 _EMPTY_CHUNK = _encode(_OldVersionsChunk([]))
 """Stands for a step that has produced nothing yet. The reader can pause only after a chunk."""
@@ -121,6 +136,7 @@ class SnapshotContents(Protocol):
     members: dict[int, rpc_pb2.Member]
     cluster_id: int
     auth: AuthStore
+    sessions: SessionTable
 
     @property
     def raised_alarms(self) -> set[tuple[int, int]]:
@@ -135,6 +151,7 @@ class LoadedSnapshot:
         self.members: dict[int, rpc_pb2.Member] = {}
         self.cluster_id = 0
         self.auth = AuthStore()
+        self.sessions = SessionTable()
         self.raised_alarms: set[tuple[int, int]] = set()
 
 
@@ -143,7 +160,9 @@ def needs_format_2(state: SnapshotContents) -> bool:
     return state.auth.was_changed or bool(state.space.leases.checkpoints)
 
 
-def encode_state(state: SnapshotContents, pin: MvccSnapshot | None = None) -> Iterator[bytes]:
+def encode_state(
+    state: SnapshotContents, pin: MvccSnapshot | None = None, *, with_sessions: bool = True
+) -> Iterator[bytes]:
     """Return the state at the time of the call, in chunks that can be read later. `pin` must be of that time too."""
     leases = state.space.leases
     pin = pin or state.space.mvcc.snapshot()
@@ -153,8 +172,15 @@ def encode_state(state: SnapshotContents, pin: MvccSnapshot | None = None) -> It
     if leases.checkpoints:
         renewed_at = {lease.id: lease.renewed_at_checkpoint for lease in leases}
         additions.append(_encode(_LeaseCheckpointsChunk(leases.checkpoints, renewed_at)))
+    number = FORMAT_WITH_USERS if needs_format_2(state) else 1
+    sessions = []
+    if with_sessions and state.sessions.head.incarnation:
+        number = FORMAT_WITH_SESSIONS
+        additions.append(_encode(_SessionTableChunk(state.sessions.head)))
+        sessions = state.sessions.pin()
+    session_chunks = map(_encode, map(_SessionsChunk, _split_by_size(sessions, _session_size)))
     head = _SnapshotMetadataChunk(
-        FORMAT if needs_format_2(state) else 1,
+        number,
         pin.revision,
         pin.compact_revision,
         pin.first_batch,
@@ -164,7 +190,7 @@ def encode_state(state: SnapshotContents, pin: MvccSnapshot | None = None) -> It
         sorted(state.raised_alarms),
         state.cluster_id,
     )
-    return (chunk or _EMPTY_CHUNK for chunk in _encode_chunks(head, additions, pin))
+    return (chunk or _EMPTY_CHUNK for chunk in _encode_chunks(head, chain(additions, session_chunks), pin))
 
 
 def decode_state(stream: Iterable[bytes]) -> LoadedSnapshot:
@@ -187,7 +213,9 @@ def decode_steps(stream: Iterable[bytes]) -> Steps[LoadedSnapshot]:
         raise SnapshotUnreadable(f"the snapshot cannot be read: {error}") from error
 
 
-def _encode_chunks(head: _SnapshotMetadataChunk, additions: list[bytes], pin: MvccSnapshot) -> Iterator[bytes | None]:
+def _encode_chunks(
+    head: _SnapshotMetadataChunk, additions: Iterable[bytes], pin: MvccSnapshot
+) -> Iterator[bytes | None]:
     yield _encode(head)
     yield from additions
     for start in range(0, len(pin.versions), _VERSIONS_PER_STEP):
@@ -211,7 +239,7 @@ def _encode_large_revision(batch: tuple[KeyVersion, ...]) -> Steps[bytes]:
     return join_steps(chain([start], map(_encode, batch)))
 
 
-_T = TypeVar("_T", KeyVersion, tuple[KeyVersion, ...])
+_T = TypeVar("_T", KeyVersion, tuple[KeyVersion, ...], WriteSession)
 
 
 def _split_by_size(items: Iterable[_T], size_of: Callable[[_T], int]) -> Iterator[list[_T]]:
@@ -229,6 +257,10 @@ def _split_by_size(items: Iterable[_T], size_of: Callable[[_T], int]) -> Iterato
 
 def _record_size(record: KeyVersion) -> int:
     return len(record.framed)
+
+
+def _session_size(session: WriteSession) -> int:
+    return len(session.user) + len(session.response or b"")
 
 
 def _decode_chunks(stream: Iterator[bytes]) -> Steps[LoadedSnapshot]:
@@ -253,6 +285,10 @@ def _decode_chunks(stream: Iterator[bytes]) -> Steps[LoadedSnapshot]:
                 image.auth.restore(auth_records)
             case _LeaseCheckpointsChunk() as decoded:
                 checkpoints = decoded
+            case _SessionTableChunk(table_head):
+                image.sessions = SessionTable(table_head)
+            case _SessionsChunk(sessions):
+                image.sessions.restore(sessions)
         yield
     try:
         image.space.mvcc = yield from Mvcc.load_steps(

@@ -16,11 +16,12 @@ from typing import NamedTuple, Protocol, cast
 
 from google.protobuf.message import Message
 
-from minik8s.store.errors import EtcdError
+from minik8s.store.errors import RESPONSE_FORGOTTEN, EtcdError
 from minik8s.store.state import commands, key_permissions, snapshot, txn
 from minik8s.store.state.alarms import Alarms
 from minik8s.store.state.auth_store import AuthStore
 from minik8s.store.state.lease import Lease
+from minik8s.store.state.sessions import SessionTable, WriteSession
 from minik8s.store.state.snapshot import LoadedSnapshot
 from minik8s.store.state.txn import Keyspace
 from minik8s.store.steps import Steps, finish, in_parts, pause_after
@@ -52,7 +53,7 @@ class StateChangeObserver(Protocol):
 
 
 class StoreStateMachine:
-    """The whole replicated state of the store: keys, leases, members, alarms, users and roles."""
+    """The whole replicated state of the store: keys, leases, members, alarms, users and roles, and sessions."""
 
     def __init__(self) -> None:
         self.space = Keyspace()
@@ -61,6 +62,7 @@ class StoreStateMachine:
         self.cluster_id = 0
         self.alarms = Alarms()
         self.auth = AuthStore()
+        self.sessions = SessionTable()
         self.observers: list[StateChangeObserver] = []
         self.token_observers: list[Callable[[commands.IssuedToken], None]] = []
         self.comparison_observers: list[Callable[[rpc_pb2.StateComparison], None]] = []
@@ -84,6 +86,8 @@ class StoreStateMachine:
             commands.LEASE_CHECKPOINT: self._apply_lease_checkpoint,
             commands.AUTH: self._apply_auth_change,
             commands.ISSUE_TOKEN: self._apply_issue_token,
+            commands.SESSION_TICK: self._apply_session_tick,
+            commands.REFUSAL: self._apply_refusal,
         }
 
     def apply(self, command: bytes) -> ApplyResult | EtcdError:
@@ -96,10 +100,32 @@ class StoreStateMachine:
         if kind == commands.AS_USER:
             user, command = commands.split_name(payload)
             kind, payload = command[:1], command[1:]
+        if kind == commands.WITH_ID:
+            return self._apply_once(user, payload)
+        return self._apply_command(user, kind, payload)
+
+    def _apply_once(self, user: str, payload: bytes) -> Steps[ApplyResult | EtcdError]:
+        write, command = commands.split_write_id(payload)
+        try:
+            self.auth.check_authenticated(user)
+            if session := self.sessions.find_repeat(write, user if self.auth.is_enabled else None):
+                return _first_outcome(session)
+        except EtcdError as error:
+            return error
+        result = yield from self._apply_command(user, command[:1], command[1:])
+        if isinstance(result, EtcdError):
+            self.sessions.record(write, 0, b"", result.kind)
+        else:
+            self.sessions.record(write, result.revision, result.body, None)
+        return result
+
+    def _apply_command(self, user: str, kind: bytes, payload: bytes) -> Steps[ApplyResult | EtcdError]:
         try:
             self.alarms.check_command(kind, payload)
-            if self.auth.is_enabled:
-                body: bytes | Steps[bytes] = self._apply_as_user(user, kind, payload)
+            if kind == commands.OPEN_SESSION:
+                body: bytes | Steps[bytes] = self._open_session(user, payload)
+            elif self.auth.is_enabled:
+                body = self._apply_as_user(user, kind, payload)
             else:
                 body = self._handlers[kind](payload)
             if not isinstance(body, bytes):
@@ -155,6 +181,7 @@ class StoreStateMachine:
         self.space.leases = loaded.space.leases
         self.members, self.cluster_id, self.alarms.raised = loaded.members, loaded.cluster_id, loaded.raised_alarms
         self.auth.restore(loaded.auth.records)
+        self.sessions = loaded.sessions
         for lease_id in ended_lease_ids:
             for observer in self.observers:
                 observer.lease_ended(lease_id)
@@ -218,8 +245,23 @@ class StoreStateMachine:
         return b""
 
     def _apply_auth_change(self, payload: bytes) -> bytes:
-        self.auth.apply_change(*commands.split_name(payload))
+        call, request = commands.split_name(payload)
+        self.auth.apply_change(call, request)
+        if call == "UserDelete":
+            self.sessions.end_sessions_of(rpc_pb2.AuthUserDeleteRequest.FromString(request).name)
         return b""
+
+    def _open_session(self, user: str, payload: bytes) -> bytes:
+        self.auth.check_authenticated(user)
+        self.sessions.open(commands.decode_session_opening(payload), user)
+        return b""
+
+    def _apply_session_tick(self, payload: bytes) -> bytes:
+        self.sessions.tick(commands.decode_ticks(payload))
+        return b""
+
+    def _apply_refusal(self, payload: bytes) -> bytes:
+        raise EtcdError(commands.decode_refusal(payload))
 
     def _apply_issue_token(self, payload: bytes) -> bytes:
         token = commands.decode_issued_token(payload)
@@ -266,6 +308,14 @@ class StoreStateMachine:
         yield from txn.revoke_lease_steps(self.space, lease_id)
         for observer in self.observers:
             observer.lease_ended(lease_id)
+
+
+def _first_outcome(session: WriteSession) -> ApplyResult | EtcdError:
+    if session.error:
+        return EtcdError(session.error)
+    if session.response is None:
+        return EtcdError(RESPONSE_FORGOTTEN)
+    return ApplyResult(session.revision, session.response)
 
 
 def _serialize_message(message: Message) -> bytes:

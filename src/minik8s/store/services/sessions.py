@@ -1,0 +1,91 @@
+"""Opens sessions, and serves the writes that have an id. `state.sessions` decides whether a write is a repeat.
+
+A member refuses some writes before the log, for example at the quota. Such an error would be a wrong answer to a repeat
+of an applied write, and a delayed copy could be applied after it. So the refusal is logged in place of the write.
+"""
+
+import zlib
+from collections.abc import Awaitable, Callable
+
+from minik8s.store import protobuf_encoding
+from minik8s.store.errors import INVALID_AUTH_TOKEN, TOO_MANY_REQUESTS, USER_EMPTY, EtcdError, EtcdErrorKind
+from minik8s.store.raft.life import CallKind
+from minik8s.store.services.callers import CallCredentials, Caller, IdentifiedWrite
+from minik8s.store.services.service import KvWatchLeaseService
+from minik8s.store.state import commands, sessions, snapshot, txn
+from minik8s.store.write_ids import METADATA_KEY, parse_write_id
+from minik8s.wire.etcd import rpc_pb2
+from minik8s.wire.minik8s import sessions_pb2
+
+ROLLBACK_WINDOW_S = 120.0
+"""The first session waits this long after the upgrade of the last member, as earlier releases cannot apply it, and
+`minik8s upgrade` returns to the earlier release of a member that does not become healthy."""
+
+_WORTH_REPEATING = (TOO_MANY_REQUESTS, INVALID_AUTH_TOKEN, USER_EMPTY)
+
+
+class SessionService:
+    """Implements the service minik8s.store.Sessions, and the writes with an id. All methods raise EtcdError."""
+
+    def __init__(self, service: KvWatchLeaseService) -> None:
+        self._service = service
+
+    async def open(self, request: sessions_pb2.OpenSessionRequest, caller: Caller) -> sessions_pb2.OpenSessionResponse:
+        service = self._service
+        config = service.config
+        if not service.machine.sessions.head.incarnation:
+            await service.read_index()
+            self._check_releases()
+        opening = commands.SessionOpening(
+            self._new_id(), self._new_id(), config.sessions_max, config.large_responses_bytes_max
+        )
+        result = await service.propose(commands.open_session_command(opening), caller)
+        return sessions_pb2.OpenSessionResponse(
+            header=service.response_header(result.revision),
+            ID=opening.session_id,
+            TTL=int(sessions.IDLE_TICKS_MAX * sessions.TICK_INTERVAL_S),
+        )
+
+    async def identify(
+        self, request: sessions_pb2.IdentifyStoreRequest, caller: Caller
+    ) -> sessions_pb2.IdentifyStoreResponse:
+        """Return the incarnation of the store. It never changes, so any state that has one is current enough."""
+        service = self._service
+        await service.admit(CallKind.LOCAL_READ)
+        service.auth.check_authenticated(await service.callers.user_of(caller))
+        if not service.machine.sessions.head.incarnation:
+            await self.open(sessions_pb2.OpenSessionRequest(), caller)
+        return sessions_pb2.IdentifyStoreResponse(
+            header=service.response_header(service.mvcc.revision), ID=service.machine.sessions.head.incarnation
+        )
+
+    async def write_once(
+        self, kind: bytes, handler: Callable[[bytes, Caller], Awaitable[bytes]], request: bytes, call: CallCredentials
+    ) -> bytes:
+        """Serve a call that has an id with its usual `handler`, which proposes a command of this `kind`."""
+        session_id, number = parse_write_id(dict(call.metadata)[METADATA_KEY])
+        write = IdentifiedWrite(call, commands.WriteId(session_id, number, zlib.crc32(request, kind[0])))
+        try:
+            return await handler(request, write)
+        except EtcdError as error:
+            if write.is_applied or error.code == "UNAVAILABLE" or error.kind in _WORTH_REPEATING:
+                raise
+            if kind == commands.TXN and txn.is_read_only(protobuf_encoding.decode(rpc_pb2.TxnRequest, request)):
+                raise
+            refusal = commands.refusal_command(error.kind)
+        return await self._service.encode_large_response(await self._service.propose(refusal, write))
+
+    def _check_releases(self) -> None:
+        service = self._service
+        if service.machine.sessions.head.incarnation:
+            return
+        if older := service.members_of_older_releases(snapshot.FORMAT_WITH_SESSIONS):
+            reason = f"sessions need the current release on all members: upgrade {older[0]}"
+        elif service.clock.monotonic_s() < service.saw_release_without_sessions_s + ROLLBACK_WINDOW_S:
+            reason = f"sessions begin {ROLLBACK_WINDOW_S:.0f} s after the upgrade of the last member"
+        else:
+            return
+        raise EtcdError(EtcdErrorKind("UNIMPLEMENTED", f"minik8s store: {reason}"))
+
+    def _new_id(self) -> int:
+        return self._service.rng.getrandbits(62) + 1

@@ -1,0 +1,126 @@
+"""The sessions of clients, by which the store recognizes a repeated write. Part of the replicated state. Pure.
+
+As in §6.3 of Raft's thesis, a client numbers its writes, and the store keeps the outcome of the last one. A write whose
+session is unknown is refused, so the store may forget any session at any time: that costs an answer, and never applies
+a write twice. Time is counted in ticks, which the leader logs. The limits come through the log, too.
+"""
+
+import sys
+from collections import OrderedDict
+from collections.abc import Iterable
+
+import msgspec
+
+from minik8s.store.errors import SESSION_NOT_FOUND, WRITE_ID_REUSED, WRITE_SUPERSEDED, EtcdError, EtcdErrorKind
+from minik8s.store.state.commands import SessionOpening, WriteId
+
+TICK_INTERVAL_S = 60.0
+IDLE_TICKS_MAX = 10
+SMALL_RESPONSE_BYTES = 256
+"""A response up to this size stays as long as its session. Larger ones share `large_responses_bytes_max`."""
+_LARGEST_SHARE = 8  # so that one response does not displace those of all other clients
+
+
+class WriteSession(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A session with the outcome of its last write: an error, or the revision and the fields after the header."""
+
+    id: int
+    user: str
+    used_at_tick: int
+    number: int = 0
+    checksum: int = 0  # of the request
+    revision: int = 0
+    response: bytes | None = b""  # None if it was too large to keep
+    error: EtcdErrorKind | None = None
+
+
+class SessionTableHead(msgspec.Struct, frozen=True, array_like=True):
+    """The state of a SessionTable besides its sessions."""
+
+    incarnation: int = 0  # chosen with the first session, and so anew after a restore
+    ticks: int = 0
+    large_responses_bytes_max: int = 0
+
+
+class SessionTable:
+    """All sessions. The one that was used longest ago is the first, and the first to go."""
+
+    def __init__(self, head: SessionTableHead | None = None) -> None:
+        self.head = head or SessionTableHead()
+        self.large_responses_bytes = 0
+        self._sessions: OrderedDict[int, WriteSession] = OrderedDict()
+        self._large_sizes: OrderedDict[int, int] = OrderedDict()  # by session, in the same order
+
+    def __len__(self) -> int:
+        return len(self._sessions)
+
+    def pin(self) -> list[WriteSession]:
+        """Return the sessions in their order. Later commands do not change them."""
+        return list(self._sessions.values())
+
+    def restore(self, sessions: Iterable[WriteSession]) -> None:
+        """Add the next sessions of a snapshot."""
+        for session in sessions:
+            self._append(session)
+
+    def open(self, opening: SessionOpening, user: str) -> None:
+        """Add a session. One whose id is taken stays as it is."""
+        incarnation = self.head.incarnation or opening.incarnation
+        self.head = SessionTableHead(incarnation, self.head.ticks, opening.large_responses_bytes_max)
+        if opening.session_id not in self._sessions:
+            self._append(WriteSession(opening.session_id, sys.intern(user), self.head.ticks))
+        while len(self._sessions) > opening.sessions_max:
+            self._remove(next(iter(self._sessions)))
+
+    def find_repeat(self, write: WriteId, user: str | None) -> WriteSession | None:
+        """Return the session if `write` is its last one, and None if it is a new one. Raises EtcdError if it is
+        neither. `user` is None while authentication is disabled."""
+        session = self._sessions.get(write.session_id)
+        if session is None or (user is not None and user != session.user):
+            raise EtcdError(SESSION_NOT_FOUND)
+        if write.number > session.number:
+            return None
+        if write.number < session.number:
+            raise EtcdError(WRITE_SUPERSEDED)
+        if write.checksum != session.checksum:
+            raise EtcdError(WRITE_ID_REUSED)
+        return session
+
+    def record(self, write: WriteId, revision: int, response: bytes | None, error: EtcdErrorKind | None) -> None:
+        """Keep the outcome of a new write."""
+        bytes_max = self.head.large_responses_bytes_max
+        if response and len(response) > SMALL_RESPONSE_BYTES and len(response) * _LARGEST_SHARE > bytes_max:
+            response = None
+        session_id, number, checksum = write
+        user = self._remove(session_id).user
+        self._append(WriteSession(session_id, user, self.head.ticks, number, checksum, revision, response, error))
+        while self.large_responses_bytes > bytes_max:
+            oldest_id, size_bytes = self._large_sizes.popitem(last=False)
+            self.large_responses_bytes -= size_bytes
+            self._sessions[oldest_id] = msgspec.structs.replace(self._sessions[oldest_id], response=None)
+
+    def tick(self, ticks_before: int) -> None:
+        """Count a tick, and end the idle sessions. A tick that two leaders have proposed counts once."""
+        if ticks_before != self.head.ticks:
+            return
+        self.head = msgspec.structs.replace(self.head, ticks=ticks_before + 1)
+        for session in self.pin():
+            if self.head.ticks - session.used_at_tick <= IDLE_TICKS_MAX:
+                break
+            self._remove(session.id)
+
+    def end_sessions_of(self, user: str) -> None:
+        """End the sessions of a deleted user, which a later user of that name must not get."""
+        for session in self.pin():
+            if session.user == user:
+                self._remove(session.id)
+
+    def _append(self, session: WriteSession) -> None:
+        self._sessions[session.id] = session
+        if session.response and len(session.response) > SMALL_RESPONSE_BYTES:
+            self._large_sizes[session.id] = len(session.response)
+            self.large_responses_bytes += len(session.response)
+
+    def _remove(self, session_id: int) -> WriteSession:
+        self.large_responses_bytes -= self._large_sizes.pop(session_id, 0)
+        return self._sessions.pop(session_id)
