@@ -5,10 +5,13 @@ import pytest
 
 from minik8s.api.batch_v1 import CRONJOBS, JOBS, Job
 from minik8s.api.core_v1 import EVENTS
+from minik8s.api.errors import StatusError
 from minik8s.control.controllers.workloads.cronjob import SCHEDULED, CronJobController, plan_cronjob
+from minik8s.kit.time.clock import rfc3339
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.controllers.factories import NOW_S, at, cronjob, owned_by
 from tests.control.controllers.running import controllers
+from tests.sim.control.steered import in_virtual_time, settle, steered_controllers
 from tests.waiting import until
 
 HOUR_S = 3600
@@ -167,3 +170,37 @@ async def test_controller_creates_no_catch_up_job_after_a_schedule_change():
         await client.patch(CRONJOBS, "other", {"spec": {"suspend": False}}, namespace="default")
         await until(jobs)
         assert await jobs() == ["other"]
+
+
+@pytest.mark.parametrize(("last_s", "again_s"), [(-70, 50), (-130, 110)], ids=["between two runs", "after a due run"])
+def test_interval_counts_from_the_last_run(last_s, again_s):
+    decided = decide(schedule="@every 2m", status={"lastScheduleTime": at(last_s)}, **LONG_AGO)
+    assert decided.again_s == pytest.approx(again_s, abs=1)
+
+
+@in_virtual_time
+async def test_cronjob_goes_on_after_its_finished_job_has_filled_the_quota():
+    async with steered_controllers(CronJobController) as (client, transport):
+
+        async def jobs():
+            return (await client.list(JOBS)).items
+
+        async def allow_one_job(request):
+            if (request.verb, request.resource) == ("create", "jobs") and await jobs():
+                raise StatusError("Forbidden", "exceeded quota")
+
+        transport.before = allow_one_job
+        job = {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}}}
+        spec = {"schedule": "* * * * *", "failedJobsHistoryLimit": 0, "jobTemplate": {"spec": job}}
+        await client.create(CRONJOBS, {"metadata": {"name": "tick", "namespace": "default"}, "spec": spec})
+        await settle(125)
+        [first] = await jobs()
+        status = (await client.get(CRONJOBS, "tick", namespace="default")).status
+        assert rfc3339(status.lastScheduleTime.timestamp()) == first.metadata.annotations[SCHEDULED]
+
+        conditions = [{"type": name, "status": "True"} for name in ("FailureTarget", "Failed")]
+        failed = {"status": {"conditions": conditions, "startTime": at(0)}}
+        await client.patch(JOBS, first.metadata.name, failed, namespace="default", subresource="status")
+        await settle(30)
+        [second] = await jobs()
+        assert second.metadata.name != first.metadata.name

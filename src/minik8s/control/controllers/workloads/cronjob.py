@@ -42,6 +42,7 @@ class CronJobPlan:
     replace: Sequence[Job] = ()  # to delete before `create` (concurrencyPolicy Replace)
     expired: Sequence[Job] = ()  # finished Jobs beyond the history limits
     status: dict[str, Any] = field(default_factory=dict)
+    status_if_refused: dict[str, Any] = field(default_factory=dict)  # if the Job that is due cannot be started
     events: list[tuple[str, str, str]] = field(default_factory=list)  # type, reason, message
     again_s: float | None = None
 
@@ -62,6 +63,7 @@ def plan_cronjob(cronjob: CronJob, jobs: Sequence[Job], *, now_s: float, changed
     due = _latest_missed_time(
         decided, cronjob, max(filter(None, [last, changed]), default=None), datetime.fromtimestamp(now_s, UTC)
     )
+    decided.status_if_refused = _cronjob_status(cronjob, jobs, active, last)
     if due is not None and active and cronjob.spec.concurrencyPolicy == "Forbid":
         why = "Not starting job because prior execution is running and concurrency policy is Forbid"
         decided.events.append((NORMAL, "JobAlreadyActive", why))
@@ -101,16 +103,25 @@ class CronJobController:
         decided = plan_cronjob(cronjob, jobs, now_s=now_s, changed_s=self._schedule_changed_s(key, cronjob, now_s))
         for type_, reason, message in decided.events:
             self._emit_event(cronjob, type_, reason, message)
-        if not await self._delete_jobs(cronjob, decided.replace, writes):
-            return None
+        status = decided.status_if_refused
+        # As upstream, old Jobs go even if the new one is refused: they may be what fills the quota.
+        with defer_write_errors() as attempt:
+            with attempt():
+                if not await self._delete_jobs(cronjob, decided.replace, writes):
+                    return None
+                status = await self._start_due_job(cronjob, decided, writes)
+            await self._write_status(cronjob, status, writes)
+            # Delete Jobs only after the status has been written: it records their scheduled times.
+            await self._delete_jobs(cronjob, decided.expired, writes)
+        return decided.again_s
+
+    async def _start_due_job(self, cronjob: CronJob, decided: CronJobPlan, writes: Writes) -> dict[str, Any]:
+        """Creates the Job that is due, if there is one. Returns the CronJob's status with it."""
         if decided.create is not None:
             created = await self._create_job(cronjob, decided.create, writes)
             if (owner := controller_of(created)) and owner.uid == cronjob.metadata.uid:
                 decided.status["active"] = [*(decided.status["active"] or ()), _job_reference(created)]
-        await self._write_status(cronjob, decided.status, writes)
-        # Delete Jobs only after the status has been written: it records their scheduled times.
-        await self._delete_jobs(cronjob, decided.expired, writes)
-        return decided.again_s
+        return decided.status
 
     def _schedule_changed_s(self, key: str, cronjob: CronJob, now_s: float) -> float | None:
         """Returns when the CronJob's schedule was last changed; None if no change was seen."""
@@ -171,14 +182,14 @@ def _latest_missed_time(
     schedule = _parse_schedule(actions, cronjob)
     if schedule is None or cronjob.spec.suspend or cronjob.metadata.deletionTimestamp is not None:
         return None
-    following = schedule.after(now)
+    since = last or cronjob.metadata.creationTimestamp or now
+    due = schedule.last(since, now)
+    following = schedule.after(due or since)  # An interval such as `@every 2m` counts from the last run.
     if following is None:
         why = f"invalid schedule: {cronjob.spec.schedule} : it has no times"
         actions.events.append((WARNING, "InvalidSchedule", why))
         return None
     actions.again_s = (following - now).total_seconds() + _LATE_S
-    since = last or cronjob.metadata.creationTimestamp or now
-    due = schedule.last(since, now)
     if due is None:
         return None
     if cronjob.spec.startingDeadlineSeconds is not None:
