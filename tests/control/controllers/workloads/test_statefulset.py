@@ -83,6 +83,21 @@ def test_rolling_update_goes_from_the_highest_ordinal_down_to_the_partition(spec
     assert names(decide(pods, current="old", **spec).delete) == delete
 
 
+@pytest.mark.parametrize(("surplus", "delete"), [({}, ["web-2"]), (GOING, ["web-1"])], ids=["runs", "terminates"])
+def test_parallel_rollout_does_not_wait_until_a_surplus_pod_is_gone(surplus, delete):
+    pods = [one(0, **OLD), one(1, **OLD), one(2, **OLD, **surplus)]
+    assert names(decide(pods, current="old", replicas=2, **PARALLEL).delete) == delete
+
+
+@pytest.mark.parametrize(
+    ("pods", "create"),
+    [([one(1, **OLD), one(2, **UNREADY)], {0: "old"}), ([one(0, **OLD), one(1, **OLD)], {2: "new"})],
+    ids=["below the rollout", "at the rollout"],
+)
+def test_without_rolling_update_settings_a_pod_that_the_rollout_has_not_reached_keeps_its_revision(pods, create):
+    assert decide(pods, current="old", updateStrategy={"type": "RollingUpdate"}).create == create
+
+
 def test_pods_below_the_partition_are_created_from_the_current_revision():
     decided = decide([one(2)], current="old", partition=2, **PARALLEL)
     assert decided.create == {0: "old", 1: "old"}

@@ -239,17 +239,24 @@ def _plan_scale_up(
 def _choose_revisions(
     actions: StatefulSetPlan, statefulset: StatefulSet, start: int, *, current: str, update: str
 ) -> None:
-    """Sets the revision of each new pod. Below the partition of a rolling update, that is the previous one."""
+    """Sets the revision of each new pod. Below the partition of a rolling update, that is the previous one.
+
+    As upstream, a rolling update without settings has its partition at the number of pods that are not updated yet.
+    """
     partition = _update_partition(statefulset)
+    strategy = statefulset.spec.updateStrategy
+    if strategy is not None and strategy.type == "RollingUpdate" and strategy.rollingUpdate is None:
+        partition = actions.status["currentReplicas"] or 0
     actions.create = {number: current if number - start < partition else update for number in actions.create}
 
 
 def _plan_scale_down(actions: StatefulSetPlan, *, ready: Collection[str], is_ordered: bool) -> bool:
-    """Adds surplus pods to delete to the plan, the highest first. Returns whether there are none."""
+    """Adds surplus pods to delete to the plan, the highest first. Returns whether a rolling update may follow."""
     staying = [pod for pod in actions.surplus if not is_terminating(pod)]
     if not is_ordered:
         actions.delete += staying[:BURST]
-    elif staying and len(staying) == len(actions.surplus):
+        return not staying
+    if staying and len(staying) == len(actions.surplus):
         highest, *rest = staying
         # As upstream: a pod that is not ready is deleted only once all pods below it are ready.
         if highest.metadata.name in ready or all(pod.metadata.name in ready for pod in rest):
