@@ -16,6 +16,11 @@ def test_missing_daemon_pod_is_created_and_the_newer_duplicate_is_deleted():
     assert decided.status["currentNumberScheduled"] == 2
 
 
+@pytest.mark.parametrize(("spec", "create"), [({}, []), ({"surge": 1}, ["n0"])], ids=["no surge", "surge"])
+def test_with_surge_a_terminating_pod_gets_its_successor_at_once(spec, create):
+    assert decide(nodes(1), [daemon("going", "n0", deletionTimestamp=at(0))], **spec).create == create
+
+
 OLD = {"revision": "old"}
 
 

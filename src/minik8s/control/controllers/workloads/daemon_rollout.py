@@ -58,15 +58,17 @@ def plan_rolling_update(
 
     On the nodes of `tolerated`, a taint lets pods stay but forbids new ones. Their old pods go without a successor.
     """
-    create = [place.node for place in places if not place.pods]
     strategy = daemonset.spec.updateStrategy
     rolling = strategy.rollingUpdate if strategy else None
     surge = resolve_int_or_percent((rolling and rolling.maxSurge) or 0, len(places), math.ceil)
     delete = [pod for place in places for pod in _surplus_pods(place, surge=surge)]
+    create = [place.node for place in places if not place.pods]
     if strategy is not None and strategy.type == "OnDelete":
         return create, delete
     if surge:
         more, less = _plan_with_surge(places, surge)
+        # As upstream, a pod that terminates does not delay its successor.
+        create = [place.node for place in places if all(map(is_terminating, place.pods))]
         return create + more, delete + less + _pods_without_successor(places, tolerated)
     unavailable = resolve_int_or_percent((rolling and rolling.maxUnavailable) or 1, len(places), math.ceil)
     return create, delete + _plan_without_surge([*places, *tolerated], max(unavailable, 1))
