@@ -73,3 +73,19 @@ async def test_a_toleration_can_be_extended_while_it_runs():
         await client.patch(PODS, "web", {"spec": {"tolerations": tolerations}}, namespace="default")
         assert not await is_evicted_after(client, 135)
         assert await is_evicted_after(client, 10)
+
+
+@in_virtual_time
+async def test_a_pod_that_is_written_all_the_time_is_evicted():
+    async with evicting() as (client, transport):
+
+        async def annotate_first(request):
+            if request.resource == "pods":
+                patch = {"metadata": {"annotations": {"writes": str(len(transport.writes))}}}
+                await client.patch(PODS, "web", patch, namespace="default")
+                await settle(0.1)
+
+        await create_pod(client)
+        transport.before = annotate_first
+        await set_taints(client, "off")
+        assert await is_evicted_after(client, 105)

@@ -85,6 +85,19 @@ class NoExecuteEviction:
         return scheduled
 
     async def _evict(self, victim: Victim[Pod], writes: Writes) -> None:
+        """Evicts a pod. If it has changed meanwhile, only a change of its tolerations saves it."""
+        pod = victim.obj
+
+        async def has_same_tolerations() -> bool:
+            live = await read_again(self._context.client, PODS, pod)
+            return live is not None and not is_terminating(live) and live.spec.tolerations == pod.spec.tolerations
+
+        if not await self._mark_and_delete(victim, writes):
+            for changed in await Victim.confirmed(PODS, [pod], has_same_tolerations, may_change=True):
+                await self._mark_and_delete(changed, writes)
+
+    async def _mark_and_delete(self, victim: Victim[Pod], writes: Writes) -> bool:
+        """Returns False if the precondition has failed."""
         pod = victim.obj
         since = {
             "observedGeneration": pod.metadata.generation or 0,
@@ -97,8 +110,10 @@ class NoExecuteEviction:
                 self._emit_event(pod, f"Marking for deletion Pod {key_of(pod)}")
                 await marked.delete(writes)
         except StatusError as error:
-            if error.reason != "Conflict":  # The change of the pod starts another reconcile.
+            if error.reason != "Conflict":
                 raise
+            return False
+        return True
 
     def _emit_event(self, pod: Pod, message: str) -> None:
         self._context.events.event(pod, NORMAL, "TaintManagerEviction", message, component="taint-eviction-controller")
