@@ -14,7 +14,7 @@ from minik8s.api.pod_phases import has_ended
 from minik8s.control.scheduler.image_locality import NodeImages
 from minik8s.control.scheduler.node_value_cache import NodesWithCachedValues
 from minik8s.control.scheduler.pod_counts import Hosts, PodCounts
-from minik8s.control.scheduler.pod_info import CPU, MEMORY, Amounts, PodInfo, parse_amounts, pod_info
+from minik8s.control.scheduler.pod_info import CPU, EXPECTED, MEMORY, Amounts, PodInfo, parse_amounts, pod_info
 from minik8s.control.scheduler.topology_domain_counts import DomainCountsCache
 from minik8s.kit.data.bounded_cache import BoundedCache
 
@@ -37,6 +37,7 @@ class NodeInfo:
     labels: Mapping[str, str] = field(default_factory=dict)
     allocatable: Amounts = field(default_factory=dict)
     pods: dict[str, PodInfo] = field(default_factory=dict)  # by uid
+    nominated: dict[str, PodInfo] = field(default_factory=dict)  # those of `pods` that wait for room here
     requested: Amounts = field(default_factory=dict)
     scored: Amounts = field(default_factory=lambda: {CPU: 0, MEMORY: 0})
 
@@ -51,6 +52,8 @@ class NodeInfo:
         """Adds a pod to the node and its sums."""
         self.verdicts.clear()
         self.pods[info.uid] = info
+        if info.presence == EXPECTED:
+            self.nominated[info.uid] = info
         _add_amounts(self.requested, info.requests, 1)
         _add_amounts(self.scored, info.scored, 1)
 
@@ -58,6 +61,7 @@ class NodeInfo:
         """Removes a pod from the node and its sums."""
         self.verdicts.clear()
         info = self.pods.pop(uid)
+        self.nominated.pop(uid, None)
         _add_amounts(self.requested, info.requests, -1)
         _add_amounts(self.scored, info.scored, -1)
         return info

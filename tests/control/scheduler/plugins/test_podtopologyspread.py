@@ -4,6 +4,9 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import Service
+from minik8s.control.scheduler.nominations import PodNominator
+from minik8s.control.scheduler.plugins.podtopologyspread import prepare_filter
+from minik8s.control.scheduler.pod_info import pod_info
 from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import decide, decide_on, feasible, node, pod
 
@@ -141,3 +144,21 @@ def test_pods_of_a_service_are_spread_without_a_controller():
     for services, expected in (([], "n1"), ([service], "n3")):
         snapshot = build_snapshot(cluster, running, services=services)
         assert {decide_on(snapshot, pod(labels=WEB), seed).node for seed in range(5)} == {expected}
+
+
+@pytest.mark.parametrize(
+    ("labels", "running", "more", "expected"),
+    [
+        (WEB, [], {}, {"n2", "n3"}),
+        ({"app": "other"}, [], {}, {"n1", "n2", "n3"}),
+        (WEB, web(n2=1, n3=1), {}, {"n1"}),
+        (WEB, web(n2=1, n3=1), {"minDomains": 4}, set()),
+    ],
+    ids=["counts", "is not similar", "raises the minimum", "too few domains"],
+)
+def test_a_nominated_pod_counts_for_its_own_node(labels, running, more, expected):
+    snapshot = build_snapshot(nodes(n1="A", n2="B", n3="C"), running)
+    PodNominator(snapshot).nominate(pod_info(pod("nominated", labels=labels)), "n1")
+    info = pod_info(pod("new", labels=WEB, topologySpreadConstraints=[spread(**more)]))
+    reasons_against = prepare_filter(info, snapshot)
+    assert {each.name for each in snapshot.nodes() if not reasons_against(info, each)} == expected

@@ -82,6 +82,10 @@ class _ConstraintPodSelector(msgspec.Struct, frozen=True):
             return info.owner == self.owner and info.presence == HERE
         return info.namespace == self.namespace and self._matches_labels(info.presence, info.labels)
 
+    def count_nominated(self, node: NodeInfo) -> int:
+        """Returns how many of the pods that are nominated for a node will count once they are bound."""
+        return sum(self.selects_pod(msgspec.structs.replace(info, presence=HERE)) for info in node.nominated.values())
+
     def counts_by_node(self, snapshot: Snapshot) -> Hosts:
         """Returns the number of these pods by node."""
         if self.owner:
@@ -130,15 +134,18 @@ def prepare_filter(info: PodInfo, snapshot: Snapshot, defaults: DefaultConstrain
     rules = []
     for constraint, similar, is_counted in constraints:
         counts = _count_pods_by_domain(constraint, info, snapshot, similar, keys, with_empty=True)
-        least = min(counts.values()) if len(counts) >= constraint.min_domains else 0
-        rules.append((constraint.topology_key, counts, least + constraint.max_skew - is_counted))
+        rules.append((constraint, similar, counts, _global_minimum(constraint, counts), is_counted))
 
     def filter_node(info: PodInfo, node: NodeInfo) -> Sequence[str]:
-        for key, counts, most in rules:
-            value = node.labels.get(key)
+        for constraint, similar, counts, minimum, is_counted in rules:
+            value = node.labels.get(constraint.topology_key)
             if value is None:
                 return _NO_LABEL
-            if counts.get(value, 0) > most:
+            count, least = counts.get(value, 0), minimum
+            if node.nominated:  # As upstream, they count only when their own node is judged.
+                count += similar.count_nominated(node)
+                least = _global_minimum(constraint, counts | {value: count})
+            if count + is_counted - least > constraint.max_skew:
                 return _SKEW
         return ()
 
@@ -240,6 +247,11 @@ def _hard_spread_constraints(
         ]
     siblings = _sibling_pods(info, snapshot) if defaults.required else None
     return [] if siblings is None else [(constraint, siblings, True) for constraint in defaults.required]
+
+
+def _global_minimum(constraint: Constraint, counts: Mapping[str, int]) -> int:
+    """Returns the lowest count of a domain; 0 if there are fewer domains than minDomains."""
+    return min(counts.values()) if len(counts) >= constraint.min_domains else 0
 
 
 def _has_constraints(info: PodInfo) -> bool:
