@@ -2,10 +2,13 @@
 
 import asyncio
 
+import msgspec
+
 from minik8s.api.core_v1 import EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.api.scheduling_v1 import PRIORITYCLASSES
 from tests.control.scheduler.running import scheduling
+from tests.sim.control.steered import in_virtual_time, settle
 from tests.sim.store.virtual_loop import run
 from tests.waiting import until
 
@@ -167,3 +170,35 @@ def test_conditions_have_the_observed_generation_of_the_pod():
             await until(follows)
 
     run(main())
+
+
+class LosesBinding:
+    """A transport whose watches show a pod on a node while it has the label `bound`, as before a restore."""
+
+    def wrap(self, inner):
+        self._inner = inner
+        return self
+
+    def __getattr__(self, name):
+        return getattr(self._inner, name)
+
+    async def watch(self, request):
+        return LosesBinding().wrap(await self._inner.watch(request))
+
+    async def __aiter__(self):
+        async for event in self._inner:
+            document = msgspec.json.decode(event.object)
+            if "bound" in document["metadata"].get("labels", {}):
+                document["spec"]["nodeName"] = "n1"
+            yield msgspec.structs.replace(event, object=msgspec.json.encode(document))
+
+
+@in_virtual_time
+async def test_a_pod_whose_binding_a_restore_has_undone_does_not_block_itself():
+    async with scheduling(through=LosesBinding().wrap) as made:
+        await settle()
+        await made.pod("db", "3", labels={"bound": ""})
+        await settle()
+        assert (await made.get("db")).spec.nodeName is None
+        await made.client.patch(PODS, "db", {"metadata": {"labels": None}}, namespace="default")
+        assert await made.node_of("db") == "n1"

@@ -245,6 +245,10 @@ class Scheduler:
             if concerned:
                 self._queue.on_cluster_change(concerned)
         else:
+            if old is not None and old.spec.nodeName:  # The store was restored to a state without the binding.
+                self._snapshot.delete_pod(uid)
+                self._evicted.discard(uid)
+                self._queue.on_cluster_change(queueing_hints.ROOM)
             self._devices.start_caches_if_needed(new)
             if new.metadata.deletionTimestamp:
                 self._waiting.interrupt(uid)
