@@ -9,6 +9,7 @@ from minik8s.api.core_v1 import NODES, PODS
 from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS, RESOURCESLICES
 from tests.control.apiserver.harness import scenario
 from tests.control.scheduler.running import scheduling
+from tests.sim.control.steered import in_virtual_time, settle
 from tests.waiting import until
 
 DRIVER = "gpu.example.com"
@@ -239,6 +240,27 @@ async def test_device_is_free_again_if_its_pod_is_deleted_before_its_allocation_
         await made.refusal_of("second")
         transport.refuses.set()
         assert await made.node_of("second") == "n1"
+
+
+@in_virtual_time
+async def test_device_stays_in_use_if_another_scheduler_has_allocated_it_to_the_same_claim():
+    transport = RefusesFirstReservationLate()
+    async with scheduling(through=transport.wrap) as made:
+        await gpu_class(made)
+        await offer(made, "n1", "gpu-0")
+        await claim(made, "one")
+        await claim(made, "two")
+        await made.pod("first", resourceClaims=using("one"))
+        await transport.holds.wait()
+        results = [{"request": "gpu", "driver": DRIVER, "pool": "n1", "device": "gpu-0"}]
+        allocated = {"status": {"allocation": {"devices": {"results": results}}}}
+        await made.client.patch(RESOURCECLAIMS, "one", allocated, namespace="default", subresource="status")
+        await made.leave("first")
+        await made.pod("second", resourceClaims=using("two"))
+        await settle()
+        transport.refuses.set()
+        await settle(30)
+        assert (await made.get("second")).spec.nodeName is None
 
 
 GPU = "example.com/gpu"

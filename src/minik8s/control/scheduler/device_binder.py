@@ -206,6 +206,10 @@ class PodDeviceBinder:
         for uid in cycle.unwritten:
             self._pending.discard(uid)
             self._allocated.delete_claim(uid)
+        for claim in cycle.claims:
+            cached = self._claims.get(key_of(claim))
+            if cached and cached.metadata.uid in cycle.unwritten:  # Another scheduler may have allocated it.
+                self._allocated.set_claim(cached.metadata.uid, _allocated_devices(cached))
         cycle.unwritten.clear()
         self._on_change()
 
@@ -399,10 +403,9 @@ class PodDeviceBinder:
 
     def _on_claim_change(self, type_: str, old: ResourceClaim | None, new: ResourceClaim) -> None:
         uid = new.metadata.uid or ""
-        devices = new.status and new.status.allocation and new.status.allocation.devices
         if type_ != "DELETED" and resource_claims.is_allocated(new):
             self._pending.discard(uid)
-            self._allocated.set_claim(uid, (devices and devices.results) or ())
+            self._allocated.set_claim(uid, _allocated_devices(new))
         elif type_ == "DELETED" or uid not in self._pending:
             self._pending.discard(uid)
             self._allocated.delete_claim(uid)
@@ -418,6 +421,11 @@ class PodDeviceBinder:
     def _on_slice_change(self, type_: str, old: object, new: object) -> None:
         self._inventory = None
         self._on_change()
+
+
+def _allocated_devices(claim: ResourceClaim) -> Sequence[Any]:
+    devices = claim.status and claim.status.allocation and claim.status.allocation.devices
+    return (devices and devices.results) or ()
 
 
 def _precondition_metadata(claim: ResourceClaim) -> dict[str, Any]:
