@@ -130,6 +130,11 @@ async def test_admission_waits_briefly_for_the_default_service_account_to_exist(
     [
         ({"serviceAccountName": "default"}, "a mirror pod may not reference service accounts"),
         ({"volumes": [{"name": "v", "secret": {"secretName": "s"}}]}, "a mirror pod may not reference secrets"),
+        ({"imagePullSecrets": [{"name": "s"}]}, "may not reference secrets"),
+        ({"initContainers": [{"envFrom": [{"secretRef": {"name": "s"}}]}]}, "may not reference secrets"),
+        ({"initContainers": [{"env": [{"valueFrom": {"secretKeyRef": {"name": "s"}}}]}]}, "may not reference secrets"),
+        ({"volumes": [{"projected": {"sources": [{"secret": {"name": "s"}}]}}]}, "may not reference secrets"),
+        ({"volumes": [{"csi": {"nodePublishSecretRef": {"name": "s"}}}]}, "may not reference secrets"),
         (
             {"volumes": [{"name": "v", "projected": {"sources": [{"serviceAccountToken": {"path": "t"}}]}}]},
             "a mirror pod may not use ServiceAccountToken volume projections",

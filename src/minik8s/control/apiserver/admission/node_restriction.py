@@ -12,7 +12,7 @@ from minik8s.api import errors
 from minik8s.api.documents import Document
 from minik8s.api.nodes.node_labels import is_forbidden_for_kubelet
 from minik8s.control.apiserver.authz.node import LEASE_NAMESPACE, node_name_of_user
-from minik8s.control.apiserver.authz.node_graph import MIRROR, pod_references
+from minik8s.control.apiserver.authz.node_graph import MIRROR, references_of_any_pod
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.request.authorization import Attributes, Authorizer
 from minik8s.control.apiserver.request.users import User
@@ -308,7 +308,7 @@ async def _admit_mirror_pod(pod: Document, attributes: AdmissionAttributes, node
 def _referenced_kinds(pod: Document) -> Iterator[str]:
     """Yields the kinds of API objects that a mirror pod refers to."""
     spec = pod.get("spec") or {}
-    for plural, _ in pod_references(pod | {"metadata": pod["metadata"] | {"annotations": {}}}):
+    for plural, _ in references_of_any_pod(pod):
         yield "a service account" if plural == "serviceaccounts" else plural
     if spec.get("resourceClaims"):
         yield "resourceclaims"

@@ -10,6 +10,7 @@ from functools import lru_cache
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
+from minik8s.control.apiserver.authz.node_graph import MIRROR, references_of_any_pod
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.rules import mountable_secrets
 
@@ -19,7 +20,6 @@ _VOLUME_PREFIX = "kube-api-access-"
 _EXPIRATION_S = 3607  # As upstream: the odd number marks tokens without a requested lifetime in audit logs.
 _ATTEMPTS = 10
 _RETRY_S = 0.1
-_MIRROR = "kubernetes.io/config.mirror"
 _SUFFIX_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 
 
@@ -56,9 +56,9 @@ class ServiceAccount(AdmissionPlugin):
         spec = document["spec"]
         if spec.get("serviceAccountName"):
             raise attributes.forbidden_error("a mirror pod may not reference service accounts")
+        if any(plural == "secrets" and name for plural, name in references_of_any_pod(document)):
+            raise attributes.forbidden_error("a mirror pod may not reference secrets")
         for volume in spec.get("volumes", ()):
-            if "secret" in volume:
-                raise attributes.forbidden_error("a mirror pod may not reference secrets")
             if any("serviceAccountToken" in source for source in volume.get("projected", {}).get("sources", ())):
                 raise attributes.forbidden_error("a mirror pod may not use ServiceAccountToken volume projections")
 
@@ -126,4 +126,4 @@ def _token_volume_suffix(account: str) -> str:
 
 
 def _is_mirror_pod(pod: Document) -> bool:
-    return _MIRROR in (pod.get("metadata", {}).get("annotations") or {})
+    return MIRROR in (pod.get("metadata", {}).get("annotations") or {})

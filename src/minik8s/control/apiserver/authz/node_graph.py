@@ -123,9 +123,13 @@ class NodeGraph:
 
 
 def pod_references(pod: Document) -> Iterator[_Reference]:
-    """Returns the objects in the pod's namespace that it refers to."""
-    if MIRROR in (pod["metadata"].get("annotations") or {}):
-        return
+    """Returns the objects in the pod's namespace that it refers to, and that its node may therefore read."""
+    if MIRROR not in (pod["metadata"].get("annotations") or {}):
+        yield from references_of_any_pod(pod)
+
+
+def references_of_any_pod(pod: Document) -> Iterator[_Reference]:
+    """Returns the objects in the pod's namespace that it refers to, also if it is a mirror pod."""
     spec = pod.get("spec", {})
     if account := spec.get("serviceAccountName"):
         yield "serviceaccounts", account
