@@ -188,3 +188,13 @@ def requested_size(claim: PersistentVolumeClaim) -> Any:
     """The minimum size that a claim requests."""
     requests = (claim.spec.resources.requests if claim.spec.resources else None) or {}
     return parse(requests.get("storage", "0"))
+
+
+def local_directory_name(volume_name: str, path: str) -> str:
+    """Returns the name of the directory that a volume of LOCAL_DIRECTORY with this `local.path` has among the cluster's
+    volumes; "" if the path is another one.
+
+    A retained volume can be created again under another name. Its directory keeps the first one.
+    """
+    name = path.rstrip("/").rpartition("/")[2]
+    return name if name == volume_name or name.startswith("pvc-") else ""

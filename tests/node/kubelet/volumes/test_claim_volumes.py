@@ -104,6 +104,13 @@ def test_copied_cluster_resolves_provisioned_pv_paths_to_its_own_directory(annot
     assert claim_volumes.volume_rebased_to_data_dir(made, None).spec.local.path == "/old/pvc-1"
 
 
+@pytest.mark.parametrize(("path", "found"), [("/old/pvc-1", "/new/pvc-1"), ("/my/copy", "/my/copy")])
+def test_a_retained_volume_that_is_created_again_under_another_name_keeps_its_directory(path, found):
+    meta = {"annotations": {"pv.kubernetes.io/provisioned-by": "minik8s.io/local-directory"}}
+    made = volume("again", meta=meta, hostPath=None, local={"path": path})
+    assert claim_volumes.volume_rebased_to_data_dir(made, Path("/new")).spec.local.path == found
+
+
 def test_nfs_export_is_mounted_by_the_host_mount_program(place, tmp_path, monkeypatch):
     program = tmp_path / "mount"
     program.write_text(f'#!/bin/sh\necho "$@" >>{tmp_path}/calls\n')

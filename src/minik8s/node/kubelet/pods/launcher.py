@@ -22,6 +22,7 @@ from minik8s.api.core_v1 import (
     Pod,
     Secret,
     Service,
+    Volume,
 )
 from minik8s.api.errors import StatusError
 from minik8s.api.node_v1 import RUNTIMECLASSES
@@ -49,6 +50,7 @@ from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.volumes import claim_volumes, csi_paths, sub_paths, volumes
 from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
 from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume, CsiVolumeMounter
+from minik8s.node.kubelet.volumes.ready_volumes import ReadyVolumes, is_persistent
 from minik8s.node.kubelet.volumes.tokens import TokenManager
 from minik8s.node.kubelet.volumes.used_volumes import without_unused_volumes
 from minik8s.wire.cri.api_pb2 import (
@@ -62,6 +64,7 @@ log = get_logger(__name__)
 
 IMAGE_VOLUME_ERROR = "ImageVolumeMountFailed"
 """The prefix of a runtime's error about an image that cannot be mounted as a volume."""
+_COVERED_FILES = "FilesOutsideVolume"  # the reason of an event
 
 
 class PodLauncher(msgspec.Struct, frozen=True):
@@ -88,6 +91,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
     devices: ResourceClaimPreparer | None = None  # None: claims need no preparation
     plugins: DevicePluginManager | None = None  # None: the node has no device plugins
     runs_as_root: bool = False  # root in containers is root of this machine, not that of a user namespace
+    ready: dict[str, ReadyVolumes] = msgspec.field(default_factory=dict)  # by the pod's uid
 
     def pod_directory(self, uid: str) -> Path:
         """Returns the directory of a pod's volumes."""
@@ -116,21 +120,70 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     async def set_up_volumes(self, pod: Pod, pod_ips: Sequence[str] = (), *, is_refresh: bool = False) -> None:
         """Sets up the pod's volumes, or updates those that are made of API objects. Raises LaunchError."""
-        pod = without_unused_volumes(pod)
+        await self._set_up_each_volume(pod, without_unused_volumes(pod).spec.volumes or [], pod_ips, is_refresh)
+
+    async def ensure_mounted(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> None:
+        """Sets up those volumes of a container that are not mounted now. Raises LaunchError.
+
+        If all are mounted, it needs neither the API server nor a driver.
+        """
+        names = {mount.name for mount in container.volumeMounts or ()}
+        names.update(device.name for device in container.volumeDevices or ())
+        if not (used := [volume for volume in pod.spec.volumes or () if volume.name in names]):
+            return
+        ready = self._ready_volumes(pod.metadata.uid)
+        try:
+            missing = await asyncio.to_thread(ready.missing, used, has_memory_volumes=self.has_memory_volumes)
+        except (volumes.VolumeError, OSError) as error:
+            raise self._report_mount_failure(pod, volumes.VolumeError(error)) from error
+        await self._set_up_each_volume(pod, missing, pod_ips, is_refresh=False)
+
+    def _ready_volumes(self, uid: str) -> ReadyVolumes:
+        if uid not in self.ready:
+            self.ready[uid] = ReadyVolumes(self.pod_directory(uid))
+        return self.ready[uid]
+
+    async def _set_up_each_volume(
+        self, pod: Pod, chosen: Sequence[Volume], pod_ips: Sequence[str], is_refresh: bool
+    ) -> None:
+        """Sets up volumes one by one, so that an error stops no other. Raises the gravest LaunchError."""
+        ready, errors = self._ready_volumes(pod.metadata.uid), []
+        if any(map(is_persistent, chosen)) and not is_refresh:
+            try:
+                for message in await _keep_covered_files(ready, is_in_use=True):
+                    self.events.event(event_reference(pod), WARNING, _COVERED_FILES, message)
+            except OSError as error:
+                raise self._report_mount_failure(pod, volumes.VolumeError(error)) from error
+        for volume in sorted(chosen, key=is_persistent):  # A driver or a server can take minutes to fail.
+            alone = msgspec.structs.replace(pod, spec=msgspec.structs.replace(pod.spec, volumes=[volume]))
+            try:
+                await self._set_up_volume(alone, ready, pod_ips, is_refresh)
+            except LaunchError as error:
+                errors.append(error)
+        if errors:
+            raise min(errors, key=lambda error: (error.verdict is None, error.is_passing))
+
+    async def _set_up_volume(self, pod: Pod, ready: ReadyVolumes, pod_ips: Sequence[str], is_refresh: bool) -> None:
+        """Sets up the only volume of `pod`. Raises LaunchError."""
+        (volume,) = pod.spec.volumes or []
         objects = await self.read_referenced_objects(pod, volumes.referenced_objects(pod))
         tokens = await self._request_volume_tokens(pod)
         behind = await self._read_claimed_volumes(pod)
         await self._set_up_csi_volumes(pod, behind, is_refresh=is_refresh)
         persistent = {name: claim.volume for name, claim in behind.items()}
-        home, addresses = self.pod_directory(pod.metadata.uid or ""), self._field_ref_addresses(pod_ips)
-        try:
+        addresses = self._field_ref_addresses(pod_ips)
+
+        def set_up() -> None:
             # A refresh mounts nothing over files in use: another kubelet may have kept them on disk.
-            memory = self.host if self.has_memory_volumes and not is_refresh else None
-            await asyncio.to_thread(
-                volumes.set_up, home, pod, objects, tokens, addresses, persistent, memory, self.storage_network
-            )
-        except volumes.VolumeError as error:
-            raise self._report_mount_failure(pod, error) from error
+            may_mount = self.has_memory_volumes and (not is_refresh or ready.missing([volume], has_memory_volumes=True))
+            memory = self.host if may_mount else None
+            volumes.set_up(ready.home, pod, objects, tokens, addresses, persistent, memory, self.storage_network)
+            ready.record(volume)
+
+        try:
+            await asyncio.to_thread(set_up)
+        except (volumes.VolumeError, OSError) as error:
+            raise self._report_mount_failure(pod, volumes.VolumeError(error)) from error
 
     async def set_up_cgroup(self, pod: Pod, limits: LinuxContainerResources | None = None) -> None:
         """Creates the pod's cgroup, or changes its limits; by default to those of the pod. Raises LaunchError."""
@@ -197,6 +250,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
         images = await self._pull_image_volumes(pod, container, sandbox)
         if container.volumeMounts and any(container.name == each.name for each in ephemeral_containers(pod)):
             await self.set_up_volumes(pod, pod_ips)  # It may be the first that uses a volume.
+        await self.ensure_mounted(pod, container, pod_ips)  # A pull may have taken minutes.
         try:
             if security.must_not_be_root(pod, container):
                 security.check_run_as_non_root(pod, container, *await self.cri.image_user(image, command))
@@ -338,6 +392,9 @@ class PodLauncher(msgspec.Struct, frozen=True):
         try:
             if self.has_memory_volumes:
                 await asyncio.to_thread(sub_paths.unbind_sub_paths, self.pod_directory(uid))
+            # The worker emits the error as an event, and calls again.
+            if messages := await _keep_covered_files(self._ready_volumes(uid), is_in_use=False):
+                raise LaunchError(_COVERED_FILES, ". ".join(messages), is_passing=True)
             if self.drivers:
                 await self.drivers.release(uid)
         except (CsiDriverError, StatusError, OSError) as error:
@@ -354,6 +411,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
     async def clean_up(self, pod: Pod) -> None:
         """Deletes the pod's volumes, logs and cgroup."""
         self.tokens.forget_pod(pod.metadata.uid or "")
+        self.ready.pop(pod.metadata.uid, None)
         if self.cgroups:
             await asyncio.to_thread(self.cgroups.remove, pod)
         home, logs = self.pod_directory(pod.metadata.uid or ""), cri_configs.log_directory(self.logs_directory, pod)
@@ -361,6 +419,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     async def clean_up_orphan(self, uid: str) -> None:
         """Deletes the volumes, logs and cgroup of a pod that was deleted before this kubelet started."""
+        self.ready.pop(uid, None)
         await asyncio.to_thread(self._delete_orphan, uid)
 
     def _delete_orphan(self, uid: str) -> None:
@@ -540,6 +599,14 @@ class PodLauncher(msgspec.Struct, frozen=True):
             pod_ips=tuple(pod_ips),
             host_ips=self.node_ips,
         )
+
+
+async def _keep_covered_files(ready: ReadyVolumes, *, is_in_use: bool) -> list[str]:
+    """Returns the messages for events about files that were found in mount points. Raises OSError."""
+    messages = await asyncio.to_thread(ready.keep_covered_files, is_in_use=is_in_use) if ready.has_earlier_files else []
+    for message in messages:
+        log.warning("files were found below a mount point", details=message)
+    return messages
 
 
 def _container_command(container: Container) -> ContainerCommand:

@@ -388,6 +388,9 @@ class PodWorker:
         assert view.sandbox is not None
         container = find_container(pod, action.name)
         assert container is not None, f"decide named a container the pod does not have: {action.name}"
+        if action.replaces and (container.volumeMounts or container.volumeDevices):
+            # Waiting for a driver is no restart, so it must not lengthen the back-off.
+            await self._launcher.ensure_mounted(pod, container, self._pod_ips(view))
         self._attempts.record_start(action)
         target_id = ""
         if target_name := target_container_name(pod, action.name):

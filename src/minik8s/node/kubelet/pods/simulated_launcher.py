@@ -48,6 +48,9 @@ class SimulatedLauncher(PodLauncher, frozen=True):
                 message = f'MountVolume.SetUp failed for volume "{volume.name}": {error}'
                 raise self._report_mount_failure(pod, volumes.VolumeError(message)) from error
 
+    async def ensure_mounted(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> None:
+        """Does nothing, as nothing is mounted."""
+
     async def adopt_volumes(self, pod: Pod) -> None:
         """Keeps the volumes of a copied pod attached until they are released. Raises LaunchError and StatusError."""
         if self.attachments and (claimed := await self._read_claimed_volumes(pod)):

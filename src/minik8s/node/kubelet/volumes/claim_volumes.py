@@ -57,7 +57,9 @@ def volume_rebased_to_data_dir(volume: PersistentVolume, local_volumes: Path | N
     is_own = volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == volume_matching.LOCAL_DIRECTORY
     if local_volumes is None or made_of is None or not is_own:
         return volume
-    here = msgspec.structs.replace(made_of, path=str(local_volumes / volume.metadata.name))
+    if not (name := volume_matching.local_directory_name(volume.metadata.name, made_of.path)):
+        return volume
+    here = msgspec.structs.replace(made_of, path=str(local_volumes / name))
     return msgspec.structs.replace(volume, spec=msgspec.structs.replace(volume.spec, local=here))
 
 

@@ -16,13 +16,13 @@ import errno
 import hashlib
 import json
 import os
-import shutil
 from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
 from minik8s.api.volumes.attachments import unique_volume_name
+from minik8s.kit.linux import durable_files, file_trees
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
@@ -76,6 +76,16 @@ def has_published_volumes(home: Path) -> bool:
     return any(home.glob(f"volumes/{PLUGIN}/*/mount")) or any(home.glob(f"volumeDevices/{PLUGIN}/*"))
 
 
+def persistent_mount_paths(home: Path) -> list[Path]:
+    """Returns the paths at which the pod with this directory has CSI volumes that outlive it."""
+    paths = []
+    for file in home.glob(f"volumes/{PLUGIN}/*/{_DATA}"):
+        with suppress(OSError, ValueError, KeyError, TypeError):
+            if json.loads(file.read_bytes())["volumeLifecycleMode"] == "Persistent":
+                paths.append(mount_path(home, file.parent.name))
+    return paths
+
+
 def write_volume_use_record(root: Path, use: PodVolumeUseRecord) -> None:
     """Records a use, and creates the directories that drivers expect. Raises OSError."""
     staging, target = staging_path(root, use), target_path(root, use)
@@ -105,9 +115,11 @@ def remove_staging_path(root: Path, use: PodVolumeUseRecord) -> None:
     _remove_mount_point(staging)
     if use.is_block:
         _remove_mount_point(_volume_devices_directory(root) / "publish" / use.name)
-        shutil.rmtree(_volume_devices_directory(root) / use.name, ignore_errors=True)
+        file_trees.delete_tree(_volume_devices_directory(root) / use.name / "data")
+        with suppress(OSError):
+            (_volume_devices_directory(root) / use.name).rmdir()
         return
-    (staging.parent / _DATA).unlink(missing_ok=True)
+    _delete_record(staging.parent / _DATA)
     _remove_mount_point(staging.parent)
 
 
@@ -117,7 +129,7 @@ def delete_use_record(root: Path, use: PodVolumeUseRecord) -> None:
         device_path(root / "pods" / use.uid, use.name).unlink(missing_ok=True)
         return
     place = target_path(root, use).parent
-    (place / _DATA).unlink(missing_ok=True)
+    _delete_record(place / _DATA)
     _remove_mount_point(place)
 
 
@@ -190,7 +202,13 @@ def _write_atomically(file: Path, document: dict[str, str]) -> None:
     file.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
     scratch = file.with_suffix(".tmp")
     scratch.write_text(json.dumps(document))
+    durable_files.sync_path(scratch)
     scratch.replace(file)
+
+
+def _delete_record(file: Path) -> None:
+    file.with_suffix(".tmp").unlink(missing_ok=True)  # of a kubelet that was killed
+    file.unlink(missing_ok=True)
 
 
 def _remove_mount_point(place: Path) -> None:

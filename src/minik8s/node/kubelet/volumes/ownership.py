@@ -8,6 +8,8 @@ import stat
 from contextlib import suppress
 from pathlib import Path
 
+from minik8s.kit.linux.tree_walk import walk_tree
+
 _FILE, _DIRECTORY = 0o660, stat.S_ISGID | 0o770
 
 
@@ -20,14 +22,10 @@ def change_group_recursively(root: Path, group: int, *, only_if_root_differs: bo
     if only_if_root_differs and _has_group_ownership(root, group):
         return
     # Containers of other pods may replace names by links meanwhile, so files are changed through their descriptors.
-    for _, _, files, directory in os.fwalk(root, topdown=False):
-        for name in (*files, "."):
-            with suppress(FileNotFoundError):
-                descriptor = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=directory)
-                try:
-                    _set_group_ownership(descriptor, group)
-                finally:
-                    os.close(descriptor)
+    for entry in walk_tree(root):
+        with suppress(FileNotFoundError):
+            _set_group_ownership(entry.handle, entry.status, group)
+    _set_group_ownership(root, root.stat(), group)
 
 
 def _has_group_ownership(place: Path, group: int) -> bool:
@@ -35,12 +33,11 @@ def _has_group_ownership(place: Path, group: int) -> bool:
     return state.st_gid == group and state.st_mode & _DIRECTORY == _DIRECTORY
 
 
-def _set_group_ownership(descriptor: int, group: int) -> None:
-    state, place = os.fstat(descriptor), f"/proc/self/fd/{descriptor}"
+def _set_group_ownership(place: Path, state: os.stat_result, group: int) -> None:
     if state.st_gid != group:
         os.chown(place, -1, group)  # Of a link, this changes the link itself.
     if stat.S_ISLNK(state.st_mode):
         return  # Its target may be outside of the volume.
     mode = state.st_mode | (_DIRECTORY if stat.S_ISDIR(state.st_mode) else _FILE)
     if mode != state.st_mode:
-        os.chmod(place, stat.S_IMODE(mode))  # noqa: PTH101
+        place.chmod(stat.S_IMODE(mode))

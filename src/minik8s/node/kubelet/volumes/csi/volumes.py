@@ -44,7 +44,7 @@ from minik8s.kit.time.clock import Clock, timestamp
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.volumes import csi_paths as places
-from minik8s.node.kubelet.volumes import ownership
+from minik8s.node.kubelet.volumes import mount_points, ownership
 from minik8s.node.kubelet.volumes.csi import sources, volume_expansion
 from minik8s.node.kubelet.volumes.csi.attachments import AttachmentTracker
 from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
@@ -120,6 +120,7 @@ class CsiVolumeMounter:
         self._refused_growth: set[str] = set()  # unique names of volumes that their drivers have refused to expand
         # volumes published since this kubelet started, with their names in /stats/summary
         self._published: dict[PodVolumeUseRecord, dict[str, Any]] = {}
+        self._mounted: set[Path] = set()  # the staging and target paths at which drivers have mounted something
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._unattachable: set[str] = set()  # unique names of volumes whose drivers need no attachment
         self.attachments = AttachmentTracker(client, node_name, clock, self._uses_needing_attachment)
@@ -158,6 +159,8 @@ class CsiVolumeMounter:
                 async with self._volume_lock(source.use):
                     about = await self._get_csi_driver(source.use.driver)
                     await self._record_attachability(source.use, about)
+                    if await self._has_lost_mount(places.target_path(self._root, source.use)):
+                        self._published.pop(source.use, None)
                     is_there = source.use in self._published
                     if not is_there or (is_refresh and about and about.spec.requiresRepublish):
                         if SELINUX.exists() and (label := sources.selinux_label(pod, volume.name, source, about)):
@@ -173,13 +176,18 @@ class CsiVolumeMounter:
     async def release(self, uid: str) -> None:
         """Unmounts a pod's volumes, after its containers were removed. Raises CsiDriverError or StatusError."""
         mine = [use for use in self._uses if use.uid == uid]
+        errors = []
         for use in mine:
             try:
                 async with self._volume_lock(use):
                     await self._release_volume(use)
+            except CsiDriverError as error:
+                errors.append(error)
             except (DriverNotRegistered, OSError) as error:
-                raise CsiDriverError("UnmountVolume.TearDown", use.name, error, is_passing=True) from error
+                errors.append(CsiDriverError("UnmountVolume.TearDown", use.name, error, is_passing=True))
         await self.attachments.report_unused_volumes()
+        if errors:  # The other volumes are free for their next pods.
+            raise errors[0]
 
     async def unstage_unused(self) -> bool:
         """Unstages the volumes that no pod uses any more. Returns whether none is left."""
@@ -262,7 +270,8 @@ class CsiVolumeMounter:
         staging = ""
         if not use.is_inline and _Can.STAGE_UNSTAGE_VOLUME in _driver_capabilities(can):
             staging = str(places.staging_path(self._root, use))
-        if staging and not any(other.unique_name == use.unique_name for other in self._published):
+        is_staged = any(other.unique_name == use.unique_name for other in self._published)
+        if staging and (not is_staged or await self._has_lost_mount(Path(staging))):
             staged = csi.NodeStageVolumeRequest(
                 volume_id=use.handle,
                 publish_context=context,
@@ -277,6 +286,7 @@ class CsiVolumeMounter:
                 if not error.is_passing:
                     await self._forget_never_staged_volume(use)
                 raise
+            await self._remember_mount(Path(staging))
         parameters = await self._volume_context_and_secrets(pod, source, about)
         target = places.target_path(self._root, use)
         published = csi.NodePublishVolumeRequest(
@@ -293,6 +303,15 @@ class CsiVolumeMounter:
         if group is not None and not is_group_drivers and sources.should_apply_fs_group(source, about):
             is_lazy = security is not None and security.fsGroupChangePolicy == "OnRootMismatch"
             await asyncio.to_thread(ownership.change_group_recursively, target, group, only_if_root_differs=is_lazy)
+        await self._remember_mount(target)
+
+    async def _remember_mount(self, path: Path) -> None:
+        """Notes whether a driver has mounted something at a path. It may also have made a link, or written files."""
+        if await asyncio.to_thread(mount_points.is_mount_point, path):
+            self._mounted.add(path)
+
+    async def _has_lost_mount(self, path: Path) -> bool:
+        return path in self._mounted and not await asyncio.to_thread(mount_points.is_mount_point, path)
 
     async def _wait_for_attachment(self, use: PodVolumeUseRecord, about: CSIDriver | None) -> Mapping[str, str]:
         """Returns the publish context of a volume, once it is attached. Raises CsiDriverError or StatusError."""
@@ -324,6 +343,7 @@ class CsiVolumeMounter:
         plugin = self._driver_connection(use)
         self._published.pop(use, None)
         target = str(places.target_path(self._root, use))
+        self._mounted.discard(Path(target))
         await _call_driver(plugin, use, csi.NodeUnpublishVolumeRequest(volume_id=use.handle, target_path=target))
         await asyncio.to_thread(places.remove_target_path, self._root, use)
         await asyncio.to_thread(places.delete_use_record, self._root, use)
@@ -353,6 +373,7 @@ class CsiVolumeMounter:
             self._may_be_staged.add(use.unique_name)
         else:
             del self._staged[use.unique_name]
+            self._mounted.discard(places.staging_path(self._root, use))
             self._may_be_staged.discard(use.unique_name)
             self._unattachable.discard(use.unique_name)
 

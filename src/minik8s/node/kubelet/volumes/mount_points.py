@@ -1,0 +1,76 @@
+"""Tells whether a volume is mounted now, and keeps the files that were written to its mount point while it was not.
+
+A mount can end while its directory stays: at a reboot, or when the cluster is stopped. All functions block.
+"""
+
+import ctypes
+import os
+import re
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import mkdtemp
+
+from minik8s.kit.linux import durable_files
+from minik8s.kit.linux.system_calls import call_libc
+
+RECOVERED = "recovered"
+"""The directory in the kubelet's root that has the files which were found below mount points."""
+
+_OPEN_TREE, _OPEN_TREE_CLONE, _AT_FDCWD = 428, 1, -100
+
+
+def is_mount_point(path: Path) -> bool:
+    """Returns whether a mount begins at `path`, or at the end of its links. That can be a bind mount, too."""
+    try:
+        place = path.resolve()
+        return _mount_id(place) != _mount_id(place.parent)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+
+
+def keep_covered_files(root: Path, mount_point: Path, name: str) -> Path | None:
+    """Moves the files of the directory `mount_point` itself, not those of a volume that is mounted there.
+
+    Returns the new directory below the kubelet's `root`, whose name begins with `name`; None if there are no files.
+    Raises OSError.
+    """
+    if mount_point.is_symlink():
+        return None
+    with _without_mounts(root, mount_point) as plain_root:
+        covered = plain_root / mount_point.relative_to(root) if plain_root else None
+        if plain_root is None or covered is None or not covered.is_dir() or not any(covered.iterdir()):
+            return None
+        (plain_root / RECOVERED).mkdir(exist_ok=True, mode=0o700)
+        kept = Path(mkdtemp(prefix=f"{name}-", dir=plain_root / RECOVERED))
+        for entry in list(covered.iterdir()):
+            shutil.move(entry, kept)
+        durable_files.sync_path(kept)
+        return root / RECOVERED / kept.name
+
+
+@contextmanager
+def _without_mounts(root: Path, mount_point: Path) -> Iterator[Path | None]:
+    """Yields a path to `root` below which nothing covers `mount_point`; None if this process cannot have one."""
+    if not is_mount_point(mount_point):
+        yield root
+        return
+    flags = ctypes.c_long(_OPEN_TREE_CLONE | os.O_CLOEXEC)
+    try:
+        descriptor = call_libc("syscall", ctypes.c_long(_OPEN_TREE), ctypes.c_long(_AT_FDCWD), os.fsencode(root), flags)
+    except OSError:
+        yield None
+        return
+    try:
+        yield Path(f"/proc/self/fd/{descriptor}")
+    finally:
+        os.close(descriptor)
+
+
+def _mount_id(path: Path) -> list[str]:
+    descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
+    try:
+        return re.findall(r"^mnt_id:.*", Path(f"/proc/self/fdinfo/{descriptor}").read_text(), re.MULTILINE)
+    finally:
+        os.close(descriptor)
