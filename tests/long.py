@@ -40,6 +40,7 @@ LONG = (
     "tests/testing/test_snapshots.py",
     # Random and extreme input.
     "tests/security/test_fuzz.py",
+    "tests/cluster/backups/test_volumes.py",
     "tests/node/ingress/test_fuzzing.py",
     "tests/control/apiserver/cel/test_limits.py",
     "tests/conformance/kubectl/test_limits.py",

@@ -1,25 +1,35 @@
 """A backup has all that a cluster is, and is there whole or not at all."""
 
 import asyncio
+import json
+import os
 import resource
 import stat
+import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
 import pytest
 
+from minik8s.api.documents import Document
+from minik8s.api.volumes.volume_matching import LOCAL_DIRECTORY, LOCAL_DISKS
 from minik8s.cluster.backups import backup
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster, restored_cluster_record
+from minik8s.cluster.backups.volumes import VolumesError
 from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, RemoteStoreMember, load_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.store.backups import restore_member_data
 from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.cluster.backups.test_restore_notes import volume
 from tests.cluster.factories import wanted
 from tests.store.serving import serving
 
+ERRORS: list[Exception] = []  # They keep their frames alive, as an error does that ends a command.
 
-def saved(directory: Path, *files: Path, kept: int = 0) -> list[str]:
+
+def saved(directory: Path, *files: Path, kept: int = 0, volumes: Sequence[Document] = ()) -> list[str]:
     """Save a cluster whose store has `kept` keys in each of the files; what was said."""
     cluster = resolve_settings(directory / "a", wanted(stores=1, engine="fake"))
     certificates = ClusterCertificates(cluster, directory / "a/pki")
@@ -30,15 +40,24 @@ def saved(directory: Path, *files: Path, kept: int = 0) -> list[str]:
         async with serving(certificates.store_member_identity("store-0")) as (store, address):
             for number in range(kept):
                 await store.put(rpc.PutRequest(key=b"/registry/minions/%d" % number).SerializeToString())
+            for each in volumes:
+                key = f"/registry/persistentvolumes/{each['metadata']['name']}".encode()
+                await store.put(rpc.PutRequest(key=key, value=json.dumps(each).encode()).SerializeToString())
             ports = cluster.ports | {"store-0/client": int(address.rpartition(":")[2])}
-            here = msgspec.structs.replace(cluster, ports=ports)
+            here = msgspec.structs.replace(cluster, ports=ports, engine="process" if volumes else "fake")
             for file in files:
                 try:
                     done = await asyncio.to_thread(
-                        backup.save_backup, here, directory / "a", file, restore_member_data.check_backup
+                        backup.save_backup,
+                        here,
+                        directory / "a",
+                        file,
+                        restore_member_data.check_backup,
+                        has_volumes=bool(volumes),
                     )
-                    reported.append(str(done))
-                except ClusterError as error:
+                    reported.append(" ".join([str(done), *done.foreign_claims]))
+                except (ClusterError, VolumesError) as error:
+                    ERRORS.append(error)
                     reported.append(str(error))
 
     asyncio.run(main())
@@ -75,6 +94,49 @@ def test_a_full_disk_leaves_the_last_backup_and_no_other_file(tmp_path):
     assert said == f"cannot write {file}: File too large"
     assert [path.name for path in file.parent.iterdir()] == ["a.backup"]
     assert file.read_bytes() == before
+
+
+def test_a_backup_that_fails_closes_its_stream_from_the_store(tmp_path, monkeypatch):
+    streams = []
+
+    def endless(url, identity):
+        streams.append(os.urandom(1 << 16) for _ in range(1 << 20))
+        return streams[-1]
+
+    monkeypatch.setattr(backup.store_members, "stream_snapshot", endless)
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, limits[1]))
+    try:
+        (said,) = saved(tmp_path, tmp_path / "a.backup")
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+    assert "File too large" in said
+    assert next(streams[0], None) is None  # Python could not end with an open one.
+
+
+@pytest.mark.usefixtures("sbin_in_path")
+def test_a_backup_has_the_data_of_each_bound_claim_or_names_it(tmp_path):
+    file = tmp_path / "a.backup"
+    saved(tmp_path)
+    claims = [volume("files", LOCAL_DIRECTORY), volume("disk", LOCAL_DISKS), volume("remote", "nfs.example.com")]
+    (tmp_path / "a/volumes").symlink_to(tmp_path / "large")
+    (said,) = saved(tmp_path, file, volumes=claims)
+    assert "their data is missing: shop/disk, shop/files." in said
+    assert not file.exists()
+
+    for place in ("large/files/rows", "a/disks/volumes/disk/disk"):
+        (tmp_path / place).parent.mkdir(parents=True)
+        (tmp_path / place).write_text("row")
+    (said,) = saved(tmp_path, file, volumes=claims)
+    assert "keys, volumes, " in said and said.endswith("MB shop/remote")
+    restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
+    assert [(tmp_path / "b" / place).read_text() for place in ("volumes/files/rows", "disks/volumes/disk/disk")] == [
+        "row"
+    ] * 2
+
+    subprocess.run(["mkdir", "-p", f"{'c' * 200}/" * 19], cwd=tmp_path / "large/files", check=True)
+    (said,) = saved(tmp_path, file, volumes=claims)
+    assert said.startswith("cannot save the claim shop/files: ")
 
 
 def test_restore_on_a_full_disk_leaves_no_partial_cluster(tmp_path):

@@ -2,12 +2,14 @@
 
 import io
 import os
+import subprocess
 import tarfile
 
 import pytest
 
 from minik8s.cluster.backups import volumes
 from minik8s.cluster.backups.volumes import VolumesError
+from minik8s.kit.linux.file_trees import delete_tree_or_raise
 
 
 def test_files_come_back_with_their_modes_links_and_times(tmp_path):
@@ -28,6 +30,84 @@ def test_files_come_back_with_their_modes_links_and_times(tmp_path):
     assert (two / "data").read_bytes() == b"x" * 100_000
     assert ((two / "data").stat().st_mtime, (two / "data").stat().st_nlink) == (5, 2)
     assert str((two / "link").readlink()) == "/etc/passwd"
+
+
+def restored(tmp_path, pieces=None):
+    pieces = pieces or volumes.stream_volume_archive(tmp_path / "volumes")
+    volumes.restore_volumes(io.BytesIO(b"".join(pieces)), tmp_path / "restored")
+    return tmp_path / "restored"
+
+
+def test_links_to_moved_volumes_are_followed_and_links_within_a_volume_are_not(tmp_path):
+    for place in ("large/pvc-1", "larger/data"):
+        (tmp_path / place).mkdir(parents=True)
+        (tmp_path / place / "rows").write_text(place)
+    (tmp_path / "volumes").symlink_to("large")
+    (tmp_path / "large/pvc-2").symlink_to(tmp_path / "larger/data")
+    (tmp_path / "large/pvc-1/other").symlink_to(tmp_path / "larger/data")
+    root = restored(tmp_path)
+    assert [(root / name / "rows").read_text() for name in ("pvc-1", "pvc-2")] == ["large/pvc-1", "larger/data"]
+    assert [(root / name).is_symlink() for name in ("pvc-2", "pvc-1/other")] == [False, True]
+
+
+def test_extended_attributes_come_back(tmp_path):
+    one = tmp_path / "volumes/pvc-1"
+    one.mkdir(parents=True)
+    (one / "sparse").touch()
+    os.truncate(one / "sparse", 1 << 20)
+    (one / "plain").write_text("x")
+    attributes = {"user.binary": b"\0\xff\n", "user.a=b%3D": b"text", "user.empty": b""}
+    for place in (one, one / "sparse", one / "plain"):
+        for name, value in attributes.items():
+            os.setxattr(place, name, value)
+    (one / "plain").chmod(0o400)
+    two = restored(tmp_path) / "pvc-1"
+    for place in (two, two / "sparse", two / "plain"):
+        assert {
+            name: os.getxattr(place, name) for name in os.listxattr(place) if name.startswith("user.")
+        } == attributes
+
+
+def test_a_refused_attribute_is_reported_and_the_file_is_restored(tmp_path, capsys):
+    file = entry("file")
+    file.pax_headers = {"SCHILY.xattr.unknown.name": "x"}
+    volumes.restore_volumes(packed(file), tmp_path / "restored")
+    assert (tmp_path / "restored/file").exists()
+    assert "warning: not all extended attributes were restored, such as 'unknown.name'" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("later", ["pvc-1/z", "pvc-2"])
+def test_a_file_with_the_inode_number_of_a_saved_one_keeps_its_own_content(tmp_path, later):
+    first, second = tmp_path / "volumes/pvc-1", tmp_path / "volumes" / later
+    for place in (first, second):
+        place.mkdir(parents=True)
+    (first / "a").write_text("old")
+    (first / "b").hardlink_to(first / "a")
+    (first / "large").write_bytes(b"x" * (8 << 20))
+    pieces = volumes.stream_volume_archive(tmp_path / "volumes")
+    start = next(pieces)  # The process has read `a` and `b`, and waits within `large`.
+    for old, new in (("a", "c"), ("b", "d")):  # A rename gives the number to another name on every file system.
+        (first / old).rename(second / new)
+    (second / "c").write_text("new")
+    root = restored(tmp_path, [start, *pieces])
+    assert [(root / place).read_text() for place in ("pvc-1/a", f"{later}/c", f"{later}/d")] == ["old", "new", "new"]
+
+
+@pytest.mark.slow
+def test_a_deep_tree_is_saved_and_one_that_could_not_be_restored_is_refused(tmp_path):
+    one = tmp_path / "volumes/pvc-1"
+    one.mkdir(parents=True)
+    try:
+        subprocess.run(["mkdir", "-p", "d/" * 1100], cwd=one, check=True)
+        archive = io.BytesIO(b"".join(volumes.stream_volume_archive(tmp_path / "volumes")))
+        with tarfile.open(fileobj=archive) as saved:
+            assert len(saved.getnames()) == 1101
+        subprocess.run(["mkdir", "-p", f"{'c' * 200}/" * 19], cwd=one, check=True)
+        with pytest.raises(VolumesError, match="could not be restored") as raised:
+            list(volumes.stream_volume_archive(tmp_path / "volumes"))
+        assert raised.value.path.is_relative_to(one)
+    finally:
+        delete_tree_or_raise(one)
 
 
 def packed(*entries):
@@ -52,6 +132,7 @@ def entry(name: str, type_: bytes = tarfile.REGTYPE, link: str = "") -> tarfile.
         ([entry("a/../..", tarfile.DIRTYPE)], "outside"),
         ([entry("/outside")], "outside"),
         ([entry("link", tarfile.SYMTYPE, ".."), entry("link/outside")], "outside"),
+        ([entry("link", tarfile.SYMTYPE, "../outside"), entry("link")], "outside"),
         ([entry("same", tarfile.LNKTYPE, "../outside")], "outside"),
     ],
 )

@@ -2,25 +2,29 @@
 
     about, record, keys, store[, volumes, disks] ─▶ FILE.part ─▶ verified completely ─▶ FILE
 
-So FILE is always complete. Its mode is 0600, as it gives full access to the cluster.
+So FILE is always complete, and has the volume of each claim that was bound meanwhile. Its mode is 0600, as it
+gives full access to the cluster.
 """
 
 import os
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable
+from contextlib import closing
 from datetime import UTC, datetime
 from importlib import metadata
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import BinaryIO
 
 import msgspec
 
 from minik8s.cluster.backups import contents, volumes
 from minik8s.cluster.backups.archive import ArchiveError, ArchiveWriter
+from minik8s.cluster.backups.bound_claims import BoundClaim, join_claim_names, read_bound_claims
 from minik8s.cluster.backups.contents import BackupMetadata
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
 from minik8s.cluster.directory.cluster import RECORD, Cluster, ClusterError
+from minik8s.kit.linux import durable_files
 from minik8s.kit.time.clock import SystemClock, rfc3339
 
 SUFFIX = ".backup"
@@ -38,9 +42,13 @@ class BackupSummary(msgspec.Struct, frozen=True, kw_only=True):
     keys: int
     has_volumes: bool
     size_bytes: int
+    volume_paths: frozenset[PurePosixPath] = frozenset()  # of the saved volumes, below the cluster's folder
+    foreign_claims: frozenset[str] = frozenset()  # bound, but their data is not in the folder; only known when saving
 
     def __str__(self) -> str:
         more = ", volumes" if self.has_volumes else ""
+        if self.has_volumes and not self.volume_paths:
+            more += " (none found)"
         size = f"{self.size_bytes / 1e6:.1f} MB"
         return f"cluster {self.cluster} as of {self.made}: revision {self.revision}, {self.keys} keys{more}, {size}"
 
@@ -52,19 +60,31 @@ def save_backup(
     if cluster.store:
         raise ClusterError(f"cluster {cluster.name} uses an external store: back it up with the tools of that store")
     part = file.with_name(f"{file.name}.part")
+    claims = read_bound_claims(cluster, directory, _store_urls(cluster)) if has_volumes else set()
     try:
         part.unlink(missing_ok=True)
         with os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as target:
             writer = ArchiveWriter(target, passphrase)
-            for name, pieces in _backup_archive_entries(cluster, directory, has_volumes=has_volumes):
-                writer.add_entry(name, pieces)
+            _write_entries(writer, cluster, directory)
+            if has_volumes:
+                _write_volumes(writer, directory, part.parent)
             writer.write_end_marker()
             target.flush()
             os.fsync(target.fileno())
         summary = verify_backup(part, check, passphrase)
+        if claims:  # A claim that was deleted meanwhile needs no data.
+            summary = _compare_with_claims(
+                summary, claims & read_bound_claims(cluster, directory, _store_urls(cluster))
+            )
         part.replace(file)
+        durable_files.sync_path(file.parent)
     except OSError as error:
         raise ClusterError(f"cannot write {file}: {error.strerror or error}") from error
+    except volumes.VolumesError as error:
+        path = error.path or Path()
+        if names := [claim.name for claim in claims if claim.data and path.is_relative_to(directory / claim.data)]:
+            raise volumes.VolumesError(f"cannot save the claim {join_claim_names(names)}: {error}", path) from error
+        raise
     finally:
         part.unlink(missing_ok=True)
     return summary
@@ -72,23 +92,34 @@ def save_backup(
 
 def verify_backup(file: Path, check: Check, passphrase: str = "") -> BackupSummary:
     """Read and check a whole backup. Raises ArchiveError, OSError."""
-    results: dict[str, tuple[int, int]] = {}
+    revision = keys = 0
+    names = set()
+    volume_paths: set[PurePosixPath] = set()
     with file.open("rb") as source:
         read = contents.read_backup_contents(source, passphrase)
         for name, part in read.parts:
+            names.add(name)
             try:
-                results[name] = check(part) if name == contents.STORE else (0, 0)
+                if name == contents.STORE:
+                    revision, keys = check(part)
+                elif name == contents.VOLUMES:
+                    volume_paths.update("volumes" / path for path in volumes.saved_paths(part))
+                elif name == contents.DISKS:
+                    volume_paths.update("disks" / path.parent for path in volumes.saved_paths(part) if path.parent.name)
             except ValueError as error:
-                raise ArchiveError(f"the store in the backup cannot be read: {error}") from error
+                what = "store" if name == contents.STORE else "volumes"
+                raise ArchiveError(f"the {what} in the backup cannot be read: {error}") from error
         size_bytes = os.fstat(source.fileno()).st_size
-    revision, keys = results[contents.STORE]
+    if contents.STORE not in names:
+        raise ArchiveError("the backup has no store")
     return BackupSummary(
         cluster=read.cluster.name,
         made=read.about.made,
         revision=revision,
         keys=keys,
-        has_volumes=contents.VOLUMES in results,
+        has_volumes=contents.VOLUMES in names,
         size_bytes=size_bytes,
+        volume_paths=frozenset(volume_paths),
     )
 
 
@@ -103,20 +134,47 @@ def backups_to_delete(names: Iterable[str], cluster: str, keep: int) -> list[str
     return sorted(name for name in names if pattern.fullmatch(name))[:-keep]
 
 
-def _backup_archive_entries(
-    cluster: Cluster, directory: Path, *, has_volumes: bool
-) -> Iterator[tuple[str, Iterable[bytes]]]:
+def _compare_with_claims(summary: BackupSummary, claims: set[BoundClaim]) -> BackupSummary:
+    """Return the summary with the claims that a backup cannot include. Raises ClusterError if it lacks another one."""
+    missing = {claim.name: claim.data for claim in claims if claim.data and claim.data not in summary.volume_paths}
+    if missing:
+        raise ClusterError(
+            f"cannot save these claims, because their data is missing: {join_claim_names(missing)}. The first one "
+            f"should be at {missing[min(missing)]} in the cluster's folder. Bring the data back, or delete the claims"
+        )
+    return msgspec.structs.replace(summary, foreign_claims=frozenset(claim.name for claim in claims if not claim.data))
+
+
+def _store_urls(cluster: Cluster) -> list[str]:
+    return [*cluster.store_urls, *(place.client for place in cluster.others.values())]
+
+
+def _write_entries(writer: ArchiveWriter, cluster: Cluster, directory: Path) -> None:
     now = datetime.fromtimestamp(SystemClock().now_s(), UTC)
     about = BackupMetadata(made=rfc3339(now.timestamp()), release=metadata.version("minik8s"))
-    yield contents.ABOUT, [msgspec.json.encode(about)]
-    yield RECORD, [msgspec.json.encode(cluster)]
+    writer.add_entry(contents.ABOUT, [msgspec.json.encode(about)])
+    writer.add_entry(RECORD, [msgspec.json.encode(cluster)])
     pki = directory / "pki"
     for name in AUTHORITIES:
-        yield f"{contents.KEYS}{name}", [(pki / name).read_bytes()]
+        writer.add_entry(f"{contents.KEYS}{name}", [(pki / name).read_bytes()])
     identity = ClusterCertificates(cluster, pki).store_client_identity()
-    urls = [*cluster.store_urls, *(place.client for place in cluster.others.values())]
-    yield contents.STORE, store_members.stream_snapshot(store_members.up_to_date_member_url(urls, identity), identity)
-    if has_volumes:
-        yield contents.VOLUMES, volumes.stream_volume_archive(directory / "volumes")
-        if (directory / "disks").exists():
-            yield contents.DISKS, volumes.stream_volume_archive(directory / "disks", are_disks=True)
+    url = store_members.up_to_date_member_url(_store_urls(cluster), identity)
+    # A stream that is still open when Python ends would wait forever for a thread of gRPC.
+    with closing(store_members.stream_snapshot(url, identity)) as pieces:
+        writer.add_entry(contents.STORE, pieces)
+
+
+def _write_volumes(writer: ArchiveWriter, directory: Path, target_directory: Path) -> None:
+    for name, root in ((contents.VOLUMES, directory / "volumes"), (contents.DISKS, directory / "disks")):
+        if name == contents.VOLUMES or root.exists():
+            with closing(volumes.stream_volume_archive(root, are_disks=name == contents.DISKS)) as pieces:
+                writer.add_entry(name, _while_there_is_room(pieces, root, target_directory))
+
+
+def _while_there_is_room(pieces: Iterable[bytes], root: Path, target_directory: Path) -> Generator[bytes, None, None]:
+    """Yield the pieces. Raises OSError before they fill the file system of the volumes, which pods would notice."""
+    is_shared = root.exists() and root.stat().st_dev == target_directory.stat().st_dev
+    for piece in pieces:
+        if is_shared:
+            durable_files.require_room(target_directory, len(piece))
+        yield piece

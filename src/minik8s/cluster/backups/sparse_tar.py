@@ -9,7 +9,7 @@ import errno
 import os
 from collections.abc import Iterator
 from tarfile import BLOCKSIZE, TarFile, TarInfo
-from typing import BinaryIO
+from typing import BinaryIO, cast
 
 from minik8s.cluster.backups.iterable_file import IterableFile
 
@@ -29,17 +29,18 @@ class SparseFile(TarInfo):
         """Encode the headers of the file."""
         if not self.whole_bytes:
             return super().tobuf(*args, **options)  # type: ignore[arg-type]
-        stored_bytes, self.size = self.size, 0
+        size_bytes, self.size = self.size, 0
         self.pax_headers = {
+            **self.pax_headers,
             "GNU.sparse.major": "1",
             "GNU.sparse.minor": "0",
             "GNU.sparse.realsize": str(self.whole_bytes),
         }
         headers = bytearray(super().tobuf(*args, **options))  # type: ignore[arg-type]
-        self.size = stored_bytes
+        self.size = size_bytes
         # A binary number: octal digits end at 8 GiB, and readers take a PAX record `size` for the size including holes.
         last = headers[-BLOCKSIZE:]
-        last[_SIZE] = b"\x80" + stored_bytes.to_bytes(11, "big")
+        last[_SIZE] = b"\x80" + size_bytes.to_bytes(11, "big")
         last[_CHECKSUM] = b" " * 8
         last[_CHECKSUM] = b"%06o\0 " % sum(last)
         return bytes(headers[:-BLOCKSIZE] + last)
@@ -58,6 +59,12 @@ def add_sparse_file(archive: TarFile, member: SparseFile, file: BinaryIO) -> Non
     else:
         table = b""
     archive.addfile(member, IterableFile(_sparse_content_chunks(table, file, data)))
+
+
+def stored_bytes(member: TarInfo) -> int:
+    """Return the size of a file that was read from an archive, without its holes."""
+    extents = cast(list[Extent] | None, member.sparse)
+    return member.size if extents is None else sum(size for _, size in extents)
 
 
 def data_extents(file: BinaryIO, size_bytes: int) -> list[Extent]:

@@ -5,28 +5,49 @@ that root is user 0. Pods may write meanwhile: a file that shrinks is filled wit
 Disks are copied at one moment, as their file systems would otherwise be damaged.
 """
 
+import errno
+import json
 import os
+import stat
 import subprocess
 import sys
 import tarfile
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, nullcontext
-from pathlib import Path
-from typing import Any, Protocol, cast
+from collections.abc import Callable, Generator, Iterator
+from contextlib import AbstractContextManager, nullcontext, suppress
+from pathlib import Path, PurePosixPath
+from typing import Any, BinaryIO, Protocol
 
-from minik8s.cluster.backups import sparse_tar
+import msgspec
+
+from minik8s.cluster.backups import extended_attributes, sparse_tar
+from minik8s.kit.linux import durable_files
+from minik8s.kit.linux.tree_walk import TreeEntry, walk_tree
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import probe_user_namespaces, run_as_namespace_root
 from minik8s.node.disks import volume_store
 
-_LINE = "import pathlib, sys; from minik8s.cluster.backups import volumes; volumes.{}(pathlib.Path(sys.argv[1]))"
+_LINE = "import sys; from minik8s.cluster.backups import volumes; volumes.run_and_report(volumes.{}, sys.argv[1])"
+_DISK_LEVELS = 3  # KIND/ID/disk
+_NAME_BYTES_MAX = 3800  # With the path of the cluster's folder before it, a longer name could not be restored.
+_TYPES = {
+    stat.S_IFREG: tarfile.REGTYPE,
+    stat.S_IFDIR: tarfile.DIRTYPE,
+    stat.S_IFLNK: tarfile.SYMTYPE,
+    stat.S_IFIFO: tarfile.FIFOTYPE,
+    stat.S_IFCHR: tarfile.CHRTYPE,
+    stat.S_IFBLK: tarfile.BLKTYPE,
+}
 
 Still = Callable[[Path], AbstractContextManager[Path]]
 """Returns a path to read instead of a file that others may change."""
 
 
 class VolumesError(Exception):
-    """Volumes cannot be saved or restored. The message contains the reason."""
+    """Volumes cannot be saved or restored. The message contains the reason. `path` is the file, if one is the cause."""
+
+    def __init__(self, message: str, path: Path | None = None) -> None:
+        super().__init__(message)
+        self.path = path
 
 
 class TarSource(Protocol):
@@ -36,7 +57,15 @@ class TarSource(Protocol):
         """Read bytes, as from a file."""
 
 
-def stream_volume_archive(root: Path, *, are_disks: bool = False) -> Iterator[bytes]:
+class _TarProcessReport(msgspec.Struct, frozen=True):
+    """The last line on the standard error of the process that packs or extracts."""
+
+    error: str = ""
+    path: str = ""
+    warning: str = ""
+
+
+def stream_volume_archive(root: Path, *, are_disks: bool = False) -> Generator[bytes, None, None]:
     """Yield a tar archive of everything below `root`. Raises VolumesError, OSError."""
     with _start_tar_process(
         "pack_disks" if are_disks else "pack", root, stdout=subprocess.PIPE, stderr=subprocess.PIPE
@@ -44,32 +73,60 @@ def stream_volume_archive(root: Path, *, are_disks: bool = False) -> Iterator[by
         assert process.stdout and process.stderr
         while piece := process.stdout.read(sparse_tar.PIECE_BYTES):
             yield piece
-        _check_exit_code(process.stderr.read(), process.wait(), root)
+        _read_report(process.stderr.read(), process.wait(), root)
 
 
 def restore_volumes(source: TarSource, root: Path) -> None:
-    """Restore volumes from a tar archive. Raises VolumesError, OSError."""
+    """Restore volumes from a tar archive, and sync them. Raises VolumesError, OSError.
+
+    Prints a warning if the file system refuses extended attributes.
+    """
     root.mkdir(mode=0o700, parents=True)
     with _start_tar_process("extract", root, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdin and process.stderr
-        try:
+        with suppress(BrokenPipeError), process.stdin:  # The process reports the reason.
             while piece := source.read(sparse_tar.PIECE_BYTES):
                 process.stdin.write(piece)
-            process.stdin.close()
-        except BrokenPipeError:
-            pass  # The process reports the reason.
-        _check_exit_code(process.stderr.read(), process.wait(), root)
+        if warning := _read_report(process.stderr.read(), process.wait(), root).warning:
+            sys.stderr.write(f"warning: {warning}\n")
+    durable_files.sync_file_system(root)
 
 
-def pack(root: Path, still: Still = nullcontext) -> None:
-    """Write a tar archive of `root` to standard output."""
-    how: dict[str, Any] = {
-        "format": tarfile.PAX_FORMAT,
-        "tarinfo": sparse_tar.SparseFile,
-        "copybufsize": sparse_tar.PIECE_BYTES,
-    }
-    with tarfile.open(fileobj=sys.stdout.buffer, mode="w|", **how) as archive:
-        _add_path_to_archive(archive, root, root, still)
+def saved_paths(source: BinaryIO) -> set[PurePosixPath]:
+    """Return the paths in an archive that can be a volume: the upper directories, and disks. Raises ValueError."""
+    paths = set()
+    try:
+        with tarfile.open(fileobj=source, mode="r|", bufsize=1 << 16) as archive:
+            while member := archive.next():
+                archive.members.clear()  # type: ignore[attr-defined]
+                path = PurePosixPath(member.name)
+                if (member.isdir() and len(path.parts) == 1) or (member.isreg() and path.match("volumes/*/disk")):
+                    paths.add(path)
+    except tarfile.TarError as error:
+        raise ValueError(str(error)) from error
+    return paths
+
+
+def pack(root: Path, still: Still | None = None) -> None:
+    """Write a tar archive of `root` to standard output. `still` is for disks.
+
+    The user may have moved the volumes, or one of them, and left a link. Links within a volume are saved as links.
+    """
+    first_names: dict[tuple[object, ...], str] = {}
+    with tarfile.open(
+        fileobj=sys.stdout.buffer, mode="w|", format=tarfile.PAX_FORMAT, copybufsize=sparse_tar.PIECE_BYTES
+    ) as archive:  # type: ignore[call-overload]
+        for entry in walk_tree(root, linked_levels=_DISK_LEVELS if still else 1):
+            if still and any(part.startswith(".") for part in entry.parts):
+                continue  # The driver's temporary files.
+            path = root.joinpath(*entry.parts)
+            try:
+                if member := _tar_header(entry, first_names):
+                    _add_member(archive, member, still(path) if still and member.isreg() else nullcontext(entry.handle))
+            except FileNotFoundError:
+                pass  # The disk was deleted.
+            except OSError as error:
+                raise VolumesError(error.strerror or str(error), path) from error
 
 
 def pack_disks(root: Path) -> None:
@@ -77,12 +134,30 @@ def pack_disks(root: Path) -> None:
     pack(root, volume_store.consistent_disk_copy)
 
 
-def extract(root: Path) -> None:
-    """Extract a tar archive from standard input."""
-    with tarfile.open(fileobj=sys.stdin.buffer, mode="r|") as archive:
+def extract(root: Path) -> str:
+    """Extract a tar archive from standard input. Returns a warning, or ""."""
+    with extended_attributes.TarFileWithAttributes.open(fileobj=sys.stdin.buffer, mode="r|") as archive:
+        assert isinstance(archive, extended_attributes.TarFileWithAttributes)
         # Newer versions of Python would change modes and owners. Older ones have no such filters.
         archive.extraction_filter = lambda member, path: member
         archive.extractall(root, _safe_archive_members(archive, root.resolve()), numeric_owner=True)  # noqa: S202
+        return archive.warning
+
+
+def run_and_report(work: Callable[[Path], str | None], root: str) -> None:
+    """Pack or extract as the program of a process, and tell its parent the result."""
+    try:
+        report = _TarProcessReport(warning=work(Path(root)) or "")
+    except VolumesError as error:
+        report = _TarProcessReport(str(error), str(error.path or ""))
+    except OSError as error:
+        report = _TarProcessReport(error.strerror or str(error), str(error.filename or ""))
+    except tarfile.TarError as error:
+        report = _TarProcessReport(str(error))
+    sys.stderr.write(f"\n{json.dumps(msgspec.structs.asdict(report))}\n")
+    sys.stderr.flush()
+    if report.error:
+        os._exit(1)  # An ordinary exit would flush standard output, and report another error if nobody reads it.
 
 
 def _start_tar_process(what: str, root: Path, **options: Any) -> "subprocess.Popen[bytes]":
@@ -91,41 +166,74 @@ def _start_tar_process(what: str, root: Path, **options: Any) -> "subprocess.Pop
     return run_as_namespace_root.start(line, **options) if has_users else subprocess.Popen(line, **options)
 
 
-def _check_exit_code(stderr: bytes, code: int, root: Path) -> None:
-    if code:
-        last = stderr.decode(errors="replace").strip().rpartition("\n")[2]
-        raise VolumesError(f"the volumes in {root}: {last or f'exit code {code}'}")
-
-
-def _add_path_to_archive(archive: tarfile.TarFile, path: Path, root: Path, still: Still) -> None:
-    """Add a file, or a directory with its content, with its path below `root` as name."""
+def _read_report(stderr: bytes, code: int, root: Path) -> _TarProcessReport:
+    """Return the report of a process that has succeeded. Raises VolumesError."""
+    last = stderr.decode(errors="replace").strip().rpartition("\n")[2]
     try:
-        member = archive.gettarinfo(str(path), arcname=str(path.relative_to(root)))
-        if member is None:
-            return  # a socket
-        if os.getuid():  # Without root there is only one user.
-            member.uid = member.gid = 0
-        if member.isreg():
-            with still(path) as source, source.open("rb") as file:
-                member.size = os.fstat(file.fileno()).st_size  # A disk may have grown meanwhile.
-                sparse_tar.add_sparse_file(archive, cast(sparse_tar.SparseFile, member), file)
-        elif path != root:
-            archive.addfile(member)
-        inner = sorted(path.iterdir()) if member.isdir() else []
-    except FileNotFoundError:
-        return
-    for child in inner:
-        _add_path_to_archive(archive, child, root, still)
+        report = _TarProcessReport(**json.loads(last))
+    except (ValueError, TypeError):
+        report = _TarProcessReport(last)
+    if code:
+        place = f"{report.path[:300]!r}" if report.path else f"the volumes in {root}"
+        raise VolumesError(
+            f"{place}: {report.error or f'exit code {code}'}", Path(report.path) if report.path else None
+        )
+    return report
+
+
+def _tar_header(entry: TreeEntry, first_names: dict[tuple[object, ...], str]) -> sparse_tar.SparseFile | None:
+    """Return the header of an entry; None for a socket. `first_names` collects the files that have hard links."""
+    status, member = entry.status, sparse_tar.SparseFile("/".join(entry.parts))
+    if stat.S_IFMT(status.st_mode) not in _TYPES:
+        return None
+    if len(os.fsencode(member.name)) > _NAME_BYTES_MAX:
+        raise OSError(errno.ENAMETOOLONG, f"a path of more than {_NAME_BYTES_MAX} bytes could not be restored")
+    member.type = _TYPES[stat.S_IFMT(status.st_mode)]
+    member.mode = stat.S_IMODE(status.st_mode)
+    member.mtime = status.st_mtime
+    member.pax_headers = extended_attributes.read_as_pax_headers(entry.handle)
+    if not os.getuid():  # Without root there is only one user.
+        member.uid = status.st_uid
+        member.gid = status.st_gid
+    if member.issym():
+        member.linkname = os.readlink("", dir_fd=entry.descriptor)
+    elif member.ischr() or member.isblk():
+        member.devmajor = os.major(status.st_rdev)
+        member.devminor = os.minor(status.st_rdev)
+    elif member.isreg() and status.st_nlink > 1:
+        # The number of a deleted file is used again, but the new file has a later time of change.
+        identity = (entry.parts[0], status.st_dev, status.st_ino, status.st_ctime_ns, status.st_size)
+        if (first_name := first_names.setdefault(identity, member.name)) != member.name:
+            member.type = tarfile.LNKTYPE
+            member.linkname = first_name
+    return member
+
+
+def _add_member(archive: tarfile.TarFile, member: sparse_tar.SparseFile, content: AbstractContextManager[Path]) -> None:
+    if member.isreg():
+        with content as source, source.open("rb") as file:
+            member.size = os.fstat(file.fileno()).st_size  # A disk may have grown meanwhile.
+            sparse_tar.add_sparse_file(archive, member, file)
+    else:
+        archive.addfile(member)
+    archive.members.clear()  # type: ignore[attr-defined]
 
 
 def _safe_archive_members(archive: tarfile.TarFile, root: Path) -> Iterator[tarfile.TarInfo]:
     """Yield the members that are below `root`, with links resolved. Devices are omitted, except whiteouts of overlay
-    file systems."""
+    file systems. Raises OSError before a large file that does not fit."""
     for member in archive:
         names = [member.name, member.linkname] if member.islnk() else [member.name]
-        # A symbolic link in the last part is replaced, not followed. Links in the directories above are followed.
-        if not all((root / name).parent.resolve().is_relative_to(root) and Path(name).name != ".." for name in names):
+        is_inside = all(
+            (root / name).parent.resolve().is_relative_to(root) and Path(name).name != ".." for name in names
+        )
+        if not is_inside or (root / member.name).is_symlink():
             raise tarfile.ExtractError(f"{member.name!r} would be extracted outside of the volumes")
+        if (size_bytes := sparse_tar.stored_bytes(member)) >= sparse_tar.PIECE_BYTES:
+            try:
+                durable_files.require_room(root, size_bytes)
+            except OSError as error:
+                raise VolumesError(error.strerror or "", root / member.name) from error
         # Images that a pod unpacked into its volume contain devices. Device 0:0 marks a deleted file.
         is_mark = member.ischr() and member.devmajor == member.devminor == 0
         if is_mark or not member.isdev() or member.isfifo():

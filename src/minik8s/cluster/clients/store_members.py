@@ -3,7 +3,7 @@
 import contextlib
 import hashlib
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from typing import Any
 
 import grpc
@@ -231,7 +231,7 @@ def _responses_until_cancelled(responses: Any, url: str) -> Iterator[Any]:
             raise StoreCallError(f"{url.partition('://')[2]}: {error.details()}") from error
 
 
-def stream_snapshot(url: str, identity: StoreAccess, *, silence_s: float = 10.0) -> Iterator[bytes]:
+def stream_snapshot(url: str, identity: StoreAccess, *, silence_s: float = 10.0) -> Generator[bytes, None, None]:
     """Yield a backup of the store from one member. Raises StoreCallError, also if it is incomplete."""
     digest, tail = hashlib.sha256(), b""
     answers = stream_from_member(

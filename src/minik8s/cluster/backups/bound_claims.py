@@ -1,0 +1,98 @@
+"""Finds the bound claims of a cluster and the place of their data, so that a backup can be compared with them."""
+
+import http.client
+import json
+from collections.abc import Collection, Iterable, Sequence
+from pathlib import Path, PurePosixPath
+
+import msgspec
+
+from minik8s.api.documents import Document
+from minik8s.api.encoding import store_values
+from minik8s.api.volumes import volume_matching
+from minik8s.cluster.clients import store_members
+from minik8s.cluster.clients.api import ApiClient
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.wire.etcd import rpc_pb2
+
+NAMED_MAX = 20
+_KEYS, _KEYS_END = b"/registry/persistentvolumes/", b"/registry/persistentvolumes0"
+_PAGE_KEYS = 500
+
+
+class BoundClaim(msgspec.Struct, frozen=True):
+    """A claim that has a volume."""
+
+    name: str  # NAMESPACE/NAME
+    volume: str
+    data: PurePosixPath | None  # below the cluster's folder; None: another machine or another provisioner has it
+
+
+def bound_claims(volumes: Iterable[Document], nodes: Collection[str], *, has_disks: bool = True) -> set[BoundClaim]:
+    """Return the claims of PersistentVolumes. `nodes` are those of this machine, and `has_disks` if it is the first."""
+    claims = set()
+    for volume in volumes:
+        claim = volume["spec"].get("claimRef")
+        if claim and (volume.get("status") or {}).get("phase") == "Bound":
+            data = None if _is_on_other_machine(volume, nodes) else _data_path(volume, has_disks)
+            claims.add(BoundClaim(f"{claim['namespace']}/{claim['name']}", volume["metadata"]["name"], data))
+    return claims
+
+
+def read_bound_claims(cluster: Cluster, directory: Path, urls: Sequence[str]) -> set[BoundClaim]:
+    """Return the bound claims of a running cluster. Raises StoreCallError, ClusterError.
+
+    They are read from the store's members at `urls`, as a backup must also be possible while the API is down.
+    """
+    if cluster.engine == "fake":
+        return set()  # Simulated pods have no files.
+    certificates = ClusterCertificates(cluster, directory / "pki")
+    request, values = rpc_pb2.RangeRequest(key=_KEYS, range_end=_KEYS_END, limit=_PAGE_KEYS), []
+    while True:
+        page = store_members.call_any_member(
+            urls, certificates.store_client_identity(), "KV/Range", request, rpc_pb2.RangeResponse
+        )
+        values += [pair.value for pair in page.kvs]
+        if not page.more:
+            break
+        request.key = page.kvs[-1].key + b"\0"
+    try:
+        volumes = [json.loads(store_values.decompress(value)) for value in values]
+    except ValueError:  # They are encrypted.
+        try:
+            api = ApiClient(cluster.api_url, certificates.admin_identity())
+            volumes = api.get("/api/v1/persistentvolumes", timeout_s=30.0)["items"]
+        except (OSError, http.client.HTTPException) as error:
+            raise ClusterError(f"cannot find out which claims have volumes: {error}") from error
+    return bound_claims(volumes, cluster.node_names, has_disks=not cluster.machine)
+
+
+def join_claim_names(names: Collection[str]) -> str:
+    """Return the first names of claims, and how many more there are."""
+    more = f", and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else ""
+    return ", ".join(sorted(names)[:NAMED_MAX]) + more
+
+
+def _is_on_other_machine(volume: Document, nodes: Collection[str]) -> bool:
+    """Whether a volume belongs to a node of another machine, which may still have its data."""
+    required = (volume["spec"].get("nodeAffinity") or {}).get("required") or {}
+    hosts: set[str] = set()
+    for term in required.get("nodeSelectorTerms") or ():
+        for expression in term.get("matchExpressions") or ():
+            if expression["key"] == "kubernetes.io/hostname":
+                hosts.update(expression.get("values") or ())
+    return bool(hosts) and hosts.isdisjoint(nodes)
+
+
+def _data_path(volume: Document, has_disks: bool) -> PurePosixPath | None:
+    """Return the directory of a volume in the cluster's folder; None if it has none."""
+    metadata, spec = volume["metadata"], volume["spec"]
+    if (metadata.get("annotations") or {}).get(volume_matching.PROVISIONED_BY) == volume_matching.LOCAL_DIRECTORY:
+        path = (spec.get("local") or {}).get("path", metadata["name"])
+        name = volume_matching.local_directory_name(metadata["name"], path)
+        return PurePosixPath("volumes", name) if name else None
+    source = spec.get("csi") or {}
+    if has_disks and source.get("driver") == volume_matching.LOCAL_DISKS:
+        return PurePosixPath("disks/volumes", source["volumeHandle"])
+    return None
