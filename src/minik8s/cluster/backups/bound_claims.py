@@ -17,7 +17,8 @@ from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.wire.etcd import rpc_pb2
 
 NAMED_MAX = 20
-_KEYS, _KEYS_END = b"/registry/persistentvolumes/", b"/registry/persistentvolumes0"
+_KEYS = b"/registry/persistentvolumes/"
+_KEYS_END = b"/registry/persistentvolumes0"
 _PAGE_KEYS = 500
 
 
@@ -48,7 +49,8 @@ def read_bound_claims(cluster: Cluster, directory: Path, urls: Sequence[str]) ->
     if cluster.engine == "fake":
         return set()  # Simulated pods have no files.
     certificates = ClusterCertificates(cluster, directory / "pki")
-    request, values = rpc_pb2.RangeRequest(key=_KEYS, range_end=_KEYS_END, limit=_PAGE_KEYS), []
+    request = rpc_pb2.RangeRequest(key=_KEYS, range_end=_KEYS_END, limit=_PAGE_KEYS)
+    values = []
     while True:
         page = store_members.call_any_member(
             urls, certificates.store_client_identity(), "KV/Range", request, rpc_pb2.RangeResponse
@@ -87,7 +89,8 @@ def _is_on_other_machine(volume: Document, nodes: Collection[str]) -> bool:
 
 def _data_path(volume: Document, has_disks: bool) -> PurePosixPath | None:
     """Return the directory of a volume in the cluster's folder; None if it has none."""
-    metadata, spec = volume["metadata"], volume["spec"]
+    metadata = volume["metadata"]
+    spec = volume["spec"]
     if (metadata.get("annotations") or {}).get(volume_matching.PROVISIONED_BY) == volume_matching.LOCAL_DIRECTORY:
         path = (spec.get("local") or {}).get("path", metadata["name"])
         name = volume_matching.local_directory_name(metadata["name"], path)

@@ -183,7 +183,8 @@ def _read_report(stderr: bytes, code: int, root: Path) -> _TarProcessReport:
 
 def _tar_header(entry: TreeEntry, first_names: dict[tuple[object, ...], str]) -> sparse_tar.SparseFile | None:
     """Return the header of an entry; None for a socket. `first_names` collects the files that have hard links."""
-    status, member = entry.status, sparse_tar.SparseFile("/".join(entry.parts))
+    status = entry.status
+    member = sparse_tar.SparseFile("/".join(entry.parts))
     if stat.S_IFMT(status.st_mode) not in _TYPES:
         return None
     if len(os.fsencode(member.name)) > _NAME_BYTES_MAX:

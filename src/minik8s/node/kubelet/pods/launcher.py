@@ -147,7 +147,8 @@ class PodLauncher(msgspec.Struct, frozen=True):
         self, pod: Pod, chosen: Sequence[Volume], pod_ips: Sequence[str], is_refresh: bool
     ) -> None:
         """Sets up volumes one by one, so that an error stops no other. Raises the gravest LaunchError."""
-        ready, errors = self._ready_volumes(pod.metadata.uid), []
+        ready = self._ready_volumes(pod.metadata.uid)
+        errors = []
         if any(map(is_persistent, chosen)) and not is_refresh:
             try:
                 for message in await _keep_covered_files(ready, is_in_use=True):

@@ -18,7 +18,9 @@ from minik8s.kit.linux.system_calls import call_libc
 RECOVERED = "recovered"
 """The directory in the kubelet's root that has the files which were found below mount points."""
 
-_OPEN_TREE, _OPEN_TREE_CLONE, _AT_FDCWD = 428, 1, -100
+_OPEN_TREE = 428  # the number of the system call
+_OPEN_TREE_CLONE = 1
+_AT_FDCWD = -100
 
 
 def is_mount_point(path: Path) -> bool:
