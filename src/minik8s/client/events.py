@@ -15,6 +15,7 @@ from minik8s.api.meta_v1 import ObjectWithMetadata
 from minik8s.client.client import Client
 from minik8s.client.event_correlator import CorrelatedEvent, EventCorrelator, EventKey
 from minik8s.kit.data.lightweight_queue import LightweightAsyncQueue
+from minik8s.kit.process.error_text import encodable
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, timestamp
 
@@ -68,7 +69,7 @@ class EventRecorder:
             meta.uid or "",
             type_,
             reason,
-            message[:1024],
+            encodable(message[:1024])[:1024],
             component or self._component,
             field_path,
         )

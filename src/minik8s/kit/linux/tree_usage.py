@@ -1,0 +1,88 @@
+"""Lists the files of a tree that a pod has written, and may still be changing, in order to measure it.
+
+Such a tree can be deeper than Python's stack and than the longest path. So the walk keeps one directory open, and names
+each entry relative to it, as file_trees.py does for deletion. Unlike tree_walk.py, it opens no file and never fails.
+"""
+
+import os
+import stat
+from collections.abc import Generator, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
+
+
+class FileStatus(NamedTuple):
+    """A file, link or directory in a tree."""
+
+    name: str
+    status: os.stat_result
+
+
+class _OpenLevel(NamedTuple):
+    """A directory on the way from the root to the open directory, and the directories in it that are still to come."""
+
+    status: os.stat_result
+    subdirectories: list[str]
+
+
+def stat_tree(root: Path) -> Iterator[FileStatus]:
+    """Yields everything below a directory, except other file systems that are mounted there. Blocks.
+
+    It follows no link below `root`, and skips what is deleted meanwhile or cannot be read. It ends early if a directory
+    that it is in is moved elsewhere.
+    """
+    try:
+        current = os.open(root, _DIRECTORY)
+    except OSError:
+        return
+    try:
+        levels = [(yield from _list_directory(current))]
+        while levels[-1].subdirectories or len(levels) > 1:
+            if not levels[-1].subdirectories:
+                levels.pop()
+                current = _replace(current, os.open("..", _DIRECTORY, dir_fd=current))
+                if not os.path.samestat(os.fstat(current), levels[-1].status):
+                    return
+            elif (child := _open_child(levels[-1].subdirectories.pop(), current)) is not None:
+                try:
+                    level = yield from _list_directory(child)
+                    if level.subdirectories:
+                        levels.append(level)
+                        current = _replace(current, os.dup(child))
+                finally:
+                    os.close(child)
+    except OSError:
+        return
+    finally:
+        os.close(current)
+
+
+def _list_directory(descriptor: int) -> Generator[FileStatus, None, _OpenLevel]:
+    level = _OpenLevel(os.fstat(descriptor), [])
+    with suppress(OSError), os.scandir(descriptor) as entries:
+        for entry in entries:
+            try:
+                status = entry.stat(follow_symlinks=False)
+            except OSError:
+                continue
+            if stat.S_ISDIR(status.st_mode):
+                if status.st_dev != level.status.st_dev:
+                    continue
+                level.subdirectories.append(entry.name)
+            yield FileStatus(entry.name, status)
+    return level
+
+
+def _open_child(name: str, parent: int) -> int | None:
+    try:
+        return os.open(name, _DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
+    except OSError:
+        return None
+
+
+def _replace(old: int, new: int) -> int:
+    os.close(old)
+    return new
