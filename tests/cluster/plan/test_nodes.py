@@ -12,6 +12,7 @@ from tests.cluster.factories import joined, plan_of, wanted
 KUBELET_HERE = {
     "--cloud-provider",
     "--eviction-hard",
+    "--image-gc-high-threshold",
     "--local-volumes-dir",
     "--pod-manifest-path",
     "--storage-network",

@@ -216,6 +216,7 @@ class _TaskBuilder:
                     "pod-manifest-path": directory / f"kubelet-{name}/manifests",
                     "local-volumes-dir": directory / "volumes",
                     "eviction-hard": "",  # All nodes share this machine, which also has other uses.
+                    "image-gc-high-threshold": 100,  # For the same reason, a full disk says nothing about images.
                 }
                 | self._kubelet_port_flag()
                 | ({"storage-network": self._host_network} if cluster.has_networks else {}),

@@ -13,7 +13,7 @@ from minik8s.node.runtime.images.service import ImageService, credentials_for
 from minik8s.node.runtime.images.store import ImageStore
 from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.images.serving import fake_registry
-from tests.node.runtime.images.tars import entry, image, tar
+from tests.node.runtime.images.tars import entry, image, oci_archive, tar
 from tests.waiting import until
 
 
@@ -44,6 +44,21 @@ def test_an_image_is_pulled_shown_listed_and_removed(tmp_path):
             with pytest.raises(CriCallError, match="not found") as caught:
                 await service.pull_image(cri.PullImageRequest(image=cri.ImageSpec(image=f"{registry.host}/a:4")))
             assert caught.value.code == "NOT_FOUND"
+
+    asyncio.run(main())
+
+
+def test_only_loaded_images_are_pinned_against_the_garbage_collection_of_kubelets(tmp_path):
+    async def main() -> None:
+        async with fake_registry() as registry:
+            store = ImageStore(tmp_path / "store")
+            service = ImageService(store, SystemClock())
+            await store.load(oci_archive(tmp_path / "a.tar", *image([tar(entry("loaded"))])), "mine:1")
+            registry.put("1", *image([tar(entry("pulled"))]))
+            pulled = f"{registry.host}/a:1"
+            await service.pull_image(cri.PullImageRequest(image=cri.ImageSpec(image=pulled)))
+            pins = {each.repo_tags[0]: each.pinned for each in service.list_images(cri.ListImagesRequest()).images}
+            assert pins == {"docker.io/library/mine:1": True, pulled: False}
 
     asyncio.run(main())
 
