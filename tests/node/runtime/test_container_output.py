@@ -4,10 +4,12 @@ import asyncio
 import os
 from pathlib import Path
 
+import pytest
+
 from minik8s.kit.time.clock import LoopClock
 from minik8s.node.runtime.container_output import STALL_S, ContainerOutputCopier
 from minik8s.node.runtime.engines.pipes import PipeReader
-from minik8s.node.runtime.logs import LineSplitter, LogFile
+from minik8s.node.runtime.logs import BURST_S, LOG_BYTES_PER_S_MAX, LineSplitter, LogFile
 from tests.sim.store.virtual_loop import run
 
 LINE = b"x" * 1023 + b"\n"
@@ -61,5 +63,41 @@ def test_slow_attach_client_gets_the_remaining_output_after_the_container_exits(
             assert await lagging.read() == LINE * 60
             assert await lagging.read() == b""
             assert log_lines(tmp_path / "log") == 60
+
+    run(main())
+
+
+def test_output_that_never_pauses_lets_other_tasks_run():
+    async def main():
+        source = PipeReader(Path("/dev/zero").open("rb", 0))  # noqa: SIM115
+        turns = []
+        for number in range(3):
+            asyncio.get_running_loop().call_soon(turns.append, number)
+            await source.read()
+            assert len(turns) == number + 1
+        source.close()
+
+    asyncio.run(main())
+
+
+class Flood:
+    """The output of `yes`, which ends after some reads."""
+
+    def __init__(self, reads: int) -> None:
+        self._reads = reads
+
+    async def read(self) -> bytes:
+        self._reads -= 1
+        return b"y\n" * 8192 if self._reads >= 0 else b""
+
+
+def test_container_that_prints_faster_than_the_rate_of_its_log_is_slowed_and_loses_nothing(tmp_path):
+    async def main():
+        path = tmp_path / "log"
+        begun_s = asyncio.get_running_loop().time()
+        await ContainerOutputCopier(Flood(50), LineSplitter("stdout"), LogFile(str(path)), LoopClock()).run()
+        virtual_s = asyncio.get_running_loop().time() - begun_s
+        assert log_lines(path) == 50 * 8192
+        assert virtual_s == pytest.approx(path.stat().st_size / LOG_BYTES_PER_S_MAX - BURST_S, abs=0.01)
 
     run(main())

@@ -39,3 +39,9 @@ def test_output_is_discarded_without_error_if_the_log_path_is_empty():
     log.reopen()
     log.append(b"lost")
     log.close()
+
+
+def test_timestamps_of_lines_that_are_read_at_the_end_of_a_second_stay_valid():
+    times = [entry.split()[0] for entry in LineSplitter("stdout").feed(b"a\n" * 1500, 0.999999).splitlines()]
+    assert times == sorted(set(times))
+    assert {len(time) for time in times} == {len("1970-01-01T00:00:00.000000000Z")}

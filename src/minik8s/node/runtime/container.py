@@ -5,7 +5,7 @@
 
 The task `run` monitors the running program, copies its output (container_output.py) and records its end. The program
 does not depend on this task (engines/launch.py): after a restart, the server finds running containers and monitors them
-again.
+again. Any error in the work for a container ends only that container, and is shown in its status.
 """
 
 import asyncio
@@ -15,6 +15,7 @@ from collections.abc import Callable, Sequence
 from msgspec.structs import replace
 
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
+from minik8s.kit.process.error_text import describe_error
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.cdi import OciContainerEdits
@@ -30,7 +31,7 @@ from minik8s.node.runtime.engines.engine import (
 from minik8s.node.runtime.engines.exec_command import CommandResult, ExecSpec, RunningCommand
 from minik8s.node.runtime.engines.pipes import PipeWriter
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
-from minik8s.node.runtime.errors import CriCallError, failed_precondition, invalid_argument
+from minik8s.node.runtime.errors import CriCallError, failed_precondition, invalid_argument, operation_failed
 from minik8s.node.runtime.logs import LineSplitter, LogFile
 from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
@@ -39,6 +40,7 @@ log = get_logger(__name__)
 
 KILLED = 137
 LOST = 255  # the exit code if the program's end was not observed, as after a reboot
+KILL_S = 10.0  # for the end of a program that is killed because it cannot be monitored
 
 STATES = {
     "created": cri.ContainerState.CONTAINER_CREATED,
@@ -83,6 +85,7 @@ class Container:
         self.unenforced: Sequence[str] = ()  # fields of its securityContext; forgotten when the runtime restarts
         self.exits_at_start = False
         self._is_removed = False
+        self._is_record_unsaved = False
         if record.state == "exited":
             self.exited.set()
 
@@ -91,9 +94,15 @@ class Container:
 
         Raises CriCallError if it can never run, and OSError.
         """
-        prepared = self._engine.prepare_container(replace(self.bundle, edits=edits or OciContainerEdits()))
+        try:
+            prepared = self._engine.prepare_container(replace(self.bundle, edits=edits or OciContainerEdits()))
+        except (OSError, CriCallError):
+            raise
+        except Exception as error:
+            raise operation_failed(self._log_unexpected_error("prepare", error)) from error
         self.exits_at_start, self.unenforced = prepared.exits_at_start, prepared.unenforced
         self.record.image_ref = prepared.image_ref
+        self.record.image_id = prepared.image_id
         self.record.uid, self.record.groups = prepared.uid, tuple(prepared.groups)
         self._state.save_container(self.record)
 
@@ -102,7 +111,12 @@ class Container:
 
         def delete() -> None:
             self._is_removed = True
-            self._engine.discard_container(self.bundle)
+            try:
+                self._engine.discard_container(self.bundle)
+            except (OSError, CriCallError):
+                raise
+            except Exception as error:
+                self._log_unexpected_error("discard", error)
             self._state.drop_container(self.record.id)
 
         await self._state.run_blocking(delete)
@@ -119,23 +133,31 @@ class Container:
         if self.record.state != "created":
             raise failed_precondition(f'container "{self.record.id}" is {self.record.state}, not created')
         try:
-            self._log.reopen()
-            self._set_up_output_copiers(await self._engine.start(self.bundle))
-        except (OSError, ProgramStartError, asyncio.CancelledError) as error:
+            await self._launch_program()
+        except (ProgramStartError, asyncio.CancelledError) as error:
             self._log.close()
-            problem = (
-                error if isinstance(error, ProgramStartError) else ProgramStartError(str(error) or "context canceled")
-            )
+            problem = error if isinstance(error, ProgramStartError) else ProgramStartError("context canceled")
             self._record_exit(
                 ContainerExit(problem.exit_code, self._clock.now_s(), problem.message, reason="StartError")
             )
-            if isinstance(error, OSError):
-                raise problem from error
             raise
         self.record.state = "running"
         self.record.started_at_ns = round(self._clock.now_s() * 1e9)
         self._save_record()
         self._on_change(self, cri.ContainerEventType.CONTAINER_STARTED_EVENT)
+
+    async def _launch_program(self) -> None:
+        """Raises ProgramStartError, whatever has failed: a container that stays «created» would be created again."""
+        _check_zero_bytes(self.config)
+        try:
+            self._log.reopen()
+            self._set_up_output_copiers(await self._engine.start(self.bundle))
+        except ProgramStartError:
+            raise
+        except (OSError, CriCallError) as error:
+            raise ProgramStartError(str(error)) from error
+        except Exception as error:
+            raise ProgramStartError(self._log_unexpected_error("start", error)) from error
 
     def adopt(self) -> bool:
         """Restores a container of an earlier server. Returns True if it is running; then `run` must follow."""
@@ -151,8 +173,10 @@ class Container:
             program = self._engine.adopt_program(self.bundle)
         except OSError as error:
             why = f"the container's files are damaged: {error}"
+        except Exception as error:
+            why = self._log_unexpected_error("take over", error)
         if program is None:
-            self._record_exit(self._engine.collect_exit(self.bundle) or ContainerExit(LOST, self._clock.now_s(), why))
+            self._record_exit(self._collect_exit() or ContainerExit(LOST, self._clock.now_s(), why))
             return False
         self._set_up_output_copiers(program)
         return True
@@ -161,21 +185,50 @@ class Container:
         """Monitors the running program until its end is recorded. Cancelling this task does not affect the program."""
         assert self._program is not None, "run follows start or adopt"
         try:
-            async with asyncio.TaskGroup() as group:
-                copying = [group.create_task(output.run()) for output in self.outputs.values()]
-                await self._program.wait()
-                ended = await self._state.run_blocking(self._engine.collect_exit, self.bundle)
-                for task in copying:
-                    task.cancel()
-            for output in self.outputs.values():
-                await output.copy_remaining()
+            end = await self._copy_output_until_exit(self._program)
+        except Exception as error:
+            message = self._log_unexpected_error("monitor", error)
+            await self._kill_unmonitored_program(self._program)
+            end = ContainerExit(KILLED, self._clock.now_s(), message)
         finally:
             for output in self.outputs.values():
                 output.close()
             self.outputs.clear()
             self._log.close()
             self._program.close()
-        self._record_exit(ended or ContainerExit(KILLED, self._clock.now_s(), "the container's shim was killed"))
+        self._record_exit(end)
+
+    async def _copy_output_until_exit(self, program: RunningContainerProcess) -> ContainerExit:
+        async with asyncio.TaskGroup() as group:
+            copying = [group.create_task(output.run()) for output in self.outputs.values()]
+            exit_code = await program.wait()
+            end = await self._state.run_blocking(self._collect_exit)
+            for task in copying:
+                task.cancel()
+        for output in self.outputs.values():
+            await output.copy_remaining()
+        if end:
+            return end
+        if exit_code is None:
+            return ContainerExit(KILLED, self._clock.now_s(), "the container's shim was killed")
+        return ContainerExit(exit_code, self._clock.now_s())  # The disk had no room for the shim's file.
+
+    async def _kill_unmonitored_program(self, program: RunningContainerProcess) -> None:
+        """Ends a program whose output and end this task cannot follow, so that its status «exited» is true."""
+        try:
+            await self._state.run_blocking(self._engine.kill, self.bundle)
+            async with asyncio.timeout(KILL_S):
+                await program.wait()
+        except Exception as error:
+            self._log_unexpected_error("kill", error)
+        await self._state.run_blocking(self._collect_exit)
+
+    def _collect_exit(self) -> ContainerExit | None:
+        try:
+            return self._engine.collect_exit(self.bundle)
+        except Exception as error:
+            self._log_unexpected_error("clean up", error)
+            return None
 
     async def stop(self, timeout_s: float, *, waits_for_deaf: bool = True) -> None:
         """Sends the stop signal, and after `timeout_s` SIGKILL to all processes. Returns after the end is recorded.
@@ -247,6 +300,8 @@ class Container:
 
     def status(self) -> cri.ContainerStatus:
         """Returns the container as in the response to ContainerStatus."""
+        if self._is_record_unsaved:
+            self._save_record()
         record, config = self.record, self.config
         return cri.ContainerStatus(
             id=record.id,
@@ -258,7 +313,7 @@ class Container:
             exit_code=record.exit_code,
             image=config.image,
             image_ref=record.image_ref,
-            image_id=record.image_ref,
+            image_id=record.image_id or record.image_ref,
             reason=record.reason,
             message=record.message,
             labels=config.labels,
@@ -277,7 +332,7 @@ class Container:
             metadata=self.config.metadata,
             image=self.config.image,
             image_ref=self.record.image_ref,
-            image_id=self.record.image_ref,
+            image_id=self.record.image_id or self.record.image_ref,
             state=STATES[self.record.state],
             created_at=self.record.created_at_ns,
             labels=self.config.labels,
@@ -307,19 +362,37 @@ class Container:
     def _save_record(self) -> None:
         """Saves the record.
 
-        If the disk is full, containers continue to run, and `adopt` restores the state from the shim's files.
+        If the disk is full, containers continue to run, and the next request for the status tries again.
         """
         if self._is_removed:
             return  # otherwise it would reappear after a restart
         try:
             self._state.save_container(self.record)
         except OSError as error:
-            log.warning("container record not saved", container=self.record.id, error=error.strerror)
+            if not self._is_record_unsaved:
+                log.warning("container record not saved", container=self.record.id, error=error.strerror)
+            self._is_record_unsaved = True
+        else:
+            self._is_record_unsaved = False
+
+    def _log_unexpected_error(self, verb: str, error: Exception) -> str:
+        """Logs the traceback of the exception that is being handled, and returns a message for the status."""
+        log.error("unexpected error of a container", container=self.record.id, step=verb, exc_info=True)
+        return f"failed to {verb} the container: {describe_error(error)}"
 
     def _set_up_output_copiers(self, program: RunningContainerProcess) -> None:
         self._program = program
         for name, stream in program.outputs.items():
             self.outputs[name] = ContainerOutputCopier(stream, LineSplitter(name), self._log, self._clock)
+
+
+def _check_zero_bytes(config: cri.ContainerConfig) -> None:
+    """Raises ProgramStartError for what the kernel cannot pass to a program. Values may be secret, and are left out."""
+    for variable in config.envs:
+        if b"\0" in variable.value:
+            raise ProgramStartError(f'invalid environment variable "{variable.key}": contains nul byte (\\x00)')
+    if any("\0" in word for word in (*config.command, *config.args, config.working_dir)):
+        raise ProgramStartError("invalid command, argument or working directory: contains nul byte (\\x00)")
 
 
 def _container_user(record: ContainerRecord) -> cri.ContainerUser | None:

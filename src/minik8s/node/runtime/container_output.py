@@ -1,7 +1,8 @@
 """Copies a container's output from its pipes to the log file and to attached clients.
 
 As in containerd, a client that reads too slowly blocks the container; otherwise `kubectl run -i` could not transfer
-files. After `STALL_S` the client is disconnected.
+files. After `STALL_S` the client is disconnected. A container that exceeds the rate of its log (logs.py) is blocked,
+too.
 """
 
 import asyncio
@@ -41,7 +42,7 @@ class AttachedClientBuffer:
 
     def put(self, data: bytes) -> None:
         """Adds output for the client."""
-        if not self._is_ended:
+        if data and not self._is_ended:
             self._chunks.append(data)
             self._ahead_bytes += len(data)
             self._has_news.set()
@@ -77,13 +78,17 @@ class ContainerOutputCopier:
     async def run(self) -> None:
         """Copies output until all writers have closed the pipe. If it is cancelled, no output is lost."""
         while data := await self._source.read():
-            self._distribute_output(data)
+            logged_bytes = self._distribute_output(data)
+            if pause_s := self._log.pause_after_s(logged_bytes, asyncio.get_running_loop().time()):
+                await asyncio.sleep(pause_s)
             for listener in list(self._listeners):
                 await listener.wait_for_buffer_space()
         self._log.close()  # the other output stream reopens it if necessary
 
     async def copy_remaining(self) -> None:
         """Copies the remaining output after the program has ended, without waiting for clients. Call it after `run`."""
+        # All that the program has written is in the pipe, and is copied however busy the event loop is.
+        self._distribute_output(self._source.read_buffered())
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(REST_S):
                 while data := await self._source.read():
@@ -107,7 +112,10 @@ class ContainerOutputCopier:
         for listener in self._listeners:
             listener.end()
 
-    def _distribute_output(self, data: bytes) -> None:
-        self._log.append(self._splitter.feed(data, self._clock.now_s()))
+    def _distribute_output(self, data: bytes) -> int:
+        """Returns the size of the log entries."""
+        entries = self._splitter.feed(data, self._clock.now_s())
+        self._log.append(entries)
         for listener in self._listeners:
             listener.put(data)
+        return len(entries)

@@ -3,7 +3,9 @@
 LineSplitter is pure. LogFile appends to the file. container_output.py uses both.
 """
 
+import math
 import os
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import lru_cache
 from pathlib import Path
@@ -13,6 +15,8 @@ from minik8s.kit.process.log import get_logger
 log = get_logger(__name__)
 
 LINE_BYTES_MAX = 16 * 1024  # as in containerd; longer lines are split
+LOG_BYTES_PER_S_MAX = 8 * 1024 * 1024  # of one container; at this rate, the kubelet can rotate its log in time
+BURST_S = 0.05  # A container may be this far ahead of that rate.
 _SECOND_NS = 10**9
 
 
@@ -31,28 +35,35 @@ class LineSplitter:
         """Returns the log entries that `data` completes."""
         *lines, rest = (self._rest + data).split(b"\n")
         now_ns = _to_nanoseconds(now_s)
-        out = [entry for line in lines for entry in self._format_line(now_ns, line, b"F")]
-        while len(rest) > LINE_BYTES_MAX:
-            out.append(self._format_entry(now_ns, b"P", rest[:LINE_BYTES_MAX]))
-            rest = rest[LINE_BYTES_MAX:]
-        self._rest = rest
-        return b"".join(out)
+        if max(map(len, lines), default=0) <= LINE_BYTES_MAX:
+            entries = self._format_entries(now_ns, b"F", lines)
+        else:
+            entries = b"".join(self._format_line(now_ns, line) for line in lines)
+        *parts, self._rest = _split_long_line(rest)
+        return entries + self._format_entries(now_ns, b"P", parts)
 
     def flush(self, now_s: float) -> bytes:
         """Returns the rest at the end of the stream. A line without a newline becomes a partial entry."""
         rest, self._rest = self._rest, b""
-        return self._format_entry(_to_nanoseconds(now_s), b"P", rest) if rest else b""
+        return self._format_entries(_to_nanoseconds(now_s), b"P", [rest] if rest else [])
 
-    def _format_line(self, now_ns: int, line: bytes, last_tag: bytes) -> list[bytes]:
-        parts = [line[at : at + LINE_BYTES_MAX] for at in range(0, len(line), LINE_BYTES_MAX)] or [b""]
-        tags = [b"P"] * (len(parts) - 1) + [last_tag]
-        return [self._format_entry(now_ns, tag, part) for tag, part in zip(tags, parts, strict=True)]
+    def _format_line(self, now_ns: int, line: bytes) -> bytes:
+        *parts, last = _split_long_line(line)
+        return self._format_entries(now_ns, b"P", parts) + self._format_entries(now_ns, b"F", [last])
 
-    def _format_entry(self, now_ns: int, tag: bytes, text: bytes) -> bytes:
+    def _format_entries(self, now_ns: int, tag: bytes, texts: Sequence[bytes]) -> bytes:
+        """Returns an entry for each text. Their times are a nanosecond apart, and within the same second."""
+        if not texts:
+            return b""
         # A larger difference means that the clock was set back.
-        self._last_ns = self._last_ns + 1 if 0 <= self._last_ns - now_ns < _SECOND_NS else now_ns
-        second, rest_ns = divmod(self._last_ns, _SECOND_NS)
-        return b"%b.%09dZ %b %b %b\n" % (_format_seconds(second), rest_ns, self._stream, tag, text)
+        first_ns = self._last_ns + 1 if 0 <= self._last_ns - now_ns < _SECOND_NS else now_ns
+        second, fraction_ns = divmod(first_ns, _SECOND_NS)
+        if fraction_ns + len(texts) > _SECOND_NS:
+            second += 1
+            fraction_ns = 0
+        self._last_ns = second * _SECOND_NS + fraction_ns + len(texts) - 1
+        template = b"%b.%%09dZ %b %b %%b\n" % (_format_seconds(second), self._stream, tag)
+        return b"".join([template % numbered for numbered in enumerate(texts, fraction_ns)])
 
 
 class LogFile:
@@ -62,6 +73,12 @@ class LogFile:
         self._path = path
         self._fd = -1
         self._lost = False
+        self._caught_up_at_s = -math.inf  # when everything so far would be written at the highest rate
+
+    def pause_after_s(self, written_bytes: int, now_s: float) -> float:
+        """Counts written entries, and returns how long to wait before further ones in order to keep the rate."""
+        self._caught_up_at_s = max(self._caught_up_at_s, now_s) + written_bytes / LOG_BYTES_PER_S_MAX
+        return max(0.0, self._caught_up_at_s - now_s - BURST_S)
 
     def append(self, entries: bytes) -> None:
         """Writes entries directly: this takes microseconds, less than using a thread."""
@@ -90,6 +107,10 @@ class LogFile:
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
+
+
+def _split_long_line(line: bytes) -> list[bytes]:
+    return [line[at : at + LINE_BYTES_MAX] for at in range(0, len(line), LINE_BYTES_MAX)] or [b""]
 
 
 def _to_nanoseconds(at_s: float) -> int:

@@ -249,6 +249,10 @@ class RuntimeService:
         return cri.CreateContainerResponse(container_id=record.id)
 
     async def start_container(self, request: cri.StartContainerRequest) -> cri.StartContainerResponse:
+        # The start continues if its caller disconnects: the program may be running already.
+        return await await_shielded(asyncio.ensure_future(self._start_container(request)))
+
+    async def _start_container(self, request: cri.StartContainerRequest) -> cri.StartContainerResponse:
         container = self._all.get_container(request.container_id)
         _check_sandbox_ready(self._all.get_sandbox(container.record.sandbox_id))
         await container.start()

@@ -10,13 +10,13 @@ machine that loses power also loses its containers. Unreadable records are delet
 
 import asyncio
 import os
-import shutil
 from collections.abc import Callable
 from pathlib import Path
 from typing import Literal, ParamSpec, TypeVar
 
 import msgspec
 
+from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
@@ -47,6 +47,7 @@ class ContainerRecord(msgspec.Struct, kw_only=True):
     log_path: str  # absolute; "" if the pod has no log directory
     created_at_ns: int
     image_ref: str = ""
+    image_id: str = ""  # "": the same as `image_ref`
     uid: int = 0
     groups: tuple[int, ...] = ()  # of its first process, the primary one first; () if its user is not known
     state: Literal["created", "running", "exited"] = "created"
@@ -95,11 +96,11 @@ class RuntimeStateStore:
 
     def drop_sandbox(self, sandbox_id: str) -> None:
         """Deletes the record and all files of a sandbox."""
-        shutil.rmtree(self.sandbox_directory(sandbox_id), ignore_errors=True)
+        _delete_directory(self.sandbox_directory(sandbox_id))
 
     def drop_container(self, container_id: str) -> None:
         """Deletes the record and all files of a container."""
-        shutil.rmtree(self.container_directory(container_id), ignore_errors=True)
+        _delete_directory(self.container_directory(container_id))
 
     def load_sandboxes(self) -> list[SandboxRecord]:
         """Returns all stored sandboxes."""
@@ -123,10 +124,16 @@ class RuntimeStateStore:
             record = _read_record(home / file_name, kind)
             if record is None:
                 log.warning("deleting unreadable record", directory=str(home))
-                shutil.rmtree(home, ignore_errors=True)
+                _delete_directory(home)
             else:
                 records.append(record)
         return records
+
+
+def _delete_directory(home: Path) -> None:
+    """Deletes as much as possible. The next runtime tries again, as the directory has no record."""
+    if leftovers := delete_tree(home):
+        log.warning("files not deleted", directory=str(home), count=len(leftovers), first=leftovers[0].reason)
 
 
 def _write_record(path: Path, record: msgspec.Struct) -> None:
@@ -141,5 +148,5 @@ def _write_record(path: Path, record: msgspec.Struct) -> None:
 def _read_record(path: Path, kind: type[R]) -> R | None:
     try:
         return msgspec.json.decode(path.read_bytes(), type=kind)
-    except (FileNotFoundError, msgspec.DecodeError):
+    except (FileNotFoundError, NotADirectoryError, msgspec.DecodeError):
         return None

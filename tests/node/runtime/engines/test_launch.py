@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from minik8s.node.runtime.engines import exact_environment, shim
+from minik8s.node.runtime.engines.engine import ProgramStartError
 from minik8s.node.runtime.engines.exec_command import ExecSpec
-from minik8s.node.runtime.engines.launch import launch
+from minik8s.node.runtime.engines.launch import find_running_program, launch
 from tests.waiting import until
 
 
@@ -74,3 +75,32 @@ def test_variables_are_unpacked_from_their_carriers(env_program):
 
 def _parse_environment(environ: bytes) -> dict[str, str]:
     return dict(pair.split("=", 1) for pair in os.fsdecode(environ).split("\0")[:-1])
+
+
+def test_output_of_a_short_program_survives_a_server_that_is_killed_before_it_reads(tmp_path):
+    async def main() -> None:
+        shim.make_pipes(tmp_path, has_stdin=False, has_terminal=False)
+        first = await launch(
+            tmp_path, ExecSpec(["/bin/sh", "-c", "echo last; exit 3"], tmp_path, {}), has_terminal=False
+        )
+        assert first.owner
+        # The shim has ended, or it waits for a server to open a FIFO.
+        waits_in = Path(f"/proc/{first.owner.pid}/stat")
+        await until(lambda: (tmp_path / "exit").exists() and waits_in.read_text().rpartition(") ")[2][0] in "SZ")
+        first.close()
+        second = find_running_program(tmp_path, has_terminal=False)
+        assert second
+        assert await second.outputs["stdout"].read() == b"last\n"
+        assert await second.wait() == 3
+        second.close()
+
+    asyncio.run(main())
+
+
+def test_program_that_cannot_enter_its_directory_is_a_start_error(tmp_path):
+    async def main() -> None:
+        shim.make_pipes(tmp_path, has_stdin=False, has_terminal=False)
+        with pytest.raises(ProgramStartError, match="missing"):
+            await launch(tmp_path, ExecSpec(["/bin/true"], tmp_path / "missing", {}), has_terminal=False)
+
+    asyncio.run(main())

@@ -65,6 +65,7 @@ class PreparedContainer(msgspec.Struct, frozen=True):
     groups: Sequence[int] = ()
     exits_at_start: bool = False  # the engine knows that it is never seen running
     unenforced: Sequence[str] = ()  # fields of its securityContext (unenforced_security.py)
+    image_id: str = ""  # "": the same as `image_ref`
 
 
 class ContainerResourceUsage(msgspec.Struct, frozen=True):
@@ -105,6 +106,9 @@ class ContainerOutputStream(Protocol):
     async def read(self) -> bytes:
         """Waits for output and returns it; b"" at the end."""
 
+    def read_buffered(self) -> bytes:
+        """Returns all output that was written and not yet read, without waiting."""
+
     def close(self) -> None:
         """Closes the stream. Do not call it during a read. Can be called twice."""
 
@@ -116,8 +120,8 @@ class RunningContainerProcess(Protocol):
     def outputs(self) -> Mapping[str, ContainerOutputStream]:
         """The streams stdout and stderr; only stdout on a terminal."""
 
-    async def wait(self) -> None:
-        """Waits for the end of the program. `Engine.collect_exit` returns the exit code."""
+    async def wait(self) -> int | None:
+        """Waits for the end of the program. Returns the exit code, if it may be missing in `Engine.collect_exit`."""
 
     def close(self) -> None:
         """Stops monitoring the program, and releases its resources if it has ended."""

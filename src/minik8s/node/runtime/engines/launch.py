@@ -13,6 +13,9 @@ from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.pipes import PipeReader, wait_readable
 
 START_TIMEOUT_S = 10.0
+OUTPUT_READ_BYTES = 16 * 1024  # Logging this much takes a few milliseconds, even if all lines are empty.
+UNREAD_OUTPUT_S = 0.5  # how long the shim of an ended program keeps output that the server has not read
+_UNREAD_OUTPUT_POLL_S = 0.005
 
 
 class ShimmedProgram:
@@ -21,28 +24,50 @@ class ShimmedProgram:
     def __init__(self, home: Path, *, has_terminal: bool) -> None:
         """Opens the pipes in the container's directory. Raises OSError."""
         self.owner: shim.ProcessIdentity | None = None
-        self.outputs = {"stdout": PipeReader(shim.open_reader(home, "out"))}
+        self._home = home
+        (home / "done").stat()  # Without it, the shim could never end.
+        self.outputs = {"stdout": PipeReader(shim.open_reader(home, "out"), OUTPUT_READ_BYTES)}
         if not has_terminal:
-            self.outputs["stderr"] = PipeReader(shim.open_reader(home, "err"))
-        # Opened last, as it lets a waiting shim end, and the pipes would lose their data if they were not open here.
-        self._done = shim.open_reader(home, "done")
+            self.outputs["stderr"] = PipeReader(shim.open_reader(home, "err"), OUTPUT_READ_BYTES)
 
-    async def wait(self) -> None:
-        """Waits for the end of the shim, and reaps it if it is a child of this process."""
+    async def wait(self) -> int | None:
+        """Waits for the end of the shim, and reaps it if it is a child of this process. Raises OSError.
+
+        Returns the exit code that the shim reported; None if it was killed, or was started by release 0.4 or before.
+        """
         assert self.owner, "it has been started, or found"
-        with contextlib.suppress(ProcessLookupError):
-            fd = system_calls.pidfd_open(self.owner.pid)
-            try:
-                await wait_readable(fd)
-            finally:
-                os.close(fd)
+        if program := shim.read_process_identity(self._home / "pid"):
+            await _wait_for_first_end(program, self.owner)
+        # The pipes lose their data if this server is killed after the shim has ended.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(UNREAD_OUTPUT_S):
+                while any(output.buffered_bytes() for output in self.outputs.values()):  # noqa: ASYNC110 (no event)
+                    await asyncio.sleep(_UNREAD_OUTPUT_POLL_S)
+        with shim.open_reader(self._home, "done") as done:
+            await _wait_for_first_end(self.owner)
+            code = (done.read() or b"").strip()
         _reap(self.owner.pid)
+        return int(code) if code.isdigit() else None
 
     def close(self) -> None:
         """Closes the pipes. At its end the shim waits until a server opens them again."""
         for output in self.outputs.values():
             output.close()
-        self._done.close()
+
+
+async def _wait_for_first_end(*processes: shim.ProcessIdentity) -> None:
+    """Waits until one of the processes has ended."""
+    loop = asyncio.get_running_loop()
+    ended = asyncio.Event()
+    with contextlib.suppress(ProcessLookupError), contextlib.ExitStack() as cleanup:
+        for process in processes:
+            fd = system_calls.pidfd_open(process.pid)
+            cleanup.callback(os.close, fd)
+            loop.add_reader(fd, ended.set)
+            cleanup.callback(loop.remove_reader, fd)
+        # Checked after the descriptors are open: until then, other processes may have got the PIDs.
+        if all(process.is_alive() for process in processes):
+            await ended.wait()
 
 
 def find_running_program(home: Path, *, has_terminal: bool) -> ShimmedProgram | None:
@@ -85,9 +110,10 @@ async def _spawn_shim(home: Path, task: ExecSpec, *, has_terminal: bool) -> shim
         except BaseException:
             _kill_shim_and_program(home, shim_pid)
             raise
-        if not os.read(reader, 1):
-            # The pipe is closed, so the shim has ended.
-            await asyncio.to_thread(os.waitpid, shim_pid, 0)
+        if os.read(reader, 1) != b"\n":
+            # The shim has ended, or does so as soon as `done` is open.
+            with shim.open_reader(home, "done"):
+                await asyncio.to_thread(os.waitpid, shim_pid, 0)
             raise ProgramStartError(
                 (home / "fault").read_text(errors="replace").strip() or "the shim did not start the program"
             )

@@ -4,7 +4,10 @@ asyncio's own transports read ahead. If the server was killed, the next one woul
 """
 
 import asyncio
+import fcntl
 import os
+import sys
+import termios
 from collections.abc import Callable
 from typing import IO
 
@@ -12,21 +15,35 @@ READ_BYTES = 64 * 1024  # the capacity of a pipe
 
 
 class PipeReader:
-    """Reads from a pipe or a terminal. Closes the file at the end."""
+    """Reads from a pipe or a terminal, at most `read_bytes` at a time. Closes the file at the end."""
 
-    def __init__(self, file: IO[bytes]) -> None:
+    def __init__(self, file: IO[bytes], read_bytes: int = READ_BYTES) -> None:
         os.set_blocking(file.fileno(), False)
         self._file = file
+        self._read_bytes = read_bytes
 
     async def read(self) -> bytes:
-        """Waits for data and returns it; b"" after all writers have closed the pipe."""
+        """Waits for data and returns it; b"" after all writers have closed the pipe.
+
+        Other tasks run before each read, as a program can keep its pipe full. If it is cancelled, no data is lost.
+        """
+        await asyncio.sleep(0)
         while True:
             try:
-                return os.read(self._file.fileno(), READ_BYTES)
+                return os.read(self._file.fileno(), self._read_bytes)
             except BlockingIOError:
                 await wait_readable(self._file.fileno())
             except OSError:  # EIO: the last process has closed the terminal
                 return b""
+
+    def read_buffered(self) -> bytes:
+        """Returns all data that is in the pipe, without waiting for more."""
+        size_bytes = self.buffered_bytes()
+        return os.read(self._file.fileno(), size_bytes) if size_bytes else b""
+
+    def buffered_bytes(self) -> int:
+        """Returns the size of the data that was written and not yet read."""
+        return int.from_bytes(fcntl.ioctl(self._file, termios.FIONREAD, bytes(4)), sys.byteorder)
 
     def close(self) -> None:
         """Closes the pipe. Do not call it during a read. Can be called twice."""

@@ -8,6 +8,8 @@ import socket
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines import unenforced_security
@@ -105,10 +107,10 @@ class ProcessOrImageEngine:
         if self._is_from_image(bundle):
             reject_localhost_profiles(bundle)
             reject_cdi_hooks_and_mounts(bundle)
-            image_ref = self._rooted.prepare_container(bundle, self._pods[bundle.sandbox_id].ip)
+            prepared = self._rooted.prepare_container(bundle, self._pods[bundle.sandbox_id].ip)
             # Without root, the kubelet cannot give the files of volumes to a group.
             fields = [*unenforced_security.BY_IMAGES, *(["fsGroup"] if os.getuid() else [])]
-            return PreparedContainer(image_ref, unenforced=unenforced_security.requested_among(bundle, fields))
+            return replace(prepared, unenforced=unenforced_security.requested_among(bundle, fields))
         return self._programs.prepare_container(bundle)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:

@@ -7,8 +7,8 @@ private directory:
 
     out, err    FIFOs for the output. The shim keeps them open for reading and writing, so that output waits (64 KiB
                 each) while no server reads it.
-    done        FIFO that the shim opens for writing at the end. This blocks until a server is there, so that the data
-                in `out` and `err` is not lost before it is read.
+    done        FIFO to which the shim writes the exit code at the end, which works on a full disk, too. This blocks
+                until a server has read `out` and `err` and opens it, so that the data in them is not lost.
     shim, pid   the shim's and the program's process, each with its start time, which detects reused PIDs
     exit        the program's exit code, 128+n for signal n
     fault       the error message of the tool that failed to start the program
@@ -56,16 +56,20 @@ fi
 eval "exec $ENTER" '/bin/sh -c "$WATCH" minik8s-shim "$@" 2>"$dir/fault"'
 """
 
-# It cannot start another child: a PID namespace accepts no new processes after its first one has ended.
+# It cannot start another child: a PID namespace accepts no new processes after its first one has ended. The word on
+# descriptor 3 tells a server that still waits for the start that there will be none.
 _WATCH = """dir=$1
 exec 2>/dev/null
 "$SETSID" $set_terminal /bin/sh -c "$CHILD" container "$@" 2>"$dir/fault"
-echo "$?" >"$dir/exit"
-: >"$dir/done"
+code=$?
+trap '' PIPE
+echo "$code" >"$dir/exit"
+echo ended >&3
+echo "$code" >"$dir/done"
 """
 
-# Arguments: the container's directory, the working directory, the program and its arguments. A line on descriptor 3
-# reports that the program starts now.
+# Arguments: the container's directory, the working directory, the program and its arguments. An empty line on
+# descriptor 3 reports that the program starts now.
 _CHILD = """\
 dir=$1 cwd=$2
 shift 2
@@ -94,10 +98,10 @@ class ProcessIdentity(msgspec.Struct, frozen=True):
 def read_process_identity(path: Path) -> ProcessIdentity | None:
     """Reads a process from a file with a line of /proc/PID/stat; None if the file does not exist or it is a zombie."""
     try:
-        text = path.read_text()
-    except (OSError, UnicodeDecodeError):
+        text = path.read_text(errors="replace")
+    except OSError:
         return None
-    # The command name in parentheses may contain any characters.
+    # The command name in parentheses may contain any bytes.
     head, _, tail = text.rpartition(")")
     fields = tail.split()
     if len(fields) < 20 or fields[0] in ("Z", "X"):
@@ -129,7 +133,7 @@ def write_control_fifo(home: Path, name: str, what: bytes) -> None:
 
 
 def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) -> int:
-    """Starts a shim in a new session and returns its PID. It writes a line to `started_fd` when the program starts.
+    """Starts a shim in a new session and returns its PID. An empty line on `started_fd` reports the program's start.
 
     Raises CriCallError or OSError.
     """

@@ -6,6 +6,8 @@ from pathlib import Path
 
 import msgspec
 
+from minik8s.kit.linux.tree_usage import stat_tree
+
 
 class DiskUsage(msgspec.Struct, frozen=True):
     """The disk usage of a container: size and number of files."""
@@ -41,9 +43,4 @@ def _total_usage(files: Iterable[os.stat_result]) -> DiskUsage:
 
 def _stat_files(directory: Path) -> Iterator[os.stat_result]:
     """Yields the attributes of all files. Skips deleted files and unreadable directories."""
-    for place, names, files in os.walk(directory):
-        for name in (*names, *files):
-            try:
-                yield os.lstat(f"{place}/{name}")
-            except OSError:
-                continue
+    return (entry.status for entry in stat_tree(directory))

@@ -177,6 +177,9 @@ class _FixedTextOutput:
         self._what = what
 
     async def read(self) -> bytes:
+        return self.read_buffered()
+
+    def read_buffered(self) -> bytes:
         text, self._what = self._what, b""
         return text
 

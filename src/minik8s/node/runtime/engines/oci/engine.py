@@ -172,7 +172,8 @@ class OciEngine:
         user = make_bundle(whole, image, sandbox, self._host, target=target, has_cgroup=self._has_cgroups)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         unenforced = unenforced_security.requested_among(bundle, unenforced_security.BY_OCI)
-        return PreparedContainer(next(iter(image.repo_digests), image.id), user.uid, user.groups, unenforced=unenforced)
+        image_ref = next(iter(image.repo_digests), image.id)
+        return PreparedContainer(image_ref, user.uid, user.groups, unenforced=unenforced, image_id=image.id)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self.collect_exit(bundle)

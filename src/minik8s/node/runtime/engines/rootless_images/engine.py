@@ -25,6 +25,7 @@ from minik8s.node.runtime.engines.engine import (
     ContainerExit,
     ContainerResourceUsage,
     EngineContainerSpec,
+    PreparedContainer,
     ProgramStartError,
 )
 from minik8s.node.runtime.engines.exec_command import ExecSpec
@@ -95,7 +96,7 @@ class RootlessImageEngine:
             if holder.startswith(self._image_holder_name("")) and holder not in current_holders:
                 self._store.release_image(holder)
 
-    def prepare_container(self, bundle: EngineContainerSpec, ip: str) -> str:
+    def prepare_container(self, bundle: EngineContainerSpec, ip: str) -> PreparedContainer:
         image = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id))
         options = bundle.config.linux.security_context.namespace_options
         target = 0
@@ -106,7 +107,7 @@ class RootlessImageEngine:
             target = target_program.pid
         bundles.write_bundle(bundle, image, ip, target=target)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
-        return next(iter(image.repo_digests), image.id)
+        return PreparedContainer(next(iter(image.repo_digests), image.id), image_id=image.id)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self._store.release_image(self._image_holder_name(bundle.id))
