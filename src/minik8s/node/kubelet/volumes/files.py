@@ -6,10 +6,15 @@ readers never see a partial update.
 
 import os
 import re
-import shutil
+import stat
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
+
+from minik8s.kit.linux.file_trees import delete_tree, delete_tree_or_raise
+from minik8s.kit.linux.tree_usage import stat_tree
+
+_DATA_DIRECTORY = re.compile(r"\.\.[0-9]+")
 
 
 class VolumeFile(NamedTuple):
@@ -29,36 +34,46 @@ def write_files(directory: Path, files: Files, group: int | None = None) -> None
     if group is not None:
         files = {name: file._replace(mode=file.mode | 0o440) for name, file in files.items()}
     directory.mkdir(parents=True, exist_ok=True)
-    data = directory / "..data"
     current = _current_data_directory(directory)
-    if current and _read_files(current) == files:
-        return
-    number = int(current.name.removeprefix("..")) + 1 if current else 1
-    fresh = directory / f"..{number}"
-    shutil.rmtree(fresh, ignore_errors=True)
+    if not (current and _has_exactly(current, files)):
+        number = int(current.name.removeprefix("..")) + 1 if current else 1
+        current = directory / f"..{number}"
+        _write_data_directory(current, files, group)
+        scratch = directory / "..data_tmp"
+        scratch.unlink(missing_ok=True)
+        scratch.symlink_to(current.name)
+        scratch.replace(directory / "..data")
+    # Also if the content is right: an earlier kubelet may have been killed before this step.
+    _update_links(directory, {PurePosixPath(name).parts[0] for name in files}, current)
+
+
+def _write_data_directory(fresh: Path, files: Files, group: int | None) -> None:
+    delete_tree_or_raise(fresh)
     fresh.mkdir()
     for name, file in files.items():
         path = fresh / name
-        path.parent.mkdir(parents=True, exist_ok=True)
+        # Not `parents=True`, which recurses: a path may have 2,000 parts.
+        for parent in reversed(PurePosixPath(name).parents[:-1]):
+            (fresh / parent).mkdir(exist_ok=True)
         path.touch(0o600)  # Not readable by others, even before it has content.
         path.write_bytes(file.content)
         change_owner(path, group, file.owner)
         path.chmod(file.mode)
-    scratch = directory / "..data_tmp"
-    scratch.unlink(missing_ok=True)
-    scratch.symlink_to(fresh.name)
-    scratch.replace(data)
-    names = {PurePosixPath(name).parts[0] for name in files}
-    for entry in os.scandir(directory):
-        # A directory is the mount point of another volume.
-        if not entry.name.startswith("..") and entry.name not in names and entry.is_symlink():
-            Path(entry.path).unlink()
-    for name in names:
-        link = directory / name
-        if not link.is_symlink():
-            link.symlink_to(Path("..data") / name)
-    if current:
-        shutil.rmtree(current, ignore_errors=True)
+
+
+def _update_links(directory: Path, names: set[str], current: Path) -> None:
+    """Links exactly these names into `..data`, and deletes the data directories other than the current one."""
+    with os.scandir(directory) as listing:
+        entries = list(listing)
+    # A directory is the mount point of another volume.
+    links = {entry.name for entry in entries if entry.is_symlink() and not entry.name.startswith("..")}
+    for name in links - names:
+        (directory / name).unlink()
+    for name in names - {entry.name for entry in entries}:
+        (directory / name).symlink_to(Path("..data") / name)
+    for entry in entries:
+        if _DATA_DIRECTORY.fullmatch(entry.name) and entry.name != current.name:
+            delete_tree(Path(entry.path))
 
 
 def change_owner(path: Path, group: int | None, owner: int | None = None) -> None:
@@ -74,15 +89,22 @@ def _current_data_directory(directory: Path) -> Path | None:
     """Returns the target of `..data`, if this module has created it: a container may have changed the link."""
     data = directory / "..data"
     name = str(data.readlink()) if data.is_symlink() else ""
-    is_ours = re.fullmatch(r"\.\.[0-9]+", name) and (directory / name).is_dir() and not (directory / name).is_symlink()
+    is_ours = _DATA_DIRECTORY.fullmatch(name) and (directory / name).is_dir() and not (directory / name).is_symlink()
     return directory / name if is_ours else None
 
 
-def _read_files(directory: Path) -> Files:
-    files = {}
-    for path in directory.rglob("*"):
-        if path.is_file():
-            about = path.stat()
-            owner = None if about.st_uid == os.geteuid() else about.st_uid
-            files[str(path.relative_to(directory))] = VolumeFile(path.read_bytes(), about.st_mode & 0o777, owner)
-    return files
+def _has_exactly(directory: Path, files: Files) -> bool:
+    if sum(not stat.S_ISDIR(entry.status.st_mode) for entry in stat_tree(directory)) != len(files):
+        return False
+    return all(_is_same_file(directory / name, file) for name, file in files.items())
+
+
+def _is_same_file(path: Path, file: VolumeFile) -> bool:
+    try:
+        about = path.lstat()
+        if not stat.S_ISREG(about.st_mode) or about.st_size != len(file.content):
+            return False
+        owner = None if about.st_uid == os.geteuid() else about.st_uid
+        return VolumeFile(path.read_bytes(), about.st_mode & 0o777, owner) == file
+    except OSError:  # Without root, the kubelet cannot read a file with the mode 0.
+        return False
