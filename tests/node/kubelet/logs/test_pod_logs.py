@@ -1,10 +1,14 @@
 """Reading container logs."""
 
 import asyncio
+import cProfile
+import pstats
+import random
 from pathlib import Path
 
 import pytest
 
+from minik8s.node.kubelet.logs import pod_logs
 from minik8s.node.kubelet.logs.pod_logs import BLOCK_BYTES, SIMULATED, LogOptions, stream_log, stream_simulated_log
 from minik8s.node.runtime.logs import LineSplitter
 
@@ -162,3 +166,31 @@ def test_long_line_has_one_timestamp(tmp_path):
     line = b"x" * (2 * BLOCK_BYTES + 1)
     path.write_bytes(LineSplitter("stdout").feed(line + b"\nshort\n", now_s=1767225600))
     assert [each.partition(b"Z ")[2] for each in read(path, timestamps=True).splitlines()] == [line, b"short"]
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_tail_has_the_last_lines_wherever_the_blocks_of_the_file_begin(tmp_path, seed):
+    rng = random.Random(seed)
+    lines = [b"x" * rng.choice((0, 1, 80, 20_000, 70_000)) + b"\n" for _ in range(30)]
+    path = tmp_path / "0.log"
+    path.write_bytes(LineSplitter("stdout").feed(b"".join(lines), 1.0))
+    for count in (1, 2, 17, 29, 30, 31):
+        assert whole_text(path, LogOptions(tail_lines=count)) == b"".join(lines[-count:])
+
+
+def test_long_tail_costs_about_as_many_calls_as_the_whole_log(tmp_path):
+    path = tmp_path / "0.log"
+    path.write_bytes(LineSplitter("stdout").feed((b"x" * 1000 + b"\n") * 3000, 1.0))
+    profile = cProfile.Profile()
+    profile.runcall(pod_logs._tail_offset, path, path.stat().st_size, 2999, is_plain=False)
+    assert pstats.Stats(profile).total_calls < 10 * 3000
+
+
+def whole_text(path, selection: LogOptions) -> bytes:
+    async def is_running() -> bool:
+        return False
+
+    async def main() -> bytes:
+        return b"".join([chunk async for chunk in stream_log(path, selection, is_running)])
+
+    return asyncio.run(main())

@@ -8,6 +8,7 @@ As upstream, a file is compressed only when the next one is full, so that client
 import asyncio
 import gzip
 import shutil
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from glob import glob
 from pathlib import Path
@@ -20,13 +21,18 @@ from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 
 log = get_logger(__name__)
 
+CHECK_S_MIN = 0.1
+MISSING = -1
+"""The size of a log whose file was renamed by a kubelet that was then killed. The runtime still writes to that file."""
+_COPY_BYTES = 1 << 20
+
 
 class LogRotationPolicy(msgspec.Struct, frozen=True):
     """The size and number limits for the log files of each container, and how often they are checked."""
 
     bytes_max: int = 10 << 20  # maximum size of a file
     files_max: int = 5  # including the current one
-    check_s: float = 10.0  # interval between checks
+    check_s: float = 1.0  # the longest interval between checks
 
 
 class LogRotator(msgspec.Struct, frozen=True):
@@ -38,17 +44,48 @@ class LogRotator(msgspec.Struct, frozen=True):
     clock: Clock
 
     async def run(self) -> None:
-        """Checks all logs at an interval, until cancelled."""
+        """Checks all logs at an interval, and earlier if one is about to be full, until cancelled."""
+        now_s = asyncio.get_running_loop().time
+        before: dict[Path, int] = {}
+        before_at_s = now_s()
         while True:
-            for path in await asyncio.to_thread(find_full_logs, self.root, self.policy.bytes_max):
-                try:
-                    await self._rotate_log(path)
-                except (OSError, CriError) as error:
-                    log.warning("log not rotated", path=str(path), error=str(error))
-            await asyncio.sleep(self.policy.check_s)
+            sizes = await asyncio.to_thread(log_sizes, self.root)
+            at_s = now_s()
+            delay_s = next_check_delay_s(before, sizes, at_s - before_at_s, self.policy)
+            # A log that has not changed since the last check belongs to a container that has exited, or is silent.
+            changed = [path for path, size in sizes.items() if size != before.get(path)]
+            due = [path for path in changed if sizes[path] >= self.policy.bytes_max or sizes[path] == MISSING]
+            rotated = [path for path in due if await self._try_rotation(path, sizes)]
+            for path in rotated:
+                await self._try_compression(path)
+            before = sizes
+            before_at_s = at_s
+            await asyncio.sleep(max(0.0, at_s + delay_s - now_s()))
 
-    async def _rotate_log(self, path: Path) -> None:
-        """Rotates one log, if its container is running. Raises OSError or CriError."""
+    async def _try_rotation(self, path: Path, sizes: dict[Path, int]) -> bool:
+        """Returns whether the log was rotated. Corrects `sizes`, so that the next check continues from there."""
+        try:
+            if not await self._rotate_log(path):
+                return False
+        except (OSError, CriError) as error:
+            write_log = log.debug if isinstance(error, CriError) and error.code == "UNAVAILABLE" else log.warning
+            write_log("log not rotated", path=str(path), error=str(error))
+            del sizes[path]
+            return False
+        except Exception:
+            log.error("unexpected error in the rotation of a log", path=str(path), exc_info=True)
+            return False
+        sizes[path] = 0
+        return True
+
+    async def _try_compression(self, path: Path) -> None:
+        try:
+            await asyncio.to_thread(compress_and_prune, path, self.policy.files_max)
+        except OSError as error:
+            log.warning("earlier files of a log not compressed", path=str(path), error=str(error))
+
+    async def _rotate_log(self, path: Path) -> bool:
+        """Rotates one log. Returns False if its container is not running. Raises OSError or CriError."""
         uid = path.parent.parent.name.rpartition("_")[2]
         writers = [
             container
@@ -56,38 +93,76 @@ class LogRotator(msgspec.Struct, frozen=True):
             if container.log_path == str(path)
         ]
         if not writers:
-            return  # An exited container writes no more, and its last output stays where users expect it.
-        await asyncio.to_thread(compress_and_prune, path, self.policy.files_max)
-        stamp = datetime.fromtimestamp(self.clock.now_s(), UTC).strftime("%Y%m%d-%H%M%S")
-        moved = path.rename(f"{path}.{stamp}")
+            return False  # An exited container writes no more, and its last output stays where users expect it.
+        moved = await asyncio.to_thread(_rename_log, path, self.clock.now_s(), self.policy.files_max)
         try:
             await self.cri.reopen_log(writers[0].id)
         except CriError:
-            moved.rename(path)
+            await asyncio.to_thread(_undo_renaming, path, moved)
             raise
+        return True
+
+
+def next_check_delay_s(
+    before: Mapping[Path, int], sizes: Mapping[Path, int], elapsed_s: float, policy: LogRotationPolicy
+) -> float:
+    """Returns the time until the first log is full, if all go on growing as they did in `elapsed_s`. Pure."""
+    delay_s = policy.check_s
+    for path, size in sizes.items():
+        if (grown_bytes := size - before.get(path, 0)) > 0:
+            room_bytes = policy.bytes_max - size if size < policy.bytes_max else policy.bytes_max
+            delay_s = min(delay_s, elapsed_s * room_bytes / grown_bytes)
+    return max(delay_s, min(CHECK_S_MIN, policy.check_s))
+
+
+def log_sizes(root: Path) -> dict[Path, int]:
+    """Returns the size of each log in bytes; MISSING if it has only earlier files. Blocking."""
+    names = glob("*/*/*.log*", root_dir=root)  # noqa: PTH207 (Path's raises if a pod goes)
+    logs = {root / f"{name.rpartition('.log')[0]}.log" for name in names}
+    return {path: _file_size_bytes(path) for path in sorted(logs)}
 
 
 def find_full_logs(root: Path, bytes_max: int) -> list[Path]:
     """Returns the logs of at least that size. Blocking."""
-    paths = (root / name for name in glob("*/*/*.log", root_dir=root))  # noqa: PTH207 (Path's raises if a pod goes)
-    return [path for path in paths if _file_size_bytes(path) >= bytes_max]
+    return [path for path, size in log_sizes(root).items() if size >= bytes_max]
 
 
 def compress_and_prune(path: Path, files_max: int) -> None:
-    """Compresses earlier files of a log, and deletes the oldest so that two more fit. Blocking."""
+    """Deletes the oldest files of a log that has too many, and compresses the others but the last two. Blocking."""
+    for old in _prune(path, files_max - 1)[:-1]:
+        if old.suffix != ".gz":
+            scratch = Path(f"{old}.tmp")
+            # The default level takes ten times as long, in which a busy container fills the next file.
+            with old.open("rb") as source, gzip.open(scratch, "wb", compresslevel=1) as target:
+                shutil.copyfileobj(source, target, _COPY_BYTES)
+            scratch.rename(f"{old}.gz")
+            old.unlink()
+
+
+def _prune(path: Path, earlier_max: int) -> list[Path]:
+    """Deletes the oldest earlier files of a log. Returns the others, the oldest first."""
     for scratch in path.parent.glob(f"{path.name}.*.tmp"):
         scratch.unlink()
     earlier = sorted(path.parent.glob(f"{path.name}.*"))
-    kept = earlier[-(files_max - 2) :] if files_max > 2 else []
-    for old in earlier:
-        if old not in kept:
-            old.unlink()
-        elif old.suffix != ".gz":
-            scratch = Path(f"{old}.tmp")
-            with old.open("rb") as source, gzip.open(scratch, "wb") as target:
-                shutil.copyfileobj(source, target)
-            scratch.rename(f"{old}.gz")
-            old.unlink()
+    while len(earlier) > earlier_max:
+        earlier.pop(0).unlink()
+    return earlier
+
+
+def _rename_log(path: Path, now_s: float, files_max: int) -> Path | None:
+    """Makes room for a new file of a log. Returns the new name of the current one; None if there is none."""
+    if not path.exists():
+        return None
+    at = datetime.fromtimestamp(now_s, UTC)
+    name = f"{path.name}.{at:%Y%m%d-%H%M%S}"
+    if any(earlier.name.startswith(name) for earlier in _prune(path, files_max - 2)):
+        name += f"_{at:%f}"
+    return path.rename(path.with_name(name))
+
+
+def _undo_renaming(path: Path, moved: Path | None) -> None:
+    if moved and not path.exists():  # Otherwise the runtime has opened the new file, and only its response was lost.
+        moved.rename(path)
 
 
 def remove_log_files(path: Path) -> None:
@@ -100,4 +175,4 @@ def _file_size_bytes(path: Path) -> int:
     try:
         return path.stat().st_size
     except OSError:
-        return 0  # deleted meanwhile
+        return MISSING

@@ -8,7 +8,7 @@ their only line.
 import asyncio
 import os
 from asyncio import sleep
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from datetime import datetime
 from pathlib import Path
 from typing import IO
@@ -135,33 +135,41 @@ def _tail_offset(path: Path, size: int, lines: int, *, is_plain: bool) -> int:
     if lines <= 0:
         return size
     with path.open("rb") as file:
-        end = position = size
-        tail = b""
-        while position > 0:
-            position = max(0, position - BLOCK_BYTES)
-            file.seek(position)
-            tail = file.read(min(BLOCK_BYTES, end - position)) + tail
-            end = position
-            starts = _line_start_offsets(tail, is_whole=position == 0, is_plain=is_plain)
-            if len(starts) >= lines + (position > 0):
-                return position + starts[-lines]
+        for end, entry in _entries_backwards(file, size):
+            if end < size and (is_plain or not _is_partial(entry)):  # A line begins after this entry.
+                lines -= 1
+                if lines == 0:
+                    return end
     return 0
 
 
-def _line_start_offsets(data: bytes, *, is_whole: bool, is_plain: bool) -> list[int]:
-    """Returns the offsets at which lines of text begin: entries that do not continue a partial one."""
-    starts = []
-    at, continues = 0, not is_whole  # the first entry of a part of a file is cut
-    while at < len(data):
-        end = data.find(b"\n", at)
-        if end < 0:
-            end = len(data)
-        if not continues:
-            starts.append(at)
-        fields = () if is_plain else data[at:end].split(b" ", 3)
-        continues = len(fields) > 2 and fields[2].startswith(b"P")
-        at = end + 1
-    return starts
+def _entries_backwards(file: IO[bytes], size: int) -> Iterator[tuple[int, bytes]]:
+    """Yields the entries that end with a newline before `size`, the last one first, each with the offset after it.
+
+    Of an entry that is longer than a block, only the beginning is returned.
+    """
+    position = size
+    end = -1  # of the entry whose beginning is not found yet; -1 while no newline is found
+    known = b""  # the part of it that is read
+    while position > 0:
+        block_start = max(0, position - BLOCK_BYTES)
+        file.seek(block_start)
+        first, *others = file.read(position - block_start).split(b"\n")
+        for piece in reversed(others):
+            if end >= 0:
+                yield end, piece + known
+            end = position - len(piece)
+            position = end - 1
+            known = b""
+        known = (first + known)[:BLOCK_BYTES]
+        position = block_start
+    if end >= 0:
+        yield end, known
+
+
+def _is_partial(entry: bytes) -> bool:
+    fields = entry.split(b" ", 3)
+    return len(fields) > 2 and fields[2].startswith(b"P")
 
 
 def _was_rotated_or_truncated(path: Path, file: IO[bytes]) -> bool:
