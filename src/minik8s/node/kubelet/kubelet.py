@@ -187,6 +187,7 @@ class Kubelet:
             cri=self._cri,
             find=lambda namespace, name: self._find_pod(f"{namespace}/{name}"),
             pods=self._managed_pods,
+            newest_status=lambda uid: self._workers[uid].newest_status if uid in self._workers else {},
             component_logs=self._components.logs,
             copied_pods=self._parts.copied_pod_uids,
             serves_system_logs=not self._config.has_fake_runtime,
@@ -288,7 +289,10 @@ class Kubelet:
             for worker in sorted(workers, key=lambda worker: _admission_order(worker, views)):
                 if worker.pod:
                     view = views.get(worker.uid) or PodView(worker.uid)
-                    await worker.check_admission(with_lost_containers(worker.pod, view))
+                    try:
+                        await worker.check_admission(with_lost_containers(worker.pod, view))
+                    except Exception as error:  # The worker tries again.
+                        worker.report_unexpected_error("admit the pod", error)
                 self._start_worker(worker)
         self._unstarted = None
 
@@ -311,7 +315,11 @@ class Kubelet:
             if worker := self._workers.get(uid):
                 worker.update(None)
         else:
-            self._ensure_worker(uid).update(self._parts.effective_pod(new))
+            worker = self._ensure_worker(uid)
+            try:
+                worker.update(self._parts.effective_pod(new))
+            except Exception as error:
+                worker.report_unexpected_error("take the pod's new state", error)
 
     def _resend_missing_statuses(self) -> None:
         for worker in self._workers.values():

@@ -10,7 +10,6 @@ Only the API says which nodes exist. The nodes of the command line are created o
 import asyncio
 import hashlib
 import random
-import shutil
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -27,6 +26,7 @@ from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.informer import Informer
 from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.net.ip_ranges import Network
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
@@ -140,7 +140,7 @@ class NodePool:
         kept = {self._directory(node.metadata.uid) for node in self._nodes.items.values()}
         for path in self._config.root.iterdir():
             if path.is_dir() and path not in kept:
-                shutil.rmtree(path, ignore_errors=True)
+                delete_tree(path)
 
     def _on_node_changed(self, type_: str, old: Node | None, new: Node) -> None:
         self._changed[new.metadata.uid] = new if type_ != "DELETED" and simulation.is_simulated(new) else None
@@ -155,7 +155,7 @@ class NodePool:
                 if node is None:
                     await self._stop(uid)
                     if self._addresses.pop(uid, None):
-                        shutil.rmtree(self._directory(uid), ignore_errors=True)
+                        delete_tree(self._directory(uid))
                 else:
                     await self._sync(uid, node, group)
 

@@ -12,6 +12,7 @@ from minik8s.node.kubelet.lifecycle.plan import (
     PodLifecycleStage,
     PodSyncInputs,
     RemoveContainer,
+    RemoveSandbox,
     ResizeContainer,
     RunSandbox,
     StartContainer,
@@ -42,6 +43,8 @@ def describe_plan(plan: PodActionPlan) -> list[str]:
                 words.append(f"run sandbox {action.attempt}")
             case StopSandbox():
                 words.append(f"stop sandbox {action.id}")
+            case RemoveSandbox():
+                words.append(f"remove sandbox {action.id}")
             case StartContainer():
                 words.append(f"start {action.name} {action.attempt}")
             case KillContainer():
@@ -172,14 +175,45 @@ def describe_plan(plan: PodActionPlan) -> list[str]:
     ],
 )  # fmt: skip
 def test_next_sandbox_and_container_actions_follow_from_pod_spec_and_runtime_state(pod, seen, stage, expected):
-    plan = compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S))
+    plan = compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S, stopped_sandboxes=["s0"]))
     assert (plan.stage, describe_plan(plan), plan.is_finished) == (stage, expected, False)
+
+
+LOST = (sandbox(ready=False),)
+REPLACED = (sandbox(1), sandbox(ready=False))
+
+
+@pytest.mark.parametrize(
+    ("pod", "seen", "before", "after"),
+    [
+        pytest.param(make_pod(), view(ended(), sandboxes=LOST), ["stop sandbox s0"], ["run sandbox 1"], id="restarts"),
+        pytest.param(make_pod(restart="Never"), view(ended(), sandboxes=LOST), ["stop sandbox s0"], [], id="completed"),
+        pytest.param(make_pod(deleting=True), view(ended(), sandboxes=LOST), ["stop sandbox s0"], [], id="deleted"),
+        pytest.param(
+            make_pod(), view(running(attempt=1, in_sandbox=1), ended(), sandboxes=REPLACED), ["stop sandbox s0"], [],
+            id="replaced, and has the previous log",
+        ),
+        pytest.param(
+            make_pod(), view(running(attempt=2, in_sandbox=1), sandboxes=REPLACED), ["stop sandbox s0"],
+            ["remove sandbox s0"], id="replaced, and has no containers",
+        ),
+    ],
+)  # fmt: skip
+def test_sandbox_that_is_not_ready_is_stopped_once_and_removed_when_nothing_needs_it(pod, seen, before, after):
+    assert describe_plan(compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S))) == before
+    assert describe_plan(compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S, stopped_sandboxes=["s0"]))) == after
+
+
+def test_old_attempts_of_an_init_container_that_keeps_failing_are_removed():
+    seen = view(running("one", 3), *(ended("one", attempt, code=1) for attempt in (2, 1, 0)))
+    plan = compute_pod_actions(make_pod(**INITS), seen, PodSyncInputs(now_s=NOW_S))
+    assert describe_plan(plan) == ["remove one1", "remove one0"]
 
 
 @pytest.mark.parametrize("seen", [NOTHING, view(ended(), sandboxes=(sandbox(ready=False),))])
 @pytest.mark.parametrize("pod", [make_pod(deleting=True), None])
 def test_deleted_pod_is_finished_when_no_container_or_sandbox_runs(pod, seen):
-    assert compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S)) == PodActionPlan(
+    assert compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S, stopped_sandboxes=["s0"])) == PodActionPlan(
         PodLifecycleStage.STOPPING, is_finished=True
     )
 

@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.kubelet.pods.cri_configs import container_config
+from minik8s.node.kubelet.pods.cri_configs import container_config, log_directory
+from minik8s.node.kubelet.pods.pod_directories import log_directories
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.volumes import volumes
 from minik8s.wire.cri.api_pb2 import ContainerConfig
@@ -37,3 +38,11 @@ def test_mounts_have_propagation_and_read_only_settings(tmp_path, mount, expecte
 def test_container_config_has_its_oom_settings(tmp_path):
     found = asked(tmp_path, HostResources(has_unified_cgroups=True)).linux.resources
     assert (found.oom_score_adj, dict(found.unified)) == (1000, {"memory.oom.group": "1"})
+
+
+def test_log_directory_of_a_pod_with_the_longest_name_can_be_created_and_found(tmp_path):
+    pod = make_pod()
+    pod.metadata.name = "n" * 253
+    directory = log_directory(tmp_path / "logs", pod)
+    directory.mkdir(parents=True)
+    assert log_directories(tmp_path) == {"u1": directory}

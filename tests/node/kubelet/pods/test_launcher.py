@@ -11,10 +11,12 @@ from minik8s.api.core_v1 import PersistentVolume, PersistentVolumeClaim
 from minik8s.api.errors import not_found
 from minik8s.kit.linux import kernel
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
+from minik8s.node.kubelet.pods import cri_configs
 from minik8s.node.kubelet.pods.cgroups import PodCgroupManager
 from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.simulated_launcher import SimulatedLauncher
 from minik8s.node.kubelet.pods.simulated_pods import simulated_pod
+from minik8s.node.kubelet.runtime.runtime_view import ImageView
 from minik8s.node.kubelet.spec.dns import ClusterDns
 from minik8s.node.kubelet.spec.resources import HostResources
 from tests.node.kubelet.factories import make_pod
@@ -114,3 +116,24 @@ def test_simulated_pod_neither_needs_nor_creates_paths_of_this_machine(tmp_path)
     asyncio.run(launcher.run_sandbox(pod, 0))
     asyncio.run(launcher._volume_mounts_and_devices(pod, pod.spec.containers[0], {}, {}))
     assert (cri.run_sandbox.await_count, list(tmp_path.iterdir())) == (1, [])
+
+
+@pytest.mark.parametrize(
+    ("image", "security", "user"),
+    [
+        pytest.param(ImageView("i", uid=77), {}, (77, ""), id="USER 77:88"),
+        pytest.param(ImageView("i", username="app"), {}, (None, "app"), id="USER app:staff"),
+        pytest.param(ImageView("i", is_stub=True, uid=65534), {}, (None, ""), id="a runtime without images"),
+        pytest.param(ImageView("i", uid=77), {"runAsUser": 5}, (5, ""), id="runAsUser"),
+        pytest.param(ImageView("i"), {"runAsGroup": 5}, (0, ""), id="a group without a user"),
+        pytest.param(ImageView("i", program="sh", uid=0), {"runAsGroup": 5}, (None, ""), id="a program of the machine"),
+    ],
+)
+def test_runtime_gets_the_user_of_the_image_without_its_group(tmp_path, image, security, user):
+    cri = AsyncMock(**{"image_status.return_value": image, "unenforced_security_fields.return_value": []})
+    pod = make_pod(securityContext=security)
+    container = pod.spec.containers[0]
+    config = cri_configs.container_config(pod, container, 0, {}, [], profiles=tmp_path, host=HostResources())
+    asyncio.run(launcher_in(tmp_path, cri=cri)._create_container(pod, container, "s", config, None))
+    sent = cri.create_container.await_args.args[1].linux.security_context
+    assert (sent.run_as_user.value if sent.HasField("run_as_user") else None, sent.run_as_username) == user

@@ -359,3 +359,78 @@ def test_terminal_phase_of_a_deleted_pod_is_reported_once() -> None:
         assert reports.is_deleted
 
     asyncio.run(main())
+
+
+def fail(*_: Any, **__: Any) -> Any:
+    raise KeyError("unforeseen \udcff")
+
+
+@pytest.mark.parametrize(
+    ("broken", "seen", "step"),
+    [
+        ("run_sandbox", PodView("u1"), "create the sandbox"),
+        ("start_container", view(), "create the container"),
+        ("with_termination_messages", view(ended()), "read the termination messages"),
+        ("set_up_volumes", view(running()), "refresh the volumes"),
+    ],
+)
+def test_unexpected_error_is_an_event_of_the_pod_which_can_still_be_deleted(broken, seen, step, caplog) -> None:
+    async def main() -> None:
+        reports = StatusRecorder()
+        reports.run = nothing  # type: ignore[method-assign]
+        runtime = Runtime(seen)
+        worker = worker_of(reports, runtime, start=fail)
+        events: list[str] = []
+        launcher: Any = worker._launcher
+        launcher.events.event = lambda about, type_, reason, message, **_: events.append(message)
+        launcher.refresh_s = 60.0
+        launcher.set_up_volumes = nothing
+        setattr(launcher, broken, fail)
+        volumes = [{"name": "v", "configMap": {"name": "m"}}]
+        worker.update(make_pod(volumes=volumes))
+        working = asyncio.ensure_future(worker.run())
+        message = f"failed to {step}: KeyError: 'unforeseen \\udcff'"
+        await until(lambda: working.done() or message in events)
+        if step.startswith("create"):
+            waiting = lambda: reports.statuses[-1]["containerStatuses"][0]["state"]["waiting"]  # noqa: E731
+            await until(lambda: working.done() or waiting().get("message") == message)
+        assert not working.done()
+        worker.update(make_pod(volumes=volumes, deleting=True))
+        async with asyncio.timeout(60):
+            await working
+        assert reports.is_deleted
+        assert runtime.found == PodView("u1")
+
+    asyncio.run(main())
+    assert "Traceback" in caplog.text
+
+
+def test_pod_whose_status_cannot_be_reported_and_whose_files_cannot_be_removed_is_deleted() -> None:
+    async def main() -> None:
+        reports = StatusRecorder()
+        reports.run = nothing  # type: ignore[method-assign]
+        reports.set_status = fail  # type: ignore[method-assign]
+        runtime = Runtime(view(running()))
+        worker = worker_of(reports, runtime)
+        worker._launcher.clean_up = fail  # type: ignore[misc, method-assign]
+        worker.update(make_pod(deleting=True))
+        async with asyncio.timeout(60):
+            await worker.run()
+        assert reports.is_deleted
+        assert runtime.found == PodView("u1")
+
+    asyncio.run(main())
+
+
+def test_unexpected_error_of_the_admission_rejects_the_pod() -> None:
+    async def main() -> None:
+        reports = StatusRecorder()
+        worker = worker_of(reports, Runtime(PodView("u1")))
+        worker._admit = fail
+        worker.update(make_pod())
+        working = asyncio.ensure_future(worker.run())
+        await until(lambda: working.done() or reports.statuses)
+        assert (reports.statuses[-1]["phase"], reports.statuses[-1]["reason"]) == ("Failed", "UnexpectedAdmissionError")
+        working.cancel()
+
+    asyncio.run(main())

@@ -51,3 +51,24 @@ def test_logs_are_served_only_to_the_api_server(node):
                 assert response.status == 403
 
     node.run(scenario)
+
+
+def test_previous_log_is_that_of_the_last_state(node):
+    async def scenario(w: World):
+        script = "echo >>runs; n=$(wc -l <runs); echo run $n; exit $n"
+        mounted = {"volumeMounts": [{"name": "v", "mountPath": "/data"}], "workingDir": "/data"}
+        await w.create("crasher", "sh", "-c", script, container=mounted, volumes=[{"name": "v", "emptyDir": {}}])
+        url = f"https://127.0.0.1:{w.port}/containerLogs/default/crasher/c?previous=true"
+
+        def last_crash(pod) -> int:
+            status = pod.status and pod.status.containerStatuses and container_state(pod)
+            is_waiting = status and status.state.waiting and status.restartCount >= 3
+            return status.lastState.terminated.exitCode if is_waiting else 0
+
+        async with aiohttp.ClientSession() as session:
+            number = last_crash(await w.wait("crasher", last_crash))
+            async with session.get(url, ssl=w.tls_of()) as response:
+                # A further crash may have followed.
+                assert int((await response.text()).removeprefix("run ")) >= number
+
+    node.run(scenario)

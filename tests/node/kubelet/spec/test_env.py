@@ -156,3 +156,22 @@ def test_resource_field_ref_falls_back_to_the_pod_limit_then_to_node_allocatable
     assert limit("cpu", resources={"limits": {"cpu": "2"}}) == "2"
     assert limit("cpu") == "4"
     assert limit("hugepages-2Mi") == "0"
+
+
+@pytest.mark.parametrize(
+    ("container", "field"),
+    [
+        ({"command": ["echo", "$(RAW)"]}, "command"),
+        ({"args": ["$(RAW)"]}, "args"),
+        ({"volumeMounts": [{"name": "v", "mountPath": "/v", "subPathExpr": "$(RAW)"}]}, "subPathExpr"),
+    ],
+)
+def test_binary_value_is_refused_where_the_runtime_takes_only_text(container, field):
+    with pytest.raises(ContainerConfigError, match=f"{field} contains invalid UTF-8"):
+        env_of({"envFrom": [{"secretRef": {"name": "s"}}], **container})
+
+
+def test_variables_that_double_each_other_are_refused():
+    doubling = [{"name": f"V{number + 1}", "value": f"$(V{number})$(V{number})"} for number in range(24)]
+    with pytest.raises(ContainerConfigError, match="longer than 8 MiB"):
+        env_of({"env": doubling})

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.kubelet.spec.variable_expansion import expand
+from minik8s.node.kubelet.spec.variable_expansion import ExpansionTooLong, expand, expand_all
 
 
 @pytest.mark.parametrize(
@@ -21,3 +21,12 @@ from minik8s.node.kubelet.spec.variable_expansion import expand
 )
 def test_variable_references_are_expanded(text, expected):
     assert expand(text, {"A": "1"}) == expected
+
+
+def test_texts_that_repeat_a_large_value_are_refused_before_they_fill_the_memory():
+    variables = {"A": "x" * (1 << 20)}
+    assert len(expand("$(A)" * 8, variables)) == 8 << 20
+    with pytest.raises(ExpansionTooLong):
+        expand("$(A)" * 100_000, variables)
+    with pytest.raises(ExpansionTooLong):
+        expand_all(["-$(A)"] * 100_000, variables)

@@ -1,5 +1,6 @@
 """The error that launcher.py and puller.py raise when a pod or container cannot start. status.py shows it."""
 
+from minik8s.kit.process.error_text import encodable
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 
 
@@ -17,7 +18,7 @@ class LaunchError(Exception):
     ) -> None:
         super().__init__(message)
         self.reason = reason
-        self.message = message
+        self.message = encodable(message)
         # a temporary problem, such as a runtime that is restarting: retry soon, without back-off
         self.is_passing = is_passing
         self.awaits_wake = awaits_wake  # no retry is needed: the pod's worker is woken when the problem has ended

@@ -30,6 +30,12 @@ class StopSandbox(msgspec.Struct, frozen=True):
     id: str
 
 
+class RemoveSandbox(msgspec.Struct, frozen=True):
+    """Action: remove a stopped sandbox that has no containers."""
+
+    id: str
+
+
 class StartContainer(msgspec.Struct, frozen=True):
     """Action: create and start a container. `replaces` is the attempt before it, if any."""
 
@@ -64,7 +70,7 @@ class RemoveContainer(msgspec.Struct, frozen=True):
     id: str
 
 
-Action = RunSandbox | StopSandbox | StartContainer | KillContainer | ResizeContainer | RemoveContainer
+Action = RunSandbox | StopSandbox | RemoveSandbox | StartContainer | KillContainer | ResizeContainer | RemoveContainer
 
 
 class PodLifecycleStage(Enum):
@@ -109,6 +115,7 @@ class PodSyncInputs(msgspec.Struct, frozen=True):
     ready: Mapping[str, bool] = msgspec.field(default_factory=dict)
     failed_hooks: Mapping[str, str] = msgspec.field(default_factory=dict)  # container id → why its postStart failed
     replaced: Collection[str] = ()  # ids of containers that were stopped to be replaced
+    stopped_sandboxes: Collection[str] = ()  # their ids. One that is merely not ready may still have its address.
     # Removed containers by name: see ContainerStartHistory.removed.
     removed: Mapping[str, ContainerView] = msgspec.field(default_factory=dict)
     having: Mapping[str, ActuatedResources] = msgspec.field(default_factory=dict)  # container id → resources it has

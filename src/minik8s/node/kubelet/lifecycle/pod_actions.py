@@ -8,7 +8,7 @@ kubelet simply continues.
     STOPPING      the pod is being deleted, or is gone: stop the containers, then the sandboxes
     ENDED         all containers have completed, or the kubelet ends the pod: stop the sandbox, keep the logs
     RESTARTING    a container's exit restarts all containers in the same sandbox: remove the old ones
-    STARTING      the pod has no sandbox: create one
+    STARTING      the pod has no ready sandbox: stop the old ones, and create one
     INITIALIZING  the init containers run, one after another
     RUNNING       the containers run; those that exit or are unhealthy are restarted according to restartPolicy
 
@@ -33,6 +33,7 @@ from minik8s.node.kubelet.lifecycle.plan import (
     PodLifecycleStage,
     PodSyncInputs,
     RemoveContainer,
+    RemoveSandbox,
     ResizeContainer,
     RunSandbox,
     StartContainer,
@@ -40,7 +41,7 @@ from minik8s.node.kubelet.lifecycle.plan import (
 )
 from minik8s.node.kubelet.lifecycle.rejections import active_deadline_s
 from minik8s.node.kubelet.lifecycle.restarts import is_sidecar, will_restart
-from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
+from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView, SandboxView
 from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers
 
 KEPT_ATTEMPTS = 2  # of each container: the newest, and the one before it for `kubectl logs --previous`
@@ -164,8 +165,8 @@ def _plan_stop(stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: 
         return PodActionPlan(
             stage, tuple(_kill_action(container, f"Stopping container {container.name}") for container in first)
         )
-    if ready := [sandbox for sandbox in view.sandboxes if sandbox.is_ready]:
-        return PodActionPlan(stage, tuple(StopSandbox(sandbox.id) for sandbox in ready))
+    if stops := _sandbox_stop_actions(view.sandboxes, facts):
+        return PodActionPlan(stage, tuple(stops))
     return PodActionPlan(stage, is_finished=True)
 
 
@@ -183,11 +184,13 @@ def _plan_sandbox_creation(
         # Their sandbox is gone; upstream restarts them in the new one as well.
         message = "Pod sandbox changed, it will be killed and re-created."
         return PodActionPlan(stage, tuple(_kill_action(container, message) for container in lost))
+    if stops := _sandbox_stop_actions(view.sandboxes, facts):
+        return PodActionPlan(stage, tuple(stops))  # The new sandbox needs their host ports.
     at_s = next_container_start_at_s("", None, facts)
     if at_s > facts.now_s:
         return PodActionPlan(stage, wake_at_s=at_s)
     attempt = view.sandboxes[0].attempt + 1 if view.sandboxes else 0
-    return PodActionPlan(stage, (RunSandbox(attempt),))
+    return PodActionPlan(stage, (RunSandbox(attempt), *_old_sandbox_actions(view, facts)))
 
 
 def _plan_restart_all(stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
@@ -216,7 +219,8 @@ def _plan_init_containers(
         steps.append(_container_step(pod, init, view, facts, restarts=True))
         if not _is_init_container_satisfied(init, view, facts):
             break
-    return _plan_from_steps(stage, [*steps, *_ephemeral_container_steps(pod, view, facts)])
+    steps += _ephemeral_container_steps(pod, view, facts)
+    return _plan_from_steps(stage, steps, _garbage_collection_actions(pod, view, facts))
 
 
 def _plan_app_containers(
@@ -229,9 +233,8 @@ def _plan_app_containers(
         attempt = view.latest_attempt(container.name)
         is_wanted = attempt is None or attempt.state != "exited" or will_restart(pod, attempt, facts.replaced)
         steps.append(_container_step(pod, container, view, facts, restarts=is_wanted))
-    return _plan_from_steps(
-        stage, [*steps, *_ephemeral_container_steps(pod, view, facts)], old_container_removal_actions(pod, view)
-    )
+    steps += _ephemeral_container_steps(pod, view, facts)
+    return _plan_from_steps(stage, steps, _garbage_collection_actions(pod, view, facts))
 
 
 def _ephemeral_container_steps(pod: Pod, view: PodView, facts: PodSyncInputs) -> list[_ContainerActionOrWait]:
@@ -330,6 +333,22 @@ def old_container_removal_actions(pod: Pod, view: PodView) -> list[Action]:
         for old in view.container_attempts(name)[KEPT_ATTEMPTS:]
         if old.state == "exited"
     ]
+
+
+def _garbage_collection_actions(pod: Pod, view: PodView, facts: PodSyncInputs) -> list[Action]:
+    return [*old_container_removal_actions(pod, view), *_old_sandbox_actions(view, facts)]
+
+
+def _old_sandbox_actions(view: PodView, facts: PodSyncInputs) -> list[Action]:
+    """Stops the sandboxes before the newest, and then removes those without containers, whose logs would be lost."""
+    old = view.sandboxes[1:]
+    in_use = {container.sandbox_id for container in view.containers}
+    return _sandbox_stop_actions(old, facts) or [RemoveSandbox(each.id) for each in old if each.id not in in_use]
+
+
+def _sandbox_stop_actions(sandboxes: Iterable[SandboxView], facts: PodSyncInputs) -> list[Action]:
+    """As upstream, a sandbox that is not ready is stopped, too: only that releases its address and its host ports."""
+    return [StopSandbox(each.id) for each in sandboxes if each.is_ready or each.id not in facts.stopped_sandboxes]
 
 
 def _plan_from_steps(

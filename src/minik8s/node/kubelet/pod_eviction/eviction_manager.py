@@ -15,6 +15,7 @@ import msgspec
 from minik8s.api.core_v1 import Pod
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.client.unstructured import PartialObject
+from minik8s.kit.linux.tree_usage import FileStatus, stat_tree
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.node.node_object import CONDITION_MESSAGES
@@ -89,6 +90,8 @@ class EvictionManager:
                     await self._relieve_node_pressure()
             except (CriError, OSError) as error:
                 log.warning("cannot check the node for resource pressure", error=str(error))
+            except Exception:
+                log.error("unexpected error in the check for resource pressure", exc_info=True)
             await asyncio.sleep(self._policy.check_s)
 
     async def _enforce_storage_limits(self) -> None:
@@ -103,8 +106,14 @@ class EvictionManager:
             if (pod := worker.pod) is None:
                 continue  # deleted meanwhile
             beside = {container.name: container.written_bytes for container in written.get(worker.uid, ())}
-            use = await asyncio.to_thread(self._pod_storage_use, pod, beside)
-            if worker.uses_node_resources and (verdict := storage_limit_eviction_reason(pod, use)):
+            try:
+                verdict = storage_limit_eviction_reason(
+                    pod, await asyncio.to_thread(self._pod_storage_use, pod, beside)
+                )
+            except Exception as error:  # The other pods are still checked.
+                worker.report_unexpected_error("check the storage limits", error)
+                continue
+            if worker.uses_node_resources and verdict:
                 self._last, self._last_at_s = worker, self._clock.now_s()  # Its end may relieve the node, too.
                 worker.evict(verdict, HARD_GRACE_S)
 
@@ -185,7 +194,7 @@ class EvictionManager:
         for uid in uids:
             own = [path for path in self._root.glob(f"pods/{uid}/*") if path.name != sub_paths.DIRECTORY]
             places = [*own, *self._root.glob(f"logs/*_{uid}")]
-            sizes = [_file_size_bytes(path) for path in walk_same_filesystem(places)]
+            sizes = [_file_size_bytes(entry) for entry in walk_same_filesystem(places)]
             if resource == "inodes":
                 totals[uid] = len(sizes) + sum(container.written_inodes for container in running.get(uid, ()))
             else:
@@ -193,31 +202,14 @@ class EvictionManager:
         return totals
 
 
-def walk_same_filesystem(places: Iterable[Path]) -> Iterator[Path]:
-    """Yields all paths below some directories, except other file systems that are mounted there.
-
-    Path.rglob cannot be used: it raises when a directory is deleted meanwhile.
-    """
+def walk_same_filesystem(places: Iterable[Path]) -> Iterator[FileStatus]:
+    """Yields everything below some directories, except other file systems that are mounted there. Blocking."""
     for place in places:
-        device = _device_number(place)
-        for directory, names, files in os.walk(place):
-            names[:] = [name for name in names if _device_number(Path(directory, name)) == device]
-            yield from (Path(directory, name) for name in (*names, *files))
+        yield from stat_tree(place)
 
 
-def _device_number(path: Path) -> int:
-    """Returns the device number of a directory's file system; -1 if the directory was deleted."""
-    try:
-        return path.lstat().st_dev
-    except OSError:
-        return -1
-
-
-def _file_size_bytes(path: Path) -> int:
-    try:
-        return path.lstat().st_blocks * 512
-    except OSError:
-        return 0  # deleted meanwhile
+def _file_size_bytes(entry: FileStatus) -> int:
+    return entry.status.st_blocks * 512
 
 
 def observe_signals(root: Path) -> dict[str, SignalObservation]:

@@ -12,6 +12,7 @@ from minik8s.node.kubelet.spec.variable_expansion import expand
 from minik8s.node.kubelet.volumes.volumes import BlockDevice, DirectoryMount
 from minik8s.wire.cri import api_pb2 as cri
 
+_FILE_NAME_BYTES_MAX = 255
 _PROPAGATIONS = {
     "None": cri.MountPropagation.PROPAGATION_PRIVATE,
     "HostToContainer": cri.MountPropagation.PROPAGATION_HOST_TO_CONTAINER,
@@ -20,8 +21,10 @@ _PROPAGATIONS = {
 
 
 def log_directory(root: Path, pod: Pod) -> Path:
-    """Returns the log directory of a pod, named NAMESPACE_NAME_UID as upstream."""
-    return root / f"{pod.metadata.namespace}_{pod.metadata.name}_{pod.metadata.uid}"
+    """Returns the log directory of a pod, named NAMESPACE_NAME_UID as upstream. A name that does not fit is cut."""
+    meta = pod.metadata
+    room = _FILE_NAME_BYTES_MAX - len(f"{meta.namespace}__{meta.uid}")
+    return root / f"{meta.namespace}_{meta.name[:room]}_{meta.uid}"
 
 
 def sandbox_config(

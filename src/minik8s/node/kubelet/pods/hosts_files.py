@@ -4,6 +4,7 @@ The file is mounted into containers, so it is changed in place: containers would
 """
 
 import asyncio
+import errno
 from asyncio import sleep
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -19,6 +20,7 @@ from minik8s.node.kubelet.volumes.volumes import DirectoryMount
 log = get_logger(__name__)
 
 BATCH_S = 0.1  # changes within this time are written together
+FILE_BYTES_MAX = 32 << 20  # Containers can write to the file, and the kubelet reads it whole.
 _HOST_FILE = Path("/etc/hosts")
 
 
@@ -80,6 +82,8 @@ class EtcHostsWriter:
                 pass  # not started yet, or deleted
             except OSError as error:
                 log.warning("hosts file not refreshed", path=str(self._hosts_file_path(pod)), error=error.strerror)
+            except Exception:
+                log.error("unexpected error of a hosts file", path=str(self._hosts_file_path(pod)), exc_info=True)
 
     def _needs_service_entries(self, pod: Pod) -> bool:
         return self.cluster.has_hosts_file and uses_cluster_dns(pod)
@@ -108,6 +112,8 @@ def _write_in_place(path: Path, text: str) -> None:
 
 
 def _rewrite_services_section(path: Path, section: str) -> None:
+    if path.stat().st_size > FILE_BYTES_MAX:
+        raise OSError(errno.EFBIG, "a container has made it too large")
     before = path.read_text(errors="surrogateescape")
     after = hosts.replace_services_section(before, section)
     if after != before:

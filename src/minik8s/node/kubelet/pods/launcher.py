@@ -301,7 +301,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
         """Creates a container, and warns of security settings that have no effect. Returns its id. Raises CriError."""
         if security.must_not_be_root(pod, container):
             config.annotations["minik8s.io/run-as-non-root"] = "true"
-        await self._add_user_to_group(container, config.linux.security_context)
+        await self._add_image_user(container, config.linux.security_context)
         container_id = await self.cri.create_container(sandbox_id, config, sandbox)
         specified = security.specified_fields(pod, container)
         unenforced = await self.cri.unenforced_security_fields(container_id) if specified else []
@@ -311,15 +311,20 @@ class PodLauncher(msgspec.Struct, frozen=True):
             self.events.event(event_reference(pod), WARNING, "SecurityContextNotEnforced", message, field_path=path)
         return container_id
 
-    async def _add_user_to_group(self, container: Container, context: LinuxContainerSecurityContext) -> None:
-        """Adds the image's user to a runAsGroup without runAsUser, which runtimes refuse. Raises CriError."""
-        if not context.HasField("run_as_group") or context.HasField("run_as_user"):
+    async def _add_image_user(self, container: Container, context: LinuxContainerSecurityContext) -> None:
+        """Sets the image's user if there is no runAsUser. Raises CriError.
+
+        As upstream, the group in `USER 77:88` is not sent, so the runtime takes that of the user in /etc/passwd, or 0.
+        """
+        if context.HasField("run_as_user"):
             return
-        image, command = container.image or "", _container_command(container)
-        if not (await self.cri.image_status(image, command)).program:
-            uid, context.run_as_username = await self.cri.image_user(image, command)
-            if uid is not None:
-                context.run_as_user.value = uid
+        image = await self.cri.image_status(container.image or "", _container_command(container))
+        if image.program or image.is_stub:
+            return
+        if image.username:
+            context.run_as_username = image.username
+        elif image.uid is not None or context.HasField("run_as_group"):  # Runtimes refuse a group without a user.
+            context.run_as_user.value = image.uid or 0
 
     async def _assign_devices(self, pod: Pod, container: Container, path: str) -> ContainerDevices:
         """Returns what a container needs for its devices of device plugins. Raises LaunchError."""

@@ -113,6 +113,9 @@ class MirrorPodManager:
                     "cannot update the mirror pod; retrying", pod=key_of(pod), reason=error.reason, error=error.message
                 )
             return False
+        except Exception:
+            log.error("unexpected error of a mirror pod", pod=key_of(pod), exc_info=True)
+            return False
         return True
 
     async def _delete_if_stale(self, pod: Pod) -> None:

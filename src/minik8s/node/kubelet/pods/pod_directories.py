@@ -3,10 +3,10 @@
 All functions block.
 """
 
-import shutil
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
@@ -30,7 +30,7 @@ def log_directories(root: Path) -> dict[str, Path]:
 def delete_directories(home: Path | None, logs: Path | None) -> None:
     """Deletes the logs of a pod, and its directory unless something stays mounted in it."""
     if logs:
-        shutil.rmtree(logs, ignore_errors=True)
+        _delete_directory(logs)
     if home is None:
         return
     try:
@@ -39,7 +39,13 @@ def delete_directories(home: Path | None, logs: Path | None) -> None:
     except OSError as error:
         log.warning("volumes not deleted", directory=str(home), error=str(error))
         return
-    shutil.rmtree(home, ignore_errors=True)
+    _delete_directory(home)
+
+
+def _delete_directory(path: Path) -> None:
+    """Deletes as much as possible. The next kubelet tries again."""
+    if leftovers := delete_tree(path):
+        log.warning("files of a pod not deleted", directory=str(path), count=len(leftovers), first=leftovers[0].reason)
 
 
 def _is_directory(path: Path) -> bool:

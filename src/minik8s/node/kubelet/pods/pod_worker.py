@@ -2,17 +2,22 @@
 
 The kubelet notifies it of changes in the API (`update`) and in the runtime (`wake`); both only wake it. There is one
 worker for each pod uid, and it carries out actions one after another, so a pod is never changed by two tasks at a time.
+
+An exception that no step expects stays with its pod: it becomes an event, and the step is tried again.
 """
 
 import asyncio
+import contextlib
 import math
 from asyncio import sleep
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from pathlib import Path
 
 from minik8s.api.core_v1 import Pod
+from minik8s.api.documents import Document
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
+from minik8s.kit.process.error_text import describe_error
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock
@@ -23,11 +28,13 @@ from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.lifecycle.lost_containers import with_lost_containers
 from minik8s.node.kubelet.lifecycle.plan import (
     FAILED_HOOK,
+    Action,
     KillContainer,
     PodActionPlan,
     PodLifecycleStage,
     PodSyncInputs,
     RemoveContainer,
+    RemoveSandbox,
     ResizeContainer,
     RunSandbox,
     StartContainer,
@@ -58,6 +65,7 @@ from minik8s.node.kubelet.spec.pod_containers import (
 log = get_logger(__name__)
 
 RUNTIME_RETRY_S = 0.5  # while the runtime does not respond
+UNEXPECTED_RETRY_S = 10.0  # after an unexpected error, unless something changes earlier
 SEEN_S = 1.0  # An event older than this has another cause: the runtime's clock was changed.
 
 
@@ -126,6 +134,7 @@ class PodWorker:
         )
         self._seen_at_s = 0.0  # the time of the newest view of the runtime, by its clock; 0: not known
         self._last_ips: tuple[str, ...] = ()  # of the last sandbox that was ready
+        self._stopped_sandboxes: tuple[str, ...] = ()
         self._has_killed = False  # whether containers were stopped for good since the last decision
         self._is_start_blocked = False  # whether the pod has had to wait for its volumes
         self._is_done = False
@@ -133,7 +142,12 @@ class PodWorker:
     def update(self, pod: Pod | None) -> None:
         """Takes the API's newest state of the pod; None when it was deleted."""
         before, self._last_pod = self._last_pod, pod or self._last_pod
-        self.pod = self._resizer.update_pod(pod) if pod else None
+        self.pod = pod
+        if pod:
+            try:
+                self.pod = self._resizer.update_pod(pod)
+            except Exception as error:
+                self.report_unexpected_error("read the pod's resources", error)
         self._ending.update_pod(pod)
         if before and pod:
             self._status.resend_if_restored(before, pod)
@@ -171,6 +185,11 @@ class PodWorker:
         return self._status.running_containers
 
     @property
+    def newest_status(self) -> Document:
+        """The last reported status, which the API may not have yet; empty before the first one."""
+        return self._status.newest
+
+    @property
     def probe_counts(self) -> Mapping[tuple[str, str, str], int]:
         """The number of checks by container name, kind of probe and result."""
         return self._health.checks
@@ -187,6 +206,21 @@ class PodWorker:
         self._verdict = verdict
         self._ending.limit_grace_period(grace_s_max)
         self._wake.set()
+
+    def report_unexpected_error(self, step: str, error: Exception, container: str = "") -> str:
+        """Logs the traceback of the exception that is being handled, and emits an event. Returns its message."""
+        log.error("unexpected error of a pod", pod=self._pod_key, step=step, exc_info=True)
+        message = f"failed to {step}: {describe_error(error)}"
+        self._emit_event(WARNING, "FailedSync", message, container)
+        return message
+
+    @contextlib.contextmanager
+    def _continuing_after_errors(self, step: str) -> Iterator[None]:
+        """Surrounds a step without which the pod can still run, and be deleted."""
+        try:
+            yield
+        except Exception as error:
+            self.report_unexpected_error(step, error)
 
     def wake(self, at_s: float = math.inf) -> None:
         """Wakes the worker after a change in the runtime or on the node.
@@ -212,7 +246,8 @@ class PodWorker:
                 self._status.delete_pod()
             else:
                 self._status.cancel()
-        await self._clean_up_pod()
+        with self._continuing_after_errors("remove what is left of the pod"):
+            await self._clean_up_pod()
 
     async def _run_sync_loop(self, group: asyncio.TaskGroup) -> None:
         while True:
@@ -239,7 +274,9 @@ class PodWorker:
                     self._emit_event(NORMAL, DEADLINE_EXCEEDED.reason, DEADLINE_EXCEEDED.message)
                     self._verdict = DEADLINE_EXCEEDED
                     continue
-                settled_at_s = self._report_status(self.pod, view, plan, facts, group) if self.pod else None
+                settled_at_s = None
+                with self._continuing_after_errors("report the status"):
+                    settled_at_s = self._report_status(self.pod, view, plan, facts, group) if self.pod else None
                 if plan.stage in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED) and not plan.actions:
                     # As upstream, a pod exists until its volumes are unmounted.
                     await self._launcher.release_volumes(self.uid)
@@ -252,15 +289,23 @@ class PodWorker:
                 # A restart of the runtime is not worth a warning; the node's status reports a longer outage.
                 write_log = log.debug if error.code == "UNAVAILABLE" else log.warning
                 write_log("runtime call failed", pod=self._pod_key, code=error.code, error=error.message)
+                if error.code not in ("UNAVAILABLE", "NOT_FOUND"):
+                    self._emit_event(WARNING, "FailedSync", f"runtime call failed: {error.message}")
                 await sleep(RUNTIME_RETRY_S)
                 continue
             except LaunchError as error:
                 self._emit_event(WARNING, error.reason, error.message)
                 await sleep(RUNTIME_RETRY_S)
                 continue
+            except Exception as error:
+                self.report_unexpected_error("sync the pod", error)
+                await sleep(RUNTIME_RETRY_S)
+                await self._wait_for_change(self._clock.now_s() + UNEXPECTED_RETRY_S)
+                continue
             await self._refresh_volumes(plan, view)
             is_over = plan.stage in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED)
-            await self._wait_for_change(plan.wake_at_s, settled_at_s, None if is_over else self._resizer.retry_at_s)
+            resize_at_s = None if is_over else self._resizer.retry_at_s
+            await self._wait_for_change(plan.wake_at_s, settled_at_s, resize_at_s, self._refresh_at_s)
 
     def _report_status(
         self, pod: Pod, view: PodView, plan: PodActionPlan, facts: PodSyncInputs, group: asyncio.TaskGroup
@@ -297,7 +342,8 @@ class PodWorker:
         if (pod := self.pod) is None:
             return view
         if any(container.state == "exited" for container in view.containers):
-            view = await self._launcher.with_termination_messages(pod, view)
+            with self._continuing_after_errors("read the termination messages"):
+                view = await self._launcher.with_termination_messages(pod, view)
         return with_lost_containers(pod, view, removed=self._attempts.removed)
 
     async def check_admission(self, view: PodView) -> None:
@@ -306,8 +352,15 @@ class PodWorker:
             return
         facts = self._pod_sync_inputs()
         is_new = not view.sandboxes and not pod_actions.is_stopping(pod, view, facts)
-        if is_new and not pod_actions.has_pod_finished(pod, view, facts) and (verdict := await self._admit(pod)):
-            self._reject_pod(verdict)
+        if is_new and not pod_actions.has_pod_finished(pod, view, facts):
+            try:
+                verdict = await self._admit(pod)
+            except (CriError, LaunchError):
+                raise
+            except Exception as error:
+                verdict = PodRejection("UnexpectedAdmissionError", self.report_unexpected_error("admit the pod", error))
+            if verdict:
+                self._reject_pod(verdict)
         if view.sandboxes:  # The sandbox is from an earlier kubelet, so the age of the pod's tokens is unknown.
             self._schedule_volume_refresh(pod, 0.0)
         self._is_admitted = True
@@ -318,7 +371,7 @@ class PodWorker:
 
     async def _wait_for_change(self, *until_s: float | None) -> None:
         """Waits for a change, or until the first of these times."""
-        times = [at_s for at_s in (*until_s, self._refresh_at_s) if at_s and at_s < math.inf]
+        times = [at_s for at_s in until_s if at_s and at_s < math.inf]
         delay_s = max(0.0, min(times) - self._clock.now_s()) if times else None
         alarm = cluster_timers.call_later(delay_s, self._wake.set) if delay_s is not None else None
         try:
@@ -341,7 +394,9 @@ class PodWorker:
                     case KillContainer():
                         pass
                     case StopSandbox():
-                        await self._cri.stop_sandbox(action.id)
+                        await self._stop_sandbox(action, view)
+                    case RemoveSandbox():
+                        await self._cri.remove_sandbox(action.id)
                     case RemoveContainer():
                         await self._remove_container(action, view)
                     # The pod has changed since the plan was made, so a new plan follows.
@@ -350,9 +405,11 @@ class PodWorker:
                     case RunSandbox():
                         if not self._is_network_ready_for_pod():
                             return False
-                        await self._run_sandbox(pod, action, view)
+                        with self._failing_only_this_start(action):
+                            await self._run_sandbox(pod, action, view)
                     case StartContainer():
-                        await self._start_container(pod, action, view)
+                        with self._failing_only_this_start(action):
+                            await self._start_container(pod, action, view)
                     case ResizeContainer():
                         if container := find_container(pod, action.name):
                             await self._resizer.resize(pod, container, action.id)
@@ -368,14 +425,37 @@ class PodWorker:
                     await sleep(RUNTIME_RETRY_S)
                     return True
                 self._attempts.record_failure(action, error)
+            except CriError:
+                # Something old that the runtime can never remove must not let the pod's tokens expire.
+                await self._refresh_volumes(plan, view)
+                raise
         return True
+
+    @contextlib.contextmanager
+    def _failing_only_this_start(self, action: Action) -> Iterator[None]:
+        """Turns an unexpected exception into a LaunchError, which the status shows and which has a back-off."""
+        try:
+            yield
+        except (CriError, LaunchError):
+            raise
+        except Exception as error:
+            if isinstance(action, StartContainer):
+                message = self.report_unexpected_error("create the container", error, action.name)
+                raise LaunchError("CreateContainerError", message) from error
+            raise LaunchError("ContainerCreating", self.report_unexpected_error("create the sandbox", error)) from error
+
+    async def _stop_sandbox(self, action: StopSandbox, view: PodView) -> None:
+        await self._cri.stop_sandbox(action.id)
+        stopped = {action.id, *self._stopped_sandboxes}
+        self._stopped_sandboxes = tuple(sandbox.id for sandbox in view.sandboxes if sandbox.id in stopped)
 
     async def _remove_container(self, action: RemoveContainer, view: PodView) -> None:
         await self._cri.remove_container(action.id)
         self._attempts.record_removal(action.id, view)
         for container in view.containers:
             if container.id == action.id and container.log_path:
-                await asyncio.to_thread(log_rotation.remove_log_files, Path(container.log_path))
+                with self._continuing_after_errors("delete the log of a container"):
+                    await asyncio.to_thread(log_rotation.remove_log_files, Path(container.log_path))
 
     async def _run_sandbox(self, pod: Pod, action: RunSandbox, view: PodView) -> None:
         if view.containers:
@@ -466,6 +546,8 @@ class PodWorker:
                 await self._launcher.set_up_volumes(self.pod, view.sandbox.ips, is_refresh=True)
             except LaunchError as error:
                 log.warning("volumes not refreshed", pod=self._pod_key, error=error.message)
+            except Exception as error:
+                self.report_unexpected_error("refresh the volumes", error)
 
     def _pod_sync_inputs(self) -> PodSyncInputs:
         started_at = self.pod.status.startTime if self.pod and self.pod.status else None
@@ -482,6 +564,7 @@ class PodWorker:
             ready=dict(self._health.ready),
             failed_hooks=dict(self._attempts.failed_hooks),
             replaced=frozenset(self._attempts.replaced),
+            stopped_sandboxes=self._stopped_sandboxes,
             removed=dict(self._attempts.removed),
             having=self._resizer.having,
             resizes=self._resizer.resize_conditions,
@@ -497,7 +580,8 @@ class PodWorker:
         """Reports the result of a probe at once: the worker may be busy for long, for example while containers stop."""
         self._wake.set()
         if self.pod:
-            self._status.report_health_change(self.pod)
+            with self._continuing_after_errors("report the status"):
+                self._status.report_health_change(self.pod)
 
     def _pod_ip(self, view: PodView) -> str:
         return self._pod_ips(view)[0]

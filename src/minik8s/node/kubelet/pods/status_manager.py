@@ -140,11 +140,19 @@ class StatusManager:
                         reason=error.reason,
                         error=error.message,
                     )
-                self._changed.set()
-                await asyncio.sleep(self._backoff.next_delay_s())
-                del self._waiting[:-1]
+                await self._pause_before_retry()
+            except Exception:
+                log.error("unexpected error in sending the pod's status", pod=self._pod_key, exc_info=True)
+                if self._must_delete:
+                    self._waiting.clear()  # A status that cannot be sent must not keep the pod.
+                await self._pause_before_retry()
             else:
                 self._backoff.reset()
+
+    async def _pause_before_retry(self) -> None:
+        self._changed.set()
+        await asyncio.sleep(self._backoff.next_delay_s())
+        del self._waiting[:-1]
 
     def _is_overwritten(self) -> bool:
         return not self._waiting and self._differing_revision > self._revision

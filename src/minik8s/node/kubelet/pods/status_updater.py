@@ -50,6 +50,11 @@ class StatusUpdater:
         """The number of running containers in the last status."""
         return sum(each.state == "running" for each in self._basis[0].containers) if self._basis else 0
 
+    @property
+    def newest(self) -> Document:
+        """The last status; empty before the first one."""
+        return self._newest
+
     def is_last_status_in_pod(self, pod: Pod) -> bool:
         """Returns whether a pod from the API has the phase and conditions of the last status."""
         return has_reported_status(pod, self._newest)

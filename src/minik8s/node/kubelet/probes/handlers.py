@@ -8,6 +8,8 @@ import msgspec
 from google.protobuf.message import DecodeError
 
 from minik8s.api.core_v1 import Container, GRPCAction, LifecycleHandler, Probe, TCPSocketAction
+from minik8s.kit.process.error_text import describe_error
+from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.status import CallNotProcessed, RpcError, StatusCode
@@ -15,8 +17,10 @@ from minik8s.kit.time import cluster_timers
 from minik8s.node.kubelet.probes.http_get import TIMED_OUT, HttpError, HttpGetter, NoTlsError, request_url
 from minik8s.node.kubelet.probes.probe_connections import connection_error_text, join_host_port, port_number
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
-from minik8s.node.kubelet.spec.variable_expansion import expand
+from minik8s.node.kubelet.spec.variable_expansion import expand_all
 from minik8s.wire.grpc.health_pb2 import HealthCheckRequest, HealthCheckResponse
+
+log = get_logger(__name__)
 
 OUTPUT_CHARS_MAX = 1024
 TRIES = 3  # of a probe whose result is unknown
@@ -81,6 +85,11 @@ class HandlerRunner:
                 raise HookError("invalid handler: tcpSocket")
         except (HttpError, CriError, ValueError) as error:
             raise HookError(str(error)) from error
+        except HookError:
+            raise
+        except Exception as error:
+            log.error("unexpected error of a hook", container=target.container_id, exc_info=True)
+            raise HookError(describe_error(error)) from error
 
     async def run_probe(self, probe: Probe, target: HandlerTargetContainer) -> HandlerResult:
         """Runs a probe once, and tries again if it cannot be run."""
@@ -104,6 +113,9 @@ class HandlerRunner:
             return HandlerResult("success")
         except ValueError as error:
             return HandlerResult("unknown", str(error))
+        except Exception as error:
+            log.error("unexpected error of a probe", container=target.container_id, exc_info=True)
+            return HandlerResult("unknown", describe_error(error))
 
     async def _run_exec_hook(self, command: Sequence[str], target: HandlerTargetContainer) -> None:
         exit_code, output = await self._cri.exec_sync(target.container_id, command, None)
@@ -116,7 +128,7 @@ class HandlerRunner:
     ) -> HandlerResult:
         # As upstream, only variables with a literal value in the container's spec: no ConfigMaps, no fields of the pod.
         variables = {variable.name: variable.value or "" for variable in target.container.env or ()}
-        command = [expand(part, variables) for part in command]
+        command = expand_all(command, variables)
         try:
             exit_code, output = await self._cri.exec_sync(target.container_id, command, timeout_s)
         except CriError as error:

@@ -217,6 +217,9 @@ class CriClient:
             program=annotations.get("minik8s.io/program", ""),
             program_file=annotations.get("minik8s.io/program-file", ""),
             pull_error=annotations.get("minik8s.io/pull-error", ""),
+            is_stub="minik8s.io/stub" in annotations,
+            uid=status.uid.value if status.HasField("uid") else None,
+            username=status.username,
         )
 
     async def pull_progress(self, image: str) -> str:

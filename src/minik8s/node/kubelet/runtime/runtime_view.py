@@ -37,6 +37,9 @@ class ImageView(msgspec.Struct, frozen=True):
     program: str = ""  # program of the host that the container runs instead of the image
     program_file: str = ""  # where that program was found; "": only the pod can tell
     pull_error: str = ""  # why the image is missing, if the program runs only for this reason
+    is_stub: bool = False  # the runtime has only recorded its name
+    uid: int | None = None  # of the image's user, if that is a number
+    username: str = ""  # of the image's user, if that is a name
 
 
 class SandboxView(msgspec.Struct, frozen=True):

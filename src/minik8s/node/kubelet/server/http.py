@@ -18,6 +18,8 @@ from aiohttp.typedefs import Handler
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod
+from minik8s.api.documents import Document
+from minik8s.api.meta_v1 import document_of
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
@@ -46,6 +48,7 @@ class KubeletHttpServer:
 
     `find` returns a pod of this node by namespace and name, `pods` all of them. `component_logs` contains the logs of
     component pods by uid. `copied_pods` has the UIDs of pods that are copied from another cluster.
+    `newest_status` returns the status that the kubelet has last computed for a uid, if any.
     """
 
     def __init__(
@@ -57,6 +60,7 @@ class KubeletHttpServer:
         access: KubeletAuthorizer,
         stats: KubeletStatsHandler,
         clock: Clock,
+        newest_status: Callable[[str], Document] = lambda uid: {},
         component_logs: Mapping[str, Path] = MappingProxyType({}),
         serves_system_logs: bool = True,
         copied_pods: Container[str] = (),
@@ -65,6 +69,7 @@ class KubeletHttpServer:
         self._cri = cri
         self._find = find
         self._pods = pods
+        self._newest_status = newest_status
         self._clock = clock
         self._access = access
         self._stats = stats
@@ -160,10 +165,12 @@ class KubeletHttpServer:
         except CriError as error:
             raise web.HTTPServiceUnavailable(text=f"container runtime: {error.message}\n") from error
         if previous:
-            if len(attempts) < 2:
-                text = f'previous terminated container "{container_name}" in pod "{pod_name}" not found\n'
-                raise web.HTTPBadRequest(text=text)
-            return attempts[1]
+            pod_status = self._newest_status(pod.metadata.uid or "") or document_of(pod.status) or {}
+            last_id = _last_state_container_id(pod_status, container_name)
+            if ended := next((attempt for attempt in attempts if attempt.id == last_id), None):
+                return ended
+            text = f'previous terminated container "{container_name}" in pod "{pod_name}" not found\n'
+            raise web.HTTPBadRequest(text=text)
         # As upstream, a container that is about to restart shows the log of its last run.
         started = [attempt for attempt in attempts if attempt.state != "created"]
         if not started:
@@ -188,6 +195,16 @@ async def _send_log(request: web.Request, chunks: AsyncIterator[bytes]) -> web.S
     except ConnectionError:
         log.debug("client closed the log request", path=request.path)
     return response
+
+
+def _last_state_container_id(pod_status: Document, container_name: str) -> str:
+    """Returns the id of the attempt in a container's lastState. While it waits to restart, that is the newest one."""
+    for field in ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"):
+        for status in pod_status.get(field) or ():
+            if status["name"] == container_name:
+                terminated = (status.get("lastState") or {}).get("terminated") or {}
+                return str(terminated.get("containerID", "")).rpartition("//")[2]
+    return ""
 
 
 def waiting_reason(pod: Pod, container_name: str) -> str:

@@ -7,7 +7,7 @@ address.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from types import MappingProxyType
 
 from minik8s.api.core_v1 import Container, EnvVar, FileKeySelector, Pod, Service
@@ -24,12 +24,13 @@ from minik8s.node.kubelet.spec.downward_api import (
     field_ref_value,
     resource_field_ref_value,
 )
-from minik8s.node.kubelet.spec.variable_expansion import expand
+from minik8s.node.kubelet.spec.variable_expansion import EXPANDED_CHARS_MAX, ExpansionTooLong, expand, expand_all
 
 EnvFiles = Mapping[tuple[str, str], str]
 """The contents of env files in volumes, by volume and path, if they can be read."""
 
 _NAME_WRONG = re.compile(r"[=\x00-\x1f\x7f]")
+_NOT_UTF8 = re.compile(r"[\udc80-\udcff]")  # as `data_as_text` decodes such bytes
 
 
 def referenced_objects(container: Container) -> set[ObjectReference]:
@@ -55,19 +56,49 @@ def container_environment(
     """Returns all variables, in order. Raises ContainerConfigError."""
     env = service_variables(pod, services)
     env["POD_IP"] = addresses.pod_ip
+    chars = 0
+    try:
+        for name, value in _declared_variables(pod, container, env, objects, addresses, files):
+            env[name] = value
+            chars += len(name) + len(value)
+            if chars > EXPANDED_CHARS_MAX:
+                raise ExpansionTooLong
+        _check_expanded_fields(container, env)
+    except ExpansionTooLong as error:
+        raise ContainerConfigError(str(error)) from error
+    return env
+
+
+def _check_expanded_fields(container: Container, env: Mapping[str, str]) -> None:
+    """Raises ContainerConfigError for a binary value in a field that CRI has as text, and ExpansionTooLong."""
+    sub_paths = [mount.subPathExpr for mount in container.volumeMounts or () if mount.subPathExpr]
+    for field, texts in {"command": container.command, "args": container.args, "subPathExpr": sub_paths}.items():
+        if any(map(_NOT_UTF8.search, expand_all(texts or (), env))):
+            raise ContainerConfigError(f"{field} contains invalid UTF-8, from the value of a variable")
+
+
+def _declared_variables(
+    pod: Pod,
+    container: Container,
+    env: Mapping[str, str],
+    objects: Objects,
+    addresses: NodeFieldValues,
+    files: EnvFiles,
+) -> Iterator[tuple[str, str]]:
+    """Yields the variables of envFrom and env. The caller adds each to `env`, as later ones may refer to it."""
     for source in container.envFrom or ():
         if named := source.configMapRef or source.secretRef:
             reference = configmap_reference(named.name) if source.configMapRef else secret_reference(named.name)
             if source_object := objects.get(reference):
                 values = data_as_text(source_object).items()
-                env |= {(source.prefix or "") + key: value for key, value in values if not _NAME_WRONG.search(key)}
+                prefix = source.prefix or ""
+                yield from ((prefix + key, value) for key, value in values if not _NAME_WRONG.search(key))
             elif not named.optional:
                 raise ContainerConfigError(f"{reference} not found")
     for variable in container.env or ():
         value = _variable_value(pod, container, variable, env, objects, addresses, files)
         if value is not None:
-            env[variable.name] = value
-    return env
+            yield variable.name, value
 
 
 def service_variables(pod: Pod, services: Iterable[Service]) -> dict[str, str]:

@@ -1,28 +1,49 @@
 """Expands `$(NAME)` in commands, arguments and variables, exactly as Kubernetes does. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
+
+EXPANDED_CHARS_MAX = 8 << 20
+"""The kernel passes less than this to a program. Variables that repeat each other could otherwise fill the memory."""
 
 
-def expand(text: str, variables: Mapping[str, str]) -> str:
-    """Replaces `$(NAME)` by the variable's value, and `$$` by `$`. Unknown variables stay as they are."""
-    out = []
+class ExpansionTooLong(ValueError):
+    """Raised when texts are too long for any program after their variables are replaced."""
+
+    def __init__(self) -> None:
+        super().__init__(f"the variables and arguments are longer than {EXPANDED_CHARS_MAX >> 20} MiB")
+
+
+def expand(text: str, variables: Mapping[str, str], chars_max: int = EXPANDED_CHARS_MAX) -> str:
+    """Replaces `$(NAME)` by the variable's value, and `$$` by `$`. Unknown variables stay as they are.
+
+    Raises ExpansionTooLong.
+    """
+    pieces = list(_expanded_pieces(text, variables))
+    if sum(map(len, pieces)) > chars_max:
+        raise ExpansionTooLong
+    return "".join(pieces)
+
+
+def expand_all(texts: Iterable[str], variables: Mapping[str, str]) -> list[str]:
+    """Expands several texts, which share the limit. Raises ExpansionTooLong."""
+    expanded = []
+    chars_left = EXPANDED_CHARS_MAX
+    for text in texts:
+        expanded.append(expand(text, variables, chars_left))
+        chars_left -= len(expanded[-1])
+    return expanded
+
+
+def _expanded_pieces(text: str, variables: Mapping[str, str]) -> Iterator[str]:
+    last_end = text.rfind(")")
     at = 0
-    while at < len(text):
-        char = text[at]
-        following = text[at + 1 : at + 2]
-        if char != "$" or following not in ("$", "("):
-            out.append(char)
-            at += 1
-        elif following == "$":
-            out.append("$")
-            at += 2
+    while (sign := text.find("$", at)) >= 0:
+        yield text[at:sign]
+        following = text[sign + 1 : sign + 2]
+        if following == "(" and sign < last_end:
+            at = text.index(")", sign) + 1
+            yield variables.get(text[sign + 2 : at - 1], text[sign:at])
         else:
-            end = text.find(")", at)
-            if end < 0:
-                out.append("$(")
-                at += 2
-                continue
-            name = text[at + 2 : end]
-            out.append(variables.get(name, text[at : end + 1]))
-            at = end + 1
-    return "".join(out)
+            at = sign + (2 if following == "$" else 1)
+            yield "$"
+    yield text[at:]

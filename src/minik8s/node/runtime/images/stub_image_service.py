@@ -74,4 +74,5 @@ def image_id(name: str) -> str:
 def _cri_image(name: str) -> cri.Image:
     # A program with runAsNonRoot runs as this user in place of root (engines/program_privileges.py).
     nobody = cri.Int64Value(value=NOBODY)
-    return cri.Image(id=image_id(name), repo_tags=[name], size=1, spec=cri.ImageSpec(image=name), uid=nobody)
+    spec = cri.ImageSpec(image=name, annotations={"minik8s.io/stub": "true"})
+    return cri.Image(id=image_id(name), repo_tags=[name], size=1, spec=spec, uid=nobody)
