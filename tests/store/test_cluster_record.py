@@ -107,6 +107,51 @@ async def test_second_voter_is_added_at_once_and_joins_without_the_token(tmp_pat
             await members.stop("a")
 
 
+@pytest.mark.parametrize("difference", ["more members", "another address"])
+@scenario
+async def test_member_that_first_starts_with_another_list_is_refused_until_that_is_corrected(tmp_path, difference):
+    async with WholeMembers(tmp_path) as members:
+        for name in "ab":
+            members.start(name, "abc")
+        await members.ready("ab")
+        right_url = members.peer_urls["a"]
+        if difference == "another address":
+            members.peer_urls["a"] = members.peer_urls["nobody"]
+        life = members.start("c", "abcde" if difference == "more members" else "abc").service.life
+        await until(lambda: life.problems or life.abilities.is_ready)
+        assert "first started with different --initial-cluster" in str(life.why_not_ready())
+        await members.stop("c")
+        members.peer_urls["a"] = right_url
+        members.start("c", "abc")
+        await members.ready("abc")
+
+
+@scenario
+async def test_new_members_with_different_lists_elect_no_leader(tmp_path):
+    async with WholeMembers(tmp_path) as members:
+        lives = [members.start("a", "ab").service.life, members.start("b", "abc").service.life]
+        await until(lambda: all(life.problems or life.abilities.is_ready for life in lives))
+        assert all("first started with different --initial-cluster" in str(life.why_not_ready()) for life in lives)
+
+
+@pytest.mark.parametrize("token", ["token", "other"])
+@scenario
+async def test_new_member_does_not_join_a_store_that_expects_its_name_at_another_address(tmp_path, token):
+    async with WholeMembers(tmp_path) as members:
+        await members.found("b", token=token)
+        expected = members.peer_urls["elsewhere"]
+        request = rpc.MemberAddRequest(peerURLs=[expected.replace("//", "//a@")], isLearner=True)
+        await ClusterMembershipService(members["b"].service).add(request)
+        service = members.start("a", "ab", joins=True).service
+        await until(lambda: service.life.problems or service.life.abilities.is_ready)
+        assert f"b expects a at {expected.removeprefix('http://')}" in str(service.life.why_not_ready())
+        assert service.config.token == "token"
+        await members.stop("a")
+        members.peer_urls["a"] = expected
+        members.start("a", "ab", joins=True)
+        await members.ready("a")
+
+
 def test_record_that_a_crash_has_cut_short_counts_as_none(tmp_path):
     cluster = parse_cluster("a=http://127.0.0.1:1,b=http://127.0.0.1:2", "token")
     record = tmp_path / "wal/CLUSTER"

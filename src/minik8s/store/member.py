@@ -166,7 +166,10 @@ class Member(StoreIdentity):
     # Called by Raft: see StoreIdentity.
 
     def cluster_id(self, *, is_alone: bool) -> int:
-        return self.service.cluster_id if is_alone else self.service.machine.cluster_id
+        # Until the log has the id, that of the flags tells whether the first members agree. Old data may get any flags.
+        has_first_flags = self.is_recorded or self._raft.has_empty_raft_state()
+        is_founder = is_alone or (has_first_flags and not self._raft.config.joins)
+        return self.service.cluster_id if is_founder else self.service.machine.cluster_id
 
     def started_members(self) -> Collection[str]:
         return [member.name for member in self.service.machine.members.values() if member.clientURLs]

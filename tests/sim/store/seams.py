@@ -98,7 +98,7 @@ def replaced(settings: Settings) -> Iterator[None]:
 
 
 def _replacements(settings: Settings) -> Iterator[tuple[Any, str, Any]]:
-    locks = SimpleNamespace(flock=lambda file, how: None, LOCK_EX=0, LOCK_NB=0)
+    locks = SimpleNamespace(flock=lambda file, how: None, LOCK_EX=0, LOCK_NB=0, LOCK_UN=0)
     for real, simulated in ((os, SystemCalls()), (fcntl, locks), (LogIoThread, Thread), (ThreadPoolExecutor, Thread)):
         for module in _users_of(real.__name__, real):
             yield module, real.__name__, simulated

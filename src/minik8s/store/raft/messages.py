@@ -173,7 +173,8 @@ class MembershipChangeReply(Message, tag=19):
     """The response to Change: its entry is in the log at `index` and `term`, or it was refused, with the reason.
 
     With the number CLUSTER_ID_NUMBER, it answers nothing, but follows the handshake, and `index` is the id of the
-    sender's cluster. Earlier releases ignore that, while they would refuse another field or kind of message.
+    sender's cluster. With ADDRESS_NUMBER, `why` and `index` are the host and port at which the sender expects the
+    receiver. Earlier releases ignore both, while they would refuse another field or kind of message.
     """
 
     number: int
@@ -184,6 +185,7 @@ class MembershipChangeReply(Message, tag=19):
 
 
 CLUSTER_ID_NUMBER = -1
+ADDRESS_NUMBER = -2
 
 AnyMessage: TypeAlias = (
     PeerHandshake

@@ -6,8 +6,9 @@ belong to the cluster. Both sides show a certificate of the peer CA with the mem
 PeerHandshake; only then are other messages accepted. The length of a frame is checked before its bytes are stored. If a
 connection cannot take a message, it is closed, and Raft sends the message again.
 
-The id of the sender's cluster follows its handshake, and keeps stores apart that have the same token and names. A
-member that joins needs no token: it takes that of a member with data which it dials.
+The id of the sender's cluster follows its handshake. It keeps stores apart that have the same token and names, and new
+members that have different lists. A member that joins needs no token: it takes that of a member with data which it
+dials, if that member expects it at its address.
 
 Members of neighbouring releases work together: TLS (ALPN) selects the newest protocol that both support. Members of the
 first release, and those without TLS, offer none. They use the protocol UNNAMED.
@@ -31,6 +32,7 @@ from minik8s.kit.process.run import StartError
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.life import CATCH_UP
 from minik8s.store.raft.messages import (
+    ADDRESS_NUMBER,
     CLUSTER_ID_NUMBER,
     MembershipChangeReply,
     Message,
@@ -217,25 +219,46 @@ class SocketNetwork:
         return self._require_receiver().origin()
 
     def check_token(self, hello: PeerHandshake, *, is_dialled: bool) -> bool:
-        """Return whether both sides have the same token. Raises PeerHandshakeRefused unless they have, or the peer is
-        a new member, which may be told the token."""
+        """Return whether both sides have the same token. Raises PeerHandshakeRefused unless they have, or one of
+        them may be a new member, which is told the token."""
         token, node = hello.token.partition("\0")[0], self._require_receiver()
-        if token != self._token and is_dialled and not hello.is_blank and self._take_token(token):
-            self._token = token
+        if token != self._token and is_dialled and not hello.is_blank:
             return False  # The peer has seen the other token, so the next connection counts.
         is_new = hello.is_blank and self.is_known_peer(hello.sender) and not node.was_in_cluster(hello.sender)
         if token != self._token and (is_dialled or not is_new):
             raise PeerHandshakeRefused("it belongs to another cluster (cluster token)")
         return token == self._token
 
+    def take_token(self, hello: PeerHandshake) -> None:
+        """Make the other token of a dialled peer our own. Raises PeerHandshakeRefused unless this member joins."""
+        token = hello.token.partition("\0")[0]
+        if not self._take_token(token):
+            raise PeerHandshakeRefused("it belongs to another cluster (cluster token)")
+        self._token = token
+
+    def address_of(self, peer: str) -> tuple[str, int] | None:
+        return self._peers.get(peer)
+
+    def check_own_address(self, peer: str, host: str, port: int) -> None:
+        """Raises PeerHandshakeRefused if a peer expects this new member elsewhere, and so means another one."""
+        own_host, own_port = self.config.peers[self.config.name]
+        if (host, port) != (own_host, own_port):
+            self._refuse_store(
+                peer,
+                f"{peer} expects {self.config.name} at {host}:{port}, not at {own_host}:{own_port}, so it may belong "
+                "to another store. Check --initial-cluster",
+            )
+
     def check_cluster_id(self, peer: str, cluster_id: int) -> None:
-        """Raises PeerHandshakeRefused if a peer has the data of another store."""
-        if self.cluster_id() in (0, cluster_id):
-            return
-        problem = (
-            f"{peer} and {self.config.name} have the data of different stores. Check their --data-dir, or repair one: "
-            "minik8s store member repair NAME"
-        )
+        """Raises PeerHandshakeRefused if a peer has the data of another store, or would found another one."""
+        if self.cluster_id() not in (0, cluster_id):
+            self._refuse_store(
+                peer,
+                f"{peer} and {self.config.name} have the data of different stores, or first started with different "
+                "--initial-cluster. Check that flag and --data-dir, or repair one: minik8s store member repair NAME",
+            )
+
+    def _refuse_store(self, peer: str, problem: str) -> None:
         if self.is_known_peer(peer):
             self._require_receiver().set_problem(f"store of {peer}", problem)
         raise PeerHandshakeRefused(problem)
@@ -290,6 +313,7 @@ class PeerLink(asyncio.Protocol):
         self.protocol = UNNAMED
         self._origin: str | None = None
         """The origin of the cluster that this connection belongs to."""
+        self._hello_with_other_token: PeerHandshake | None = None
         self.is_established = False
         self.is_full = False
         self.closed = asyncio.Event()
@@ -340,6 +364,8 @@ class PeerLink(asyncio.Protocol):
                 message = decode_message(memoryview(bytes(buffer[start + _LENGTH_BYTES : end])))
                 start = end
                 self._on_frame(message)
+            if self._hello_with_other_token:  # only now, as what follows the handshake may show another store
+                self._network.take_token(self._hello_with_other_token)
         except (PeerHandshakeRefused, msgspec.MsgspecError) as error:
             log.warning("closing a peer connection", peer=self.peer or self._remote_address(), why=str(error))
             self._network.on_refused(self.peer, str(error))
@@ -374,6 +400,9 @@ class PeerLink(asyncio.Protocol):
             if isinstance(message, MembershipChangeReply) and message.number == CLUSTER_ID_NUMBER:
                 self._network.check_cluster_id(self.peer, message.index)
                 return
+            if isinstance(message, MembershipChangeReply) and message.number == ADDRESS_NUMBER:
+                self._network.check_own_address(self.peer, message.why, message.index)
+                return
             if not self.is_established:
                 self._establish()
             if self.is_established and self._network.origin() in (None, self._origin):
@@ -391,7 +420,9 @@ class PeerLink(asyncio.Protocol):
         own_origin = self._network.origin()
         self._origin = _origin_of(message) if own_origin is None else own_origin
         if not self._expected:
-            self._send_handshake(peer)
+            self._send_handshake(peer, address=self._network.address_of(peer) if message.is_blank else None)
+        elif not has_same_token:
+            self._hello_with_other_token = message
         network = self._network
         if not (has_same_token and network.has_same_origin(message) and network.neither_lost_data(message)):
             assert self._transport
@@ -425,9 +456,11 @@ class PeerLink(asyncio.Protocol):
         self._network.check_membership(hello.sender)
         return hello.sender
 
-    def _send_handshake(self, receiver: str) -> None:
+    def _send_handshake(self, receiver: str, address: tuple[str, int] | None = None) -> None:
         cluster_id = self._network.cluster_id()
         following = _frame(MembershipChangeReply(CLUSTER_ID_NUMBER, cluster_id, 0)) if cluster_id else b""
+        if address:
+            following += _frame(MembershipChangeReply(ADDRESS_NUMBER, address[1], 0, why=address[0]))
         self.write(self._network.build_hello(receiver, self.protocol, self._origin or ""), following)
 
     def _remote_address(self) -> str:

@@ -197,6 +197,9 @@ class LogSegments:
         if self._end_file is not None:
             with contextlib.suppress(OSError):
                 os.fdatasync(self._end_file)
+        if self._lock is not None:
+            with contextlib.suppress(OSError):  # A forked child would keep the lock after the descriptor is closed.
+                fcntl.flock(self._lock, fcntl.LOCK_UN)
         for descriptor in (self._file, self._end_file, self._lock):
             if descriptor is not None:
                 os.close(descriptor)

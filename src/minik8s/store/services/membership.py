@@ -54,6 +54,8 @@ class ClusterMembershipService:
         voters = [voter for voter, (_, is_learner) in configuration.items() if not is_learner]
         if len(voters) == 1 and service.is_learner and not request.isLearner:
             raise EtcdError(_NOT_SOLE_VOTER)  # Only that voter knows when the change is safe.
+        if not service.machine.cluster_id:  # As a leader, the new member would log the id of its own flags.
+            await service.propose(commands.set_cluster_id_command(service.config.cluster_id))
         member = rpc_pb2.Member(ID=member_id([url], service.config.token), name=name, peerURLs=[url])
         await service.propose(commands.PUBLISH + member.SerializeToString())
         with convert_consensus_errors():
