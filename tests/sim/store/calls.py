@@ -15,8 +15,9 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from minik8s.kit.rpc.methods import UnaryMethod
 from minik8s.kit.rpc.status import RpcError, StatusCode
-from minik8s.store import errors
+from minik8s.store import errors, write_ids
 from tests.sim.store.auth_model import ROOT
+from tests.sim.store.committed_history import Write
 from tests.sim.store.machines import MemberProcess
 from tests.sim.store.messages import METHODS
 from tests.sim.store.world import World
@@ -47,11 +48,15 @@ class Call:
         method: str,
         request: Any,
         on_response: Callable[[Any], Awaitable[None]] | None = None,
+        write: Write | None = None,
     ) -> None:
         self.process, self.caller, self.method, self.request = process, caller, method, request
         self._world, self._on_response, history = process.world, on_response, process.world.history
         self.path = METHODS[method].path
         self.metadata = (("token", caller.token),) * bool(caller.token) + (("hasleader", "true"),) * caller.needs_leader
+        self.identified = write
+        if write:
+            self.metadata += ((write_ids.METADATA_KEY, f"{write.session_id}-{write.number}"),)
         self.peer_certificate = _certificate(caller.user) if caller.user and not caller.token else b""
         self.position, self.start = history.position, self._world.rules.start_read()
         self.local_position = history.position_of_index[process.applied_index]
@@ -63,7 +68,7 @@ class Call:
         self.is_unavailable = False
         """Whether the error says nothing about the state."""
         self.done = asyncio.Event()
-        data = request.SerializeToString() + history.number_field(self)
+        data = request.SerializeToString() + (b"" if write else history.number_field(self))
         self.size_bytes = len(data)
         self._requests: asyncio.Queue[bytes] = asyncio.Queue()
         self._requests.put_nowait(data)
@@ -72,7 +77,8 @@ class Call:
 
     def __str__(self) -> str:
         request = " ".join(str(self.request).split())[:400]
-        return f"{self.method}({request}) of {self.caller.user or 'nobody'} at {self.process.name}"
+        number = f" number {self.identified.number}" if self.identified else ""
+        return f"{self.method}({request}){number} of {self.caller.user or 'nobody'} at {self.process.name}"
 
     @property
     def is_refused(self) -> bool:
@@ -129,6 +135,7 @@ class Client:
     def __init__(self, world: World, seed: int = 0) -> None:
         self.world, self.rng = world, random.Random(seed)
         self.caller = Caller()
+        self.session_id = 0
 
     async def pause(self, factor: float = 1) -> None:
         await asyncio.sleep(self.rng.expovariate(1 / (factor * self.world.settings.pause_s)))

@@ -9,6 +9,7 @@ from tests.sim.store.auth_model import READ, ROOT, WRITE
 from tests.sim.store.calls import Call, Caller, Client, wait_for_end
 from tests.sim.store.machines import MemberProcess
 from tests.sim.store.messages import key_value_of, text
+from tests.sim.store.repeats import repeat_writes
 from tests.sim.store.requests import INVALID, PASSWORDS, ROLES, USERS, Fields, Requests
 from tests.sim.store.watches import WatchSession
 
@@ -222,7 +223,7 @@ async def act_as_user(client: Client) -> None:
     if rng.random() < 0.2:
         world.loop.spawn(watch(client))
     await read(client)
-    await rng.choice((write, write, use_leases, inspect, inspect, manage_users))(client)
+    await rng.choice((write, write, repeat_writes, repeat_writes, use_leases, inspect, inspect, manage_users))(client)
 
 
 async def _log_in(client: Client, user: str, password: str) -> Call:
@@ -304,5 +305,6 @@ CLIENTS = {
         observe,
         act_as_user,
         inspect,
+        repeat_writes,
     )
 }

@@ -6,11 +6,13 @@ from minik8s.store import errors
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.store.verify import history as h
 from tests.sim.store import member_state, store_model
+from tests.sim.store.auth_model import ROOT
 from tests.sim.store.committed_history import CHECKED_BEFORE_THE_LOG, CommittedHistory
 from tests.sim.store.machines import MISTYPED
 from tests.sim.store.messages import KEY_METHODS, operation_of
 from tests.sim.store.plan import Settings
 from tests.sim.store.processes import Scheduler
+from tests.sim.store.session_model import NEW, REPEAT
 from tests.sim.store.store_model import Outcome, State
 
 if TYPE_CHECKING:
@@ -67,6 +69,10 @@ class Judge:
         if call.expected_error:
             if call.error != call.expected_error:
                 self._fail("an invalid request is refused", call, call.expected_error)
+        elif call.identified:
+            self._check_identified_write(call)
+        elif call.method == "Open":
+            self._check_opening(call)
         elif call.method in _UNMODELLED:
             self._check_permission(call, call.position)
         elif (kind := _kind_of(call)) == "write":
@@ -79,9 +85,45 @@ class Judge:
             self._check_read(call, call.local_position)
             self._check_permission(call, call.known_position)
 
+    def _check_opening(self, call: "Call") -> None:
+        states = self._history.states_since(call.local_position)
+        if call.error and (call.error != errors.USER_EMPTY.text or not any(state.auth.is_enabled for state in states)):
+            self._fail("a write has the model's result", call, "a session")
+        if call.response and not any(call.response.ID in state.sessions.by_id for state in states):
+            self._fail("an acknowledged write is committed", call, "no response yet")
+
+    def _check_identified_write(self, call: "Call") -> None:
+        """Each answer comes from the log. Only a member that does not know the user answers by itself."""
+        write = call.identified
+        verdicts = {verdict for user, verdict in write.verdicts if user in ("", call.caller.user)}
+        if call.error in verdicts:
+            return
+        if call.error == errors.USER_EMPTY.text and (not call.caller.user or self._saw_auth_disabled(call)):
+            return
+        if verdicts.isdisjoint((NEW, REPEAT)):
+            self._fail("a repeat gets the first response", call, verdicts or "no response yet")
+        elif call.error == errors.RESPONSE_FORGOTTEN.text and "large_responses_bytes_max" in self._settings.service:
+            self._scheduler.reach("a response that was too large to keep")
+            if write.outcome.errors or REPEAT not in verdicts:
+                self._fail("a repeat gets the first response", call, write.outcome.errors or write.outcome.answer)
+        elif not _agrees(call, write.outcome):
+            self._fail("a repeat gets the first response", call, write.outcome.errors or write.outcome.answer)
+        elif write.is_refusal and not (call.error == errors.REQUEST_TOO_LARGE.text and self._is_too_large(call)):
+            self._check_refusal(call)
+
+    def _check_refusal(self, call: "Call") -> None:
+        """Any member may have refused any copy, in a state that was outdated even then."""
+        past = self._history.revisions.select_range
+        states = self._history.states_since(0)
+        if not any(_agrees(call, store_model.execute(each, ROOT, call.method, call.request, past)) for each in states):
+            self._fail("a write has the model's result", call, "no refusal")
+
+    def _is_too_large(self, call: "Call") -> bool:
+        return call.size_bytes >= self._settings.flags.get("request_bytes_max", 1 << 20)
+
     def _check_write(self, call: "Call") -> None:
         history = self._history
-        is_too_large = call.size_bytes >= self._settings.flags.get("request_bytes_max", 1 << 20)
+        is_too_large = self._is_too_large(call)
         if is_too_large and call.error == errors.REQUEST_TOO_LARGE.text:
             self._scheduler.reach("a request that is too large")
         elif call.outcome:

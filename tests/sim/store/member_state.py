@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from minik8s.store.errors import EtcdError
+from minik8s.store.state import sessions as state_sessions
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.store.verify import history as h
 from tests.sim.store.auth_model import READ, WRITE
@@ -38,6 +39,12 @@ def comparisons(machine: StoreStateMachine, history: CommittedHistory, index: in
     yield "the term and the renewals of leases", guards, history.lease_guards_of_index[index]
     for lease in leases:
         yield f"on lease {lease.id} the keys", sorted(map(text, lease.keys)), state.keys_of_lease(lease.id)
+    sessions = machine.sessions.pin()
+    known = [(session.id, (session.user, session.used_at_tick, session.number)) for session in sessions]
+    yield "the sessions", known, list(state.sessions.by_id.items())
+    kept = (len(session.response or b"") for session in sessions)
+    large_bytes = sum(size_bytes for size_bytes in kept if size_bytes > state_sessions.SMALL_RESPONSE_BYTES)
+    yield "of large responses the bytes", large_bytes, min(large_bytes, machine.sessions.head.large_responses_bytes_max)
     yield "authentication", (machine.auth.is_enabled, machine.auth.records.revision), (auth.is_enabled, auth.revision)
     for user, key in itertools.product(auth.users if auth.is_enabled else (), ("a", "ab", "b", "c", "d")):
         end = _ENDS[(index + len(user) + ord(key[-1])) % len(_ENDS)]

@@ -7,6 +7,7 @@ from google.protobuf.message_factory import GetMessageClass
 from minik8s.store.verify import history as h
 from minik8s.wire.etcd import election_pb2, lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
+from minik8s.wire.minik8s import sessions_pb2
 
 
 class Method(NamedTuple):
@@ -21,7 +22,7 @@ METHODS = {
     method.name: Method(
         f"/{service.full_name}/{method.name}", GetMessageClass(method.input_type), GetMessageClass(method.output_type)
     )
-    for file in (rpc, lock_pb2, election_pb2)
+    for file in (rpc, lock_pb2, election_pb2, sessions_pb2)
     for service in file.DESCRIPTOR.services_by_name.values()
     for method in service.methods
 }

@@ -59,7 +59,11 @@ _RAFT = {
     "apply_slice_s": (0, 3e-8, None, None),  # a few readings of `TickingClock`
     "apply_pause_s": (0.005, None),
 }
-_SERVICE = {"pending_max": (3, None, None, None)}
+_SERVICE = {
+    "pending_max": (3, None, None, None),
+    "sessions_max": (2, 4, None),
+    "large_responses_bytes_max": (600, 600, None),
+}
 _CONSTANTS = {
     "member._LOG_ENTRY_SLACK_BYTES": (100,),
     "raft.config._FRAME_SLACK_BYTES": (200,),
@@ -86,6 +90,10 @@ _CONSTANTS = {
     "state.long_reads._KEYS_AT_ONCE_MAX": (1, None),
     "state.mvcc._PURGED_AT_ONCE": (2, None),
     "state.mvcc._COUNTS_MAX": (2, None),
+    "state.sessions.IDLE_TICKS_MAX": (1, 3, None),
+    "state.sessions.SMALL_RESPONSE_BYTES": (10, None),
+    "state.sessions.TICK_INTERVAL_S": (0.7,),
+    "state.sessions._LARGEST_SHARE": (1, None),
     "state.snapshot._VERSIONS_PER_STEP": (4, None),
     "state.snapshot._RECORDS_PER_CHUNK": (5, 20, None),
     "steps._ITEMS_PER_STEP": (1, 3, None),

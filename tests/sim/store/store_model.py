@@ -9,6 +9,7 @@ from minik8s.store.verify.etcd_model import ModelState, PastRange, execute_reque
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.store.auth_model import READ, READWRITE, ROOT, WRITE, Auth, Refused, require
 from tests.sim.store.messages import KEY_METHODS, answer_of, key_value_of, operation_of, text
+from tests.sim.store.session_model import Sessions
 
 AUTH_CHANGES = (
     *("AuthEnable", "AuthDisable", "UserAdd", "UserDelete", "UserChangePassword", "UserGrantRole", "UserRevokeRole"),
@@ -23,6 +24,7 @@ class State(NamedTuple):
     auth: Auth = Auth()
     ttls_s: Mapping[int, int] = {}  # by lease
     alarms: frozenset[tuple[int, int]] = frozenset()  # member and kind
+    sessions: Sessions = Sessions()
 
     def keys_of_lease(self, lease: int) -> list[str]:
         return [kv.key for kv in self.kv.keys if lease and kv.lease == lease]
@@ -131,7 +133,7 @@ def _needed_access(state: State, user: str, method: str, request: Any) -> Iterat
 
 def _is_for_every_user(state: State, user: str, method: str, request: Any) -> bool:
     return (
-        method in ("LeaseGrant", "MemberList", "Status")
+        method in ("LeaseGrant", "MemberList", "Status", "Open")
         or (method == "Alarm" and request.action == request.GET)
         or (method == "UserGet" and request.name == user)
         or (method == "RoleGet" and request.role in state.auth.roles_of(user))
@@ -171,6 +173,8 @@ def _change(state: State, method: str, request: Any, past: PastRange) -> Outcome
             if request.action == request.ACTIVATE:
                 return Outcome(state._replace(alarms=state.alarms | alarm), list(alarm))
             return Outcome(state._replace(alarms=state.alarms - alarm), list(state.alarms & alarm))
+        case "UserDelete":
+            state = state._replace(sessions=state.sessions.without_user(request.name))
     return Outcome(state._replace(auth=state.auth.changed(method, request))) if method in AUTH_CHANGES else None
 
 

@@ -5,10 +5,13 @@ import functools
 import math
 from collections.abc import Collection
 
+from minik8s.store import errors
 from minik8s.store.backups import restore_member_data
 from minik8s.store.initial_cluster import InitialCluster
-from tests.sim.store import administration, clients
-from tests.sim.store.calls import Caller, Client
+from tests.sim.store import administration, clients, repeats
+from tests.sim.store.auth_model import ROOT
+from tests.sim.store.calls import Caller, Client, wait_for_end
+from tests.sim.store.committed_history import Write
 from tests.sim.store.faults import FAULTS
 from tests.sim.store.machines import Machine, peer_url
 from tests.sim.store.messages import key_value_of
@@ -238,6 +241,13 @@ async def _ask_all_members(root: Client) -> None:
     for machine in world.members():
         for method, fields in questions:
             await root.start(method, machine.process, **fields)
+        for caller, write in _last_writes(world) if machine.process and machine.process.resolve else ():
+            repeats.send(machine.process, caller, write)
+
+
+def _last_writes(world: World) -> list[tuple[Caller, Write]]:
+    sessions = [session for session in world.history.state.sessions.by_id.values() if session.number]
+    return [(Caller(session.user or ROOT), world.history.writes[session.number]) for session in sessions[-3:]]
 
 
 async def _restore_cluster(root: Client) -> None:
@@ -269,3 +279,7 @@ async def _restore_cluster(root: Client) -> None:
         is_whole = any(state.kv.keys == keys for state in world.history.states_since(position))
         if not is_whole or response.header.revision <= world.history.state.kv.revision:
             world.scheduler.fail("a restored store works", f"{process.name} has {keys} at {response.header.revision}")
+        for caller, write in _last_writes(world):
+            await wait_for_end(call := repeats.send(process, caller, write), None)
+            if call.error != errors.SESSION_NOT_FOUND.text and not call.is_unavailable:
+                world.scheduler.fail("a restored store works", f"{call} gets {call.error or 'a response'}")

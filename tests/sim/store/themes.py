@@ -46,6 +46,14 @@ THEMES = {
         ),
         {**_LONG_LOG, "members": (2, 3, 3), "large_values": (0, 0.6), "max_batch_bytes": (300, 2500, 2500)},
     ),
+    "repeated writes": Theme(
+        ("repeat_writes", "repeat_writes", "write"),
+        (
+            *("leave_behind", "leave_behind", "crash_all", "depose_leaders", "move_leader", "delay_links"),
+            *_at(("commits", "forwards a write"), ("kill", "isolate", "pause")),
+        ),
+        {**_BEHIND, "members": (1, 3, 3, 3), "quota_bytes": (None, None, 6000)},
+    ),
     "large writes": Theme(
         ("write", "watch"),
         ("leave_behind", "leave_behind", "kill"),
