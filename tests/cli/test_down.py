@@ -1,13 +1,20 @@
 """`minik8s down --delete` gets rid of a cluster whatever has happened to the files around it."""
 
 import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
+import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
 from minik8s.cli import down
+from minik8s.cluster.directory.latest_start import record_latest_start
 from minik8s.cluster.directory.requested_settings import resolve_settings
+from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
 from tests.cluster.factories import wanted
 
 
@@ -57,3 +64,36 @@ def test_target_of_a_linked_kubeconfig_stays_with_its_owner(home: Path) -> None:
     assert delete(home).exit_code == 0
     assert "minik8s-a" not in (home / "config").read_text()
     assert (home / "config").stat().st_uid == owner
+
+
+@pytest.mark.parametrize(
+    ("latest", "is_running", "is_deleted"),
+    [("", True, False), ("b", True, False), ("a", False, False), ("a", True, True)],
+)
+def test_without_a_name_only_the_running_cluster_that_was_started_last_is_deleted(
+    home: Path, latest: str, is_running: bool, is_deleted: bool
+) -> None:
+    if latest:
+        record_latest_start(home / latest)
+    with running(home / "a") if is_running else nullcontext():
+        done = CliRunner().invoke(down.command, ["--data-dir", str(home), "--delete"])
+    assert (home / "a").exists() != is_deleted
+    assert (f"minik8s down --delete --name a --data-dir {home}" in done.output) != is_deleted
+
+
+def test_repeated_deletion_does_not_go_on_to_another_cluster(home: Path) -> None:
+    resolve_settings(home / "default", wanted("default", kubeconfig=str(home / "config")))
+    record_latest_start(home / "a")
+    with running(home / "a"):
+        codes = [CliRunner().invoke(down.command, ["--data-dir", str(home), "--delete"]).exit_code for _ in range(2)]
+    assert codes == [0, 1]
+    assert (home / "a/cluster.json").exists()
+
+
+@contextmanager
+def running(directory: Path) -> Iterator[None]:
+    """Lets a process stand for the supervisor of a cluster."""
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=directory) as process:
+        state = SupervisorState(supervisor=find_process(process.pid), tasks=[])
+        (directory / STATE_FILE).write_bytes(msgspec.json.encode(state))
+        yield

@@ -9,6 +9,7 @@ import pytest
 
 from minik8s.cluster.directory import addresses
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.ownership import CLAIM, list_entries
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.launch import start_cluster
 from minik8s.cluster.startup.progress import StartupProgress
@@ -25,7 +26,7 @@ def test_changed_machine_address_is_reported_with_a_remedy(tmp_path: Path) -> No
     resolve_settings(tmp_path / "a", known)
     with pytest.raises(StartupError, match=r"does not have the address 192\.0\.2\.1, .* or run minik8s remove-machine"):
         start_cluster(tmp_path / "a", known, StartupProgress(), 1.0, follow_parent=True)
-    assert [path.name for path in (tmp_path / "a").iterdir()] == ["cluster.json"]
+    assert list_entries(tmp_path / "a") == [CLAIM, "cluster.json"]
 
 
 def test_concurrent_up_leaves_a_starting_cluster_alone(tmp_path: Path) -> None:
@@ -34,11 +35,11 @@ def test_concurrent_up_leaves_a_starting_cluster_alone(tmp_path: Path) -> None:
     starting = os.open(directory, os.O_RDONLY)
     try:
         fcntl.flock(starting, fcntl.LOCK_EX)
-        with pytest.raises(ClusterError, match="cluster a is already being started by another process"):
+        with pytest.raises(ClusterError, match="another command is changing cluster a"):
             start_cluster(directory, wanted(), StartupProgress(), 1.0, follow_parent=True)
     finally:
         os.close(starting)
-    assert [path.name for path in directory.iterdir()] == ["cluster.json"]
+    assert list_entries(directory) == [CLAIM, "cluster.json"]
 
 
 def test_network_of_a_starting_cluster_is_reserved(tmp_path: Path) -> None:
@@ -53,3 +54,16 @@ def test_network_of_a_starting_cluster_is_reserved(tmp_path: Path) -> None:
 
     with pytest.raises(StartupError, match="not today"):
         start_cluster(tmp_path / "a", wanted(), Starting(), 1.0, follow_parent=True)
+
+
+def test_start_that_fails_leaves_the_settings_as_they_were(tmp_path: Path) -> None:
+    class Failing(StartupProgress):
+        def print_line(self, text: str) -> None:
+            if text.startswith("starting"):
+                raise StartupError("not today")
+
+    resolve_settings(tmp_path / "a", wanted(nodes=1, extra_config={"apiserver.event-ttl": "2h"}))
+    with pytest.raises(StartupError, match="not today"):
+        start_cluster(tmp_path / "a", wanted(nodes=2, extra_config={}), Failing(), 1.0, follow_parent=True)
+    cluster = load_cluster(tmp_path / "a")
+    assert (cluster.nodes, cluster.extra_config) == (1, {"apiserver.event-ttl": "2h"})

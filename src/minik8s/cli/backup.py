@@ -1,5 +1,6 @@
 """`minik8s backup`: saves a whole cluster in one file, once or at an interval."""
 
+import functools
 import signal
 import sys
 import time
@@ -18,6 +19,7 @@ from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.time.clock import SystemClock
 
+_LAST_S = 253402300799.0  # the end of the year 9999
 BACKUP_ERRORS = (ArchiveError, StoreCallError, ClusterError, VolumesError)
 
 
@@ -109,8 +111,11 @@ def command(
     if every_s == 0:
         raise click.UsageError("--every must be longer than 0s")
 
+    # Chosen once: a later backup must not be that of another cluster.
+    chosen = functools.cache(lambda: select_cluster_directory(name, data_dir))
+
     def save() -> None:
-        directory = select_cluster_directory(name, data_dir)
+        directory = select_cluster_directory(chosen().name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(
@@ -128,8 +133,12 @@ def command(
         click.echo(f"{target}: {summary}; {'encrypted' if secret else 'not encrypted'}, readable by its owner only")
         if not has_volumes and (count := sum(1 for _ in (directory / "volumes").glob("*"))):
             click.echo(f"the data of {count} volumes is not included: use --volumes to add it", err=True)
-        for old in backup.backups_to_delete((path.name for path in file.iterdir()), cluster.name, keep) if keep else ():
-            (file / old).unlink()
+        if keep:
+            # After the clock was set back, the new backup does not have the last name.
+            earlier = [path.name for path in file.iterdir() if path != target]
+            newest = backup.backup_file_name(cluster.name, _LAST_S)
+            for old in backup.backups_to_delete([*earlier, newest], cluster.name, keep):
+                (file / old).unlink(missing_ok=True)
 
     while every_s is not None:
         begun_s = SystemClock().monotonic_s()

@@ -1,6 +1,8 @@
 """`minik8s clusters`: lists the clusters of this user on this machine."""
 
+from collections.abc import Callable
 from pathlib import Path
+from typing import TypeVar
 
 import click
 import msgspec
@@ -19,6 +21,8 @@ from minik8s.cluster.directory.cluster import (
 )
 from minik8s.cluster.processes.supervisor_state import is_running
 
+T = TypeVar("T")
+
 
 class ListedCluster(msgspec.Struct, frozen=True, kw_only=True):
     """A cluster in the output of `minik8s clusters`, also with --json."""
@@ -32,12 +36,20 @@ class ListedCluster(msgspec.Struct, frozen=True, kw_only=True):
     is_current: bool
 
 
-def list_clusters(data_directory: Path) -> list[ListedCluster]:
-    """Returns all clusters in a data directory. Raises ClusterError if the record of a cluster is damaged."""
+def list_clusters(data_directory: Path, report: Callable[[str], None] = lambda error: None) -> list[ListedCluster]:
+    """Returns the clusters in a data directory. `report` gets the error of each record that cannot be read."""
+
+    def read(load: Callable[[Path], T | None], directory: Path) -> T | None:
+        try:
+            return load(directory)
+        except ClusterError as error:
+            report(str(error))
+            return None
+
     current, clusters = current_context(), []
     for name in list_cluster_names(data_directory):
         directory = data_directory / name
-        if cluster := load_cluster(directory):  # Another command may have deleted the cluster meanwhile.
+        if cluster := read(load_cluster, directory):  # Another command may have deleted the cluster meanwhile.
             entry = ListedCluster(
                 name=name,
                 running=is_running(directory),
@@ -50,7 +62,7 @@ def list_clusters(data_directory: Path) -> list[ListedCluster]:
             clusters.append(entry)
     for name in list_cluster_names(data_directory, JOINED_RECORD):
         directory = data_directory / name
-        if node := node_record.load(directory):
+        if node := read(node_record.load, directory):
             runs = is_running(directory)
             clusters.append(
                 ListedCluster(
@@ -86,9 +98,9 @@ def command(data_dir: Path | None, as_json: bool) -> None:
     """
     with exit_with_message_on_error(ClusterError):
         data_dir = (data_dir or default_data_directory()).absolute()
-        clusters = list_clusters(data_dir)
-    hidden = unreadable_cluster_errors(data_dir)
-    for error in hidden:
+        hidden = unreadable_cluster_errors(data_dir)
+        clusters = list_clusters(data_dir, hidden.append)
+    for error in dict.fromkeys(hidden):
         click.echo(f"warning: {error}", err=True)
     if as_json:
         click.echo(msgspec.json.format(msgspec.json.encode(clusters)).decode())

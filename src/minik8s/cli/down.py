@@ -4,26 +4,37 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.cluster_selection import DEFAULT, cluster_flags, select_cluster_directory
+from minik8s.cli.options.cluster_selection import (
+    DEFAULT,
+    cluster_flags_of_deletion,
+    select_cluster_directory,
+    select_cluster_to_delete,
+)
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.access_errors import why_unreadable
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
+from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.latest_start import forget_latest_start
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.processes.component_locks import lock_data_directory
+from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.teardown import ClusterTeardown, stop_cluster
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
+_OTHER_COMMAND_S = 120.0
+
 
 @click.command()
-@cluster_flags
+@cluster_flags_of_deletion
 @click.option(
     "--delete",
     is_flag=True,
-    help="Also delete the cluster's data on this machine, including its volumes. Data in an external etcd "
-    "remains. If the control plane continues on other machines, use `minik8s leave` instead: they would "
-    "still count this one as a member.  [default: keep the data for the next start]",
+    help="Also delete the cluster's data on this machine, including its volumes. Your own files and mounts in its "
+    "directory remain, and so does data in an external etcd. If the control plane continues on other machines, use "
+    "`minik8s leave` instead: they would still count this one as a member.  [default: keep the data for the next "
+    "start]",
 )
 def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
     """Stop a cluster, or this machine's part of one. `minik8s up` or `minik8s join` starts it again with its data.
@@ -34,31 +45,49 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
     """
     progress = StartupProgress()
     with exit_with_message_on_error(ClusterError, KubeconfigError):
-        remains = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
-        # `select_cluster_directory` explains an unreadable directory, if that is the cluster which is meant.
-        may_clean_up = delete and not why_unreadable(remains)
-        if may_clean_up and (deletion.has_only_leftovers(remains) or deletion.has_damaged_record(remains)):
-            stop_cluster(remains)
-            _delete_cluster_data(remains)
-            progress.print_line(f"deleted the remaining data of cluster {remains.name} ({progress.elapsed_s:.2f} s)")
-            return
-        directory = select_cluster_directory(name, data_dir)
-        cluster = load_cluster(directory)
-        node = node_record.load(directory) if cluster is None else None
-        if node:
-            killed = node_components.stop(node, directory)
-            if delete:
-                _delete_cluster_data(directory)
-        else:
-            assert cluster is not None, "select only returns directories with a record"
-            killed = ClusterTeardown(cluster, directory).run(delete=delete)
+        directory = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
+        if not delete:
+            directory = select_cluster_directory(name, data_dir)
+        elif not _has_remains(directory, name):
+            directory = select_cluster_to_delete(name, data_dir, "down --delete")
+        # A command that waits for the cluster gives up when that stops.
+        with lock_cluster(
+            directory, _OTHER_COMMAND_S, while_waiting=lambda: is_running(directory) and stop_cluster(directory)
+        ):
+            # If the command is repeated without a name, it must not go on to another cluster.
+            forget_latest_start(directory.parent, None if delete and not name else directory.name)
+            outcome = _stop(directory, progress, delete=delete)
+    progress.print_line(f"{outcome} ({progress.elapsed_s:.2f} s)")
+
+
+def _has_remains(directory: Path, name: str | None) -> bool:
+    """The selection explains an unreadable directory, if that is the cluster which is meant."""
+    is_name = "/" not in (name or "") and name not in (".", "..")
+    return is_name and not why_unreadable(directory) and deletion.has_remains(directory)
+
+
+def _stop(directory: Path, progress: StartupProgress, *, delete: bool) -> str:
+    """Stops what is in a locked directory, and returns the outcome as a sentence."""
+    if delete and deletion.has_remains(directory):
+        stop_cluster(directory)
+        _delete_cluster_data(directory, progress)
+        return f"deleted the remaining data of cluster {directory.name}"
+    if cluster := load_cluster(directory):
+        what = f"cluster {directory.name}"
+        killed = ClusterTeardown(cluster, directory).run(delete=delete, report=progress.print_line)
+    elif node := node_record.load(directory):
+        what = f"node {node.node} of {node.url}"
+        killed = node_components.stop(node, directory)
+        if delete:
+            _delete_cluster_data(directory, progress)
+    else:
+        raise ClusterError(f"cluster {directory.name} was deleted meanwhile by another command")
     if killed:
         progress.print_line(f"killed {len(killed)} processes that did not stop in time")
-    fate = "deleted" if delete else f"stopped; its data remains in {directory}"
-    what = f"node {node.node} of {node.url}" if node else f"cluster {directory.name}"
-    progress.print_line(f"{what} {fate} ({progress.elapsed_s:.2f} s)")
+    return f"{what} deleted" if delete else f"{what} stopped; its data remains in {directory}"
 
 
-def _delete_cluster_data(directory: Path) -> None:
+def _delete_cluster_data(directory: Path, progress: StartupProgress) -> None:
     with lock_data_directory(directory.parent):
-        deletion.delete(directory)
+        for note in deletion.delete(directory):
+            progress.print_line(note)

@@ -5,6 +5,7 @@ import os
 import platform
 import socket
 from collections.abc import Awaitable
+from contextlib import ExitStack
 from ipaddress import IPv4Address
 from pathlib import Path
 
@@ -12,13 +13,15 @@ import click
 import msgspec
 
 from minik8s.api.errors import StatusError
-from minik8s.cli.options.extra_config import extra_config_of_joining
+from minik8s.cli.options.extra_config import extra_config_of_joining, resolve_extra_config
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership, doctor
 from minik8s.cluster.control_plane_membership import JoinRequest
-from minik8s.cluster.directory import certificate_renewal, deletion, node_record
+from minik8s.cluster.directory import certificate_renewal, deletion, node_record, ownership
 from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.cluster import RECORD, ClusterError, default_data_directory
+from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.latest_start import forget_latest_start, record_latest_start
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.machines.control_plane_bundle import BundleError
 from minik8s.cluster.machines.token_discovery import DiscoveryError, JoinCredentials, enroll_node
@@ -162,14 +165,22 @@ def command(
     minik8s token create --control-plane            prints the command to join the control plane
     """
     progress = StartupProgress()
-    with exit_with_message_on_error(
-        ClusterError, StartupError, DiscoveryError, BundleError, StatusError, KubeconfigError
+    with (
+        exit_with_message_on_error(
+            ClusterError, StartupError, DiscoveryError, BundleError, StatusError, KubeconfigError
+        ),
+        ExitStack() as lock,
     ):
         if os.getuid() != 0:
             raise StartupError("this machine cannot join as a node: root is required")
         if error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts()):
             raise StartupError(f"this machine cannot join as a node: {error}")
         directory = (data_dir or default_data_directory()).absolute() / name
+        forget_latest_start(directory.parent)
+        if extra_config:
+            saved = joined.extra_config if (joined := node_record.load(directory)) else {}
+            extra_config = resolve_extra_config(extra_config, directory, saved)
+        lock.enter_context(lock_cluster(directory, wait_s, may_create=True))
         if (directory / RECORD).exists():
             raise ClusterError(
                 f"{directory} already has a cluster, which minik8s up --name {name} starts: use another --name"
@@ -191,9 +202,11 @@ def command(
                 control_plane_endpoint=control_plane_endpoint,
                 extra_config=extra_config or {},
             )
-            cluster = control_plane_membership.join_control_plane(
-                join_request, credentials, certificate_key, progress, wait_s
-            )
+            with deletion.create_or_roll_back(directory):
+                cluster = control_plane_membership.join_control_plane(
+                    join_request, credentials, certificate_key, progress, wait_s
+                )
+            record_latest_start(directory)
             if is_node:
                 control_plane_membership.join_as_node(cluster, directory, credentials, wait_s)
                 progress.print_line(f"node {cluster.machine} is Ready after {progress.elapsed_s:.2f} s")
@@ -237,9 +250,17 @@ def command(
                 f"this machine does not have the address {record.ip} any more, at which the cluster reaches it: "
                 f"restore it, or run minik8s down --name {name} --delete and join with a new token"
             )
-        if extra_config is not None:
-            record = node_record.update_extra_config(record, extra_config, directory)
-        node_components.start(record, directory, wait_s)
+        ownership.record_claim(directory)
+        configured = (
+            record if extra_config is None else node_record.update_extra_config(record, extra_config, directory)
+        )
+        try:
+            node_components.start(configured, directory, wait_s)
+        except BaseException:
+            if configured != record:
+                node_record.save(record, directory)
+            raise
+        record_latest_start(directory)
     progress.print_line(f"node {record.node} is Ready after {progress.elapsed_s:.2f} s")
 
 

@@ -4,11 +4,13 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.cluster_selection import cluster_flags_of_deletion, select_cluster_to_delete
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.latest_start import forget_latest_start
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.startup.progress import StartupProgress
@@ -17,7 +19,7 @@ from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
 
 @click.command()
-@cluster_flags
+@cluster_flags_of_deletion
 def command(name: str | None, data_dir: Path | None) -> None:
     """Remove this machine from a cluster that continues on others, and delete its data.
 
@@ -29,16 +31,24 @@ def command(name: str | None, data_dir: Path | None) -> None:
     """
     progress = StartupProgress()
     with exit_with_message_on_error(ClusterError, StartupError, KubeconfigError):
-        directory = select_cluster_directory(name, data_dir)
-        if cluster := load_cluster(directory):
-            control_plane_membership.leave_control_plane(cluster, directory, progress)
-            progress.print_line(f"left cluster {cluster.name} ({progress.elapsed_s:.2f} s)")
-            return
-        node = node_record.load(directory)
-        assert node is not None, "select only returns directories with a record"
-        node_components.stop(node, directory)
-        with lock_data_directory(directory.parent):
-            deletion.delete(directory)
-        progress.print_line(
-            f"left the cluster at {node.url}; to delete the Node, run there: kubectl delete node {node.node}"
-        )
+        directory = select_cluster_to_delete(name, data_dir, "leave")
+        with lock_cluster(directory):
+            _leave(directory, progress)
+        forget_latest_start(directory.parent, name)
+
+
+def _leave(directory: Path, progress: StartupProgress) -> None:
+    if cluster := load_cluster(directory):
+        control_plane_membership.leave_control_plane(cluster, directory, progress)
+        progress.print_line(f"left cluster {cluster.name} ({progress.elapsed_s:.2f} s)")
+        return
+    node = node_record.load(directory)
+    if node is None:
+        raise ClusterError(f"cluster {directory.name} was deleted meanwhile by another command")
+    node_components.stop(node, directory)
+    with lock_data_directory(directory.parent):
+        for note in deletion.delete(directory):
+            progress.print_line(note)
+    progress.print_line(
+        f"left the cluster at {node.url}; to delete the Node, run there: kubectl delete node {node.node}"
+    )

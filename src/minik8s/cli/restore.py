@@ -11,6 +11,8 @@ from minik8s.cluster import launch
 from minik8s.cluster.backups import restore_notes
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
 from minik8s.cluster.directory.cluster import check_name_and_size, default_data_directory
+from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.latest_start import forget_latest_start, record_latest_start
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
@@ -104,6 +106,7 @@ def command(
 
     with exit_with_message_on_error(*BACKUP_ERRORS, StartupError, KubeconfigError):
         directory = (data_dir or default_data_directory()).absolute() / name
+        forget_latest_start(directory.parent)
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
         options = RestoreOptions(
             advertise_address=advertise_address,
@@ -111,11 +114,13 @@ def command(
             forget_nodes=forget_nodes,
         )
         write_members = restore_member_data.create_from_backup
-        restore_cluster(file, directory, options, write_members, secret, report_saved_name=report_saved_name)
-        progress.print_line(f"restored {file} to {directory}")
-        launcher, _ = launch.start_cluster(
-            directory, RequestedSettings(name=name), progress, wait_s, follow_parent=False
-        )
+        with lock_cluster(directory, may_create=True):
+            restore_cluster(file, directory, options, write_members, secret, report_saved_name=report_saved_name)
+            progress.print_line(f"restored {file} to {directory}")
+            launcher, _ = launch.start_cluster(
+                directory, RequestedSettings(name=name), progress, wait_s, follow_parent=False
+            )
+            record_latest_start(directory)
         notes += restore_notes.lost_volume_notes(launcher.cluster, directory)
         for note in notes:
             progress.print_line(note)

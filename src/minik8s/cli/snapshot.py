@@ -9,9 +9,10 @@ import msgspec
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
-from minik8s.cluster.directory import node_record
+from minik8s.cluster.directory import node_record, ownership
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import (
+    RECORD,
     Cluster,
     ClusterError,
     check_name_and_size,
@@ -20,8 +21,10 @@ from minik8s.cluster.directory.cluster import (
     load_cluster,
     save_cluster,
 )
+from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.deletion import delete_files
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
+from minik8s.cluster.directory.latest_start import forget_latest_start, record_latest_start
 from minik8s.cluster.faults.clock_skip import record_inherited_time
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import is_running
@@ -84,15 +87,19 @@ def save_snapshot(snapshot_name: str, name: str | None, data_dir: Path | None) -
         if cluster is None or not is_running(directory):
             raise ClusterError(f"cluster {directory.name} does not run on this machine: minik8s up starts it")
         target = _snapshot_directory(snapshot_name, data_dir)
-        if target.exists():
-            raise ClusterError(f"there is a snapshot {snapshot_name} already: minik8s snapshot delete {snapshot_name}")
         check_name_and_size(snapshot_name, target, stores=1, apiservers=1, nodes=0)
-        try:
-            _start_snapshot_process(snapshot.take_snapshot(cluster, directory, target), target)
-        except BaseException:
-            stop_cluster(target)
-            delete_files(target)
-            raise
+        target.parent.mkdir(exist_ok=True, mode=0o700)
+        with lock_cluster(directory, _START_S), lock_data_directory(target.parent):
+            if (target / RECORD).exists():
+                again = f"minik8s snapshot delete {snapshot_name}"
+                raise ClusterError(f"there is a snapshot {snapshot_name} already: {again}")
+            delete_files(target)  # left by an interrupted command
+            try:
+                _start_snapshot_process(snapshot.take_snapshot(cluster, directory, target), target)
+            except BaseException:
+                stop_cluster(target)
+                delete_files(target)
+                raise
     progress.print_line(f"saved cluster {cluster.name} as {snapshot_name} ({progress.elapsed_s:.2f} s)")
     progress.print_line(f"next: minik8s snapshot fork {snapshot_name} --name NAME")
 
@@ -119,8 +126,10 @@ def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
 
     with exit_with_message_on_error(*_ERRORS):
         target, _ = _load_snapshot(snapshot_name, data_dir)
-        stop_cluster(target)
-        delete_files(target)
+        with lock_data_directory(target.parent):
+            stop_cluster(target)
+            (target / RECORD).unlink(missing_ok=True)  # First, so that nothing is forked from a part of it.
+            delete_files(target)
     click.echo(f"snapshot {snapshot_name} deleted")
 
 
@@ -145,17 +154,22 @@ def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconf
     """Start a new cluster with the state of SNAPSHOT. `minik8s down` stops it."""
     progress = StartupProgress()
     with exit_with_message_on_error(*_ERRORS):
-        source, saved = _load_snapshot(snapshot_name, data_dir)
         directory = (data_dir or default_data_directory()).absolute() / name
+        forget_latest_start(directory.parent)
+        source, saved = _load_snapshot(snapshot_name, data_dir)
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
-        if not is_running(source):  # The machine was restarted.
-            _start_snapshot_process(saved, source)
+        with lock_data_directory(source.parent):
+            if not is_running(source):  # The machine was restarted.
+                _start_snapshot_process(saved, source)
         with lock_data_directory(directory.parent):
             if load_cluster(directory) or node_record.load(directory) or directory.exists():
                 raise ClusterError(f"{directory} exists already: give another --name")
             response = request_fork(source, ForkRequest(str(directory), saves_data=True), _FORK_S)
-        if response.error:
-            raise ClusterError(f"cannot fork {snapshot_name}: {response.error}")
+            if response.error:
+                delete_files(directory)
+                raise ClusterError(f"cannot fork {snapshot_name}: {response.error}")
+        ownership.record_claim(directory)
+        record_latest_start(directory)
         cluster = load_cluster(directory)
         assert cluster
         record_inherited_time(directory)
@@ -175,9 +189,9 @@ def _snapshot_directory(name: str, data_dir: Path | None) -> Path:
 def _load_snapshot(name: str, data_dir: Path | None) -> tuple[Path, Cluster]:
     """Returns the directory of a snapshot and the record of its forks. Raises ClusterError."""
     place = _snapshot_directory(name, data_dir)
-    cluster = load_cluster(place) if name else None
+    cluster = load_cluster(place) if name in list_cluster_names(_snapshot_directory("", data_dir)) else None
     if cluster is None:
-        known = ", ".join(list_cluster_names(place.parent)) or "none"
+        known = ", ".join(list_cluster_names(_snapshot_directory("", data_dir))) or "none"
         raise ClusterError(f"snapshot {name} does not exist (existing snapshots: {known})")
     return place, cluster
 

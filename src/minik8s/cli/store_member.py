@@ -15,6 +15,7 @@ from minik8s.cli.options.option_types import exit_with_message_on_error, option_
 from minik8s.cli.store_client import ENDPOINTS, StoreClient, make_store_client_decorator, with_store_client
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.member_repair import DirectoryOwner, MemberRepair
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.replicas import StoreReplicas
@@ -288,7 +289,7 @@ def _read_owner(member_dir: Path, name: str) -> DirectoryOwner:
 
 def _apply_membership_change(directory: Path, change: Callable[[StoreReplicas], object], wait_s: float = 60.0) -> None:
     """Changes the store members of the cluster in `directory`."""
-    with exit_with_message_on_error(ClusterError, StartupError):
+    with exit_with_message_on_error(ClusterError, StartupError), lock_cluster(directory, wait_s):
         change(StoreReplicas(_load_cluster_record(directory), directory, StartupProgress(), wait_s))
 
 

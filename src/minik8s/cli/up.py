@@ -1,26 +1,31 @@
 """`minik8s up`: creates a cluster or starts an existing one, and waits until it is ready."""
 
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
+import msgspec
 
 from minik8s.api import releases
 from minik8s.cli.options.cluster_selection import complete_cluster_name
 from minik8s.cli.options.external_store import external_store_flags
-from minik8s.cli.options.extra_config import extra_config
+from minik8s.cli.options.extra_config import extra_config, resolve_extra_config
 from minik8s.cli.options.flag_groups import CommandWithFlagGroups
 from minik8s.cli.options.installation import InstallFlags, install_flags, split_program_command_lines
 from minik8s.cli.options.option_types import SIZE, RenamedOption, exit_with_message_on_error
 from minik8s.cli.options.source_limits import parse_source_limits, source_limit
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore, default_data_directory, load_cluster
+from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.latest_start import forget_latest_start, record_latest_start
 from minik8s.cluster.directory.requested_settings import (
     ENGINES,
     IP_FAMILIES,
     POD_LIFECYCLES,
     SIMULATIONS,
     RequestedSettings,
+    check_settings,
     resolve_settings,
 )
 from minik8s.cluster.launch import ClusterLauncher, start_cluster
@@ -325,9 +330,19 @@ def command(
         advertise_address=advertise_address,
         control_plane_endpoint=control_plane_endpoint,
     )
-    with exit_with_message_on_error(ClusterError, kubeconfig.KubeconfigError, StartupError, StartError):
+    with (
+        exit_with_message_on_error(ClusterError, kubeconfig.KubeconfigError, StartupError, StartError),
+        ExitStack() as lock,
+    ):
         directory = (data_dir or default_data_directory()).absolute() / name
+        if not is_running(directory):  # If this start fails, a `down --delete` after it must not take another cluster.
+            forget_latest_start(directory.parent)
         existing = load_cluster(directory)
+        if extra_config:
+            is_simulated = bool(dump or source_context) or (existing.engine if existing else engine) == "fake"
+            saved = existing.extra_config if existing else {}
+            resolved = resolve_extra_config(extra_config, directory, saved, is_simulated=is_simulated)
+            settings = msgspec.structs.replace(settings, extra_config=resolved)
         if gateway_api and existing and existing.is_copy:
             raise ClusterError(f"--gateway-api: cluster {name} is a copy, and so has no ingress controller")
         if wait_s is None and (dump or source_context or (existing and existing.is_copy)):
@@ -337,13 +352,21 @@ def command(
         start = start_cluster
         if dump or source_context:
             from minik8s.cli import up_copy
+            from minik8s.cluster_copy.starting import copy_settings
 
             limits = parse_source_limits(source_limits)
             plan = up_copy.read_plan(dump, source_context, kubeconfig_file, directory, limits)
             start = partial(up_copy.start_copy, plan)
+            check_settings(directory, copy_settings(plan, settings))
+        else:
+            check_settings(directory, settings)
+        lock.enter_context(lock_cluster(directory, wait_s, may_create=True))
+        if dump or source_context:
+            up_copy.check_is_new(directory)  # Another command may have created it meanwhile.
         if is_running(directory) and not force_new_cluster:
             progress.print_line(f"cluster {name} is already running{', in the background' if foreground else ''}")
             launch = ClusterLauncher(resolve_settings(directory, settings), directory, progress, stores=stores)
+            record_latest_start(directory)
             launch.ensure_ready(wait_s)
             if gateway_api:
                 launch.install_gateway_api(wait_s)
@@ -352,6 +375,7 @@ def command(
         lost = _restart_store(directory, progress) if force_new_cluster else None
         try:
             launch, supervisor = start(directory, settings, progress, wait_s, follow_parent=foreground)
+            record_latest_start(directory)
             if lost:
                 _remove_lost_machines(lost, launch.cluster, directory, progress)
             if gateway_api:
@@ -359,6 +383,7 @@ def command(
         except KeyboardInterrupt as error:
             raise click.ClickException("interrupted: the cluster was stopped, and its data remains") from error
         _install_operator(installation, directory, progress)
+        lock.close()
         if foreground:
             launch.run_in_foreground(supervisor)
 
@@ -381,6 +406,7 @@ def _restart_store(directory: Path, progress: StartupProgress) -> "ForceNewClust
 
     lost = force_new_cluster.rebuild_store_locally(directory, restore_member_data.create_from_stopped_members)
     progress.print_line(f"the store starts with the data of {lost.best}; data that only other members had is lost")
+    progress.print_line(f"the old data is kept in {directory}/store-*{force_new_cluster.REPLACED}, until you delete it")
     return lost
 
 

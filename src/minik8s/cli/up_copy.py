@@ -32,16 +32,21 @@ def read_plan(
 ) -> CopyPlan:
     """Check the flags, and plan the copy for a new cluster. Raises click.UsageError, ClusterError and CopyError."""
     _check_flags(click.get_current_context(), has_both_sources=bool(dump and context))
+    check_is_new(directory)
+    if dump:
+        return plan_copy(read_dump(dump, limits))
+    has_context = kubeconfig_file is not None and _has_context(kubeconfig_file, context or "")
+    return plan_copy(read_live_cluster(kubeconfig_file if has_context else None, context, limits))
+
+
+def check_is_new(directory: Path) -> None:
+    """Check that there is no cluster yet. Raises ClusterError."""
     if load_cluster(directory):
         name = directory.name
         raise ClusterError(
             f"cluster {name} exists already, and a copy is a new cluster: give another --name, or delete it first with "
             f"minik8s down --name {name} --delete"
         )
-    if dump:
-        return plan_copy(read_dump(dump, limits))
-    has_context = kubeconfig_file is not None and _has_context(kubeconfig_file, context or "")
-    return plan_copy(read_live_cluster(kubeconfig_file if has_context else None, context, limits))
 
 
 def start_copy(

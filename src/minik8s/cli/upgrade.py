@@ -9,11 +9,14 @@ from minik8s.api.kinds import ALL
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.cluster.upgrade import upgrade_cluster
 from minik8s.control.apiserver.encryption.configuration import Configuration
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
+
+_OTHER_COMMAND_S = 600.0
 
 
 @click.command()
@@ -48,7 +51,8 @@ def command(name: str | None, data_dir: Path | None, wait_s: float) -> None:
                 "0.3.0, stop the programs that write custom objects until all API servers are upgraded, and do not "
                 "go back to it"
             )
-        upgrade_cluster(directory, progress, wait_s)
+        with lock_cluster(directory, _OTHER_COMMAND_S):
+            upgrade_cluster(directory, progress, wait_s)
     progress.print_line(
         f"all components of {directory.name} on this machine have the installed version ({progress.elapsed_s:.2f} s)"
     )

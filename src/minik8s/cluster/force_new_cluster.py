@@ -3,11 +3,12 @@
     data of this machine's most complete member ─▶ data of new members ─▶ cluster.json ─▶ start ─▶ the others are
     deleted
 
-The new members have new names, so that writing the record switches to their data in one step.
+The new members have new names, so that writing the record switches to their data in one step. The data of the
+old members is kept, as a damaged one may have writes that the others lack.
 """
 
-import shutil
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -20,6 +21,10 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, new_store_token, save_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.teardown import stop_cluster
+from minik8s.kit.linux.file_trees import delete_tree
+
+REPLACED = ".replaced"
+"""The suffix that the directories of the old members get."""
 
 FromMembers = Callable[[Mapping[str, Path], Sequence[Path], Sequence[Selector]], tuple[str, dict[str, str]]]
 """Creates the data of new members in these directories from that of existing members. Returns the name of the most
@@ -59,7 +64,7 @@ def rebuild_store_locally(directory: Path, from_members: FromMembers) -> ForceNe
     )
     places = [directory / name for name in new.initial_store_members]
     for place in places:
-        shutil.rmtree(place, ignore_errors=True)  # left by an interrupted attempt
+        delete_tree(place)  # left by an interrupted attempt
     best, members = from_members(
         {name: directory / name for name in old.store_names}, places, keys_dropped_on_restore.machine_address_keys()
     )
@@ -70,7 +75,8 @@ def rebuild_store_locally(directory: Path, from_members: FromMembers) -> ForceNe
     }
     save_cluster(msgspec.structs.replace(new, gateway="" if old.gateway in lost.values() else old.gateway), directory)
     for name in old.store_names:
-        shutil.rmtree(directory / name, ignore_errors=True)
+        with suppress(OSError):  # It is missing, or a mount point.
+            (directory / name).rename(directory / f"{name}{REPLACED}")
     return ForceNewClusterResult(old, best, lost)
 
 

@@ -1,13 +1,12 @@
 """Starts a cluster and waits until it is ready, for `minik8s up` and minik8s.testing."""
 
-import fcntl
 import os
 import shlex
 import shutil
 import signal
 import subprocess
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from collections.abc import Callable
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from pathlib import Path
 from types import FrameType
@@ -22,9 +21,16 @@ from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.certificate_renewal import clock_error, renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path, requested_kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
-from minik8s.cluster.directory.requested_settings import RequestedSettings, are_addresses_still_free, resolve_settings
+from minik8s.cluster.directory.requested_settings import (
+    RequestedSettings,
+    are_addresses_still_free,
+    check_settings,
+    resolve_settings,
+    restore_settings,
+)
 from minik8s.cluster.plan import network
 from minik8s.cluster.processes import store_data_loss_guard, supervisor_pool
 from minik8s.cluster.processes.component_locks import lock_data_directory
@@ -57,49 +63,43 @@ def start_cluster(
     Another program may take a port of a new cluster between its choice and its use. Then the start is repeated with
     other ports. The ports of an existing cluster do not change, as its users know them.
 
-    `fill_store` writes the data with which a new cluster starts.
+    `fill_store` writes the data with which a new cluster starts. If an existing cluster does not start, it keeps the
+    settings that it had.
     """
-    is_new = load_cluster(directory) is None
-    with ExitStack() as promises:
+    check_settings(directory, settings)
+    with lock_cluster(directory, may_create=True), ExitStack() as promises:
+        previous = load_cluster(directory)
         for is_last in (False, False, True):
             cluster = resolve_settings(directory, settings, promises=promises)
-            if is_new and cluster.advertise_address and not is_local_address(cluster.advertise_address):
-                with lock_data_directory(directory.parent):
-                    deletion.delete(directory)  # Otherwise the cluster would keep that address.
-                raise StartupError(f"--advertise-address {cluster.advertise_address}: this machine does not have it")
-            if is_new and fill_store:
-                try:
-                    fill_store(cluster, directory)
-                except BaseException:
-                    with lock_data_directory(directory.parent):
-                        deletion.delete(directory)  # Otherwise the next start would find an empty cluster.
-                    raise
+            if previous is None:
+                _prepare_first_start(cluster, directory, fill_store)
             launch = ClusterLauncher(cluster, directory, progress, stores=settings.stores)
             try:
                 return launch, launch.start(wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor)
-            except StartupError:
-                if is_last or not is_new or are_addresses_still_free(cluster):
+            except BaseException as error:
+                if previous and not is_running(directory) and restore_settings(previous, directory):
+                    progress.print_line(f"cluster {cluster.name} keeps its earlier settings, as it did not start")
+                if is_last or previous or not isinstance(error, StartupError) or are_addresses_still_free(cluster):
                     raise
                 progress.print_line(
                     "another program took an address of the new cluster; trying again with other addresses"
                 )
                 with lock_data_directory(directory.parent):
-                    deletion.delete(directory)
+                    deletion.delete_contents(directory)
     raise AssertionError("the last try returns or raises")
 
 
-@contextmanager
-def _hold_start_lock(directory: Path) -> Iterator[None]:
-    """Allow only one start of a cluster at a time, as a second one would stop the first. Raises ClusterError."""
-    fd = os.open(directory, os.O_RDONLY)
+def _prepare_first_start(cluster: Cluster, directory: Path, fill_store: Callable[[Cluster, Path], None] | None) -> None:
+    """If this fails, the cluster is deleted. Otherwise it would keep a wrong address, or start empty the next time."""
     try:
-        try:
-            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError as error:
-            raise ClusterError(f"cluster {directory.name} is already being started by another process") from error
-        yield
-    finally:
-        os.close(fd)
+        if cluster.advertise_address and not is_local_address(cluster.advertise_address):
+            raise StartupError(f"--advertise-address {cluster.advertise_address}: this machine does not have it")
+        if fill_store:
+            fill_store(cluster, directory)
+    except BaseException:
+        with lock_data_directory(directory.parent):
+            deletion.delete_contents(directory)
+        raise
 
 
 class ClusterLauncher:
@@ -135,7 +135,7 @@ class ClusterLauncher:
         With `follow_parent` the cluster ends with the thread that called this. With `keep_supervisor` the supervisor
         can run another cluster afterwards; return it to `supervisor_pool`.
         """
-        with _hold_start_lock(self._directory):
+        with lock_cluster(self._directory):
             if self.is_running():
                 raise ClusterError(f"cluster {self.cluster.name} was started meanwhile by another process")
             supervisor = self._start_and_wait(wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor)

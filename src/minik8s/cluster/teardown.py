@@ -1,6 +1,7 @@
 """Stops a cluster in any state: running, partly started, or left behind by a killed supervisor."""
 
 import subprocess
+from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
@@ -33,20 +34,26 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
     cluster: Cluster
     directory: Path
 
-    def run(self, *, delete: bool = False) -> list[Process]:
-        """Stop the cluster, and delete its data if requested. Returns processes that had to be killed."""
+    def run(self, *, delete: bool = False, report: Callable[[str], None] = lambda note: None) -> list[Process]:
+        """Stop the cluster, and delete its data if requested. Returns processes that had to be killed.
+
+        `report` gets a sentence for each thing that the deletion leaves.
+        """
         killed = stop_cluster(self.directory)
         if self.cluster.machine:
             remove_routes_and_rules(self.cluster.cidr)
         elif self.cluster.advertise_address:
             remove_pod_routes(self.cluster.cidr)
         file = kubeconfig_path(self.cluster, self.directory)
+        state = "stopped"
         try:
             if delete:  # First, as the kubeconfig may be on the same full disk.
                 with lock_data_directory(self.directory.parent):
-                    deletion.delete(self.directory)
+                    for note in deletion.delete(self.directory):
+                        report(note)
+                state = "deleted"
         finally:
-            self._remove_context(file, "deleted" if delete and not self.directory.exists() else "stopped")
+            self._remove_context(file, state)
         return killed
 
     def _remove_context(self, file: Path, state: str) -> None:

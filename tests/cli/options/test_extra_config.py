@@ -1,10 +1,16 @@
 """`--extra-config` takes flags of any component, and says what is none."""
 
+from pathlib import Path
+
 import click
 import pytest
 from click.testing import CliRunner
 
-from minik8s.cli.options.extra_config import extra_config
+from minik8s.cli.main import main
+from minik8s.cli.options.extra_config import extra_config, resolve_extra_config
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.directory.requested_settings import resolve_settings
+from tests.cluster.factories import wanted
 
 
 @click.command()
@@ -33,3 +39,41 @@ def test_unknown_component_flag_is_rejected(wrong: str) -> None:
     done = CliRunner().invoke(command, ["--extra-config", wrong])
     assert done.exit_code == 2
     assert "is not COMPONENT.FLAG=VALUE, with one of store, apiserver" in " ".join(done.output.split())
+
+
+@pytest.mark.parametrize(
+    ("setting", "said"),
+    [
+        ("apiserver.event-tl=2h", "no such flag. Did you mean event-ttl? `minik8s apiserver --help`"),
+        ("apiserver.event-ttl=soon", "soon"),
+        ("apiserver.audit-policy-file=missing.yaml", "missing.yaml' does not exist"),
+        ("apiserver.allow-loopback-endpoints=true", "takes no value"),
+        ("store.snapshot-count=many", "'many' is not a valid integer"),
+    ],
+)
+def test_up_refuses_a_wrong_setting_and_keeps_the_saved_ones(tmp_path: Path, setting: str, said: str) -> None:
+    saved = resolve_settings(tmp_path / "a", wanted(extra_config={"apiserver.event-ttl": "2h"}))
+    done = CliRunner().invoke(main, ["up", "--name", "a", "--data-dir", str(tmp_path), "--extra-config", setting])
+    assert done.output.startswith(f"Error: --extra-config {setting}: ")
+    assert said in done.output
+    assert load_cluster(tmp_path / "a") == saved
+
+
+@pytest.mark.parametrize(
+    ("place", "value", "is_resolved"),
+    [
+        ("apiserver.audit-policy-file", "policy.yaml", True),
+        ("apiserver.audit-log-path", "audit.log", True),
+        ("apiserver.audit-log-path", "-", False),
+        ("apiserver.audit-log-path", "saved.log", False),
+        ("apiserver.audit-log-path", "logs/audit.log", False),
+        ("apiserver.client-ca-file", "pki/ca.crt", False),
+    ],
+)
+def test_relative_path_is_resolved_unless_it_means_a_file_of_the_cluster(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, place: str, value: str, is_resolved: bool
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "policy.yaml").touch()
+    resolved = resolve_extra_config({place: value}, tmp_path / "data/a", {"apiserver.audit-log-path": "saved.log"})
+    assert resolved == {place: str(tmp_path / value) if is_resolved else value}

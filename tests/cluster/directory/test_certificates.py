@@ -2,11 +2,16 @@
 
 from pathlib import Path
 
+import pytest
+from click.testing import CliRunner
 from cryptography import x509
 
+from minik8s.cli.main import main
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
+from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.kit.crypto.tls import CertificateAuthority, user_of
+from tests.cluster.factories import wanted
 
 
 def test_only_the_administrator_is_in_system_masters_also_in_a_cluster_of_an_earlier_release(tmp_path: Path) -> None:
@@ -21,3 +26,25 @@ def test_only_the_administrator_is_in_system_masters_also_in_a_cluster_of_an_ear
     assert [name for name, subject in subjects.items() if "system:masters" in subject.rfc4514_string()] == ["admin.crt"]
     # Kubelets of that release know the name, and its running API servers reload the certificate with the same key.
     assert (user_of(earlier), earlier.key_file.read_bytes()) == ((user, []), key)
+
+
+@pytest.mark.parametrize("missing", ["ca.key", "ca.crt", "etcd-ca.key", "admin.key", "*"])
+def test_reading_command_replaces_no_file_that_is_missing(tmp_path: Path, missing: str) -> None:
+    cluster, pki = resolve_settings(tmp_path / "a", wanted()), tmp_path / "a/pki"
+    ClusterCertificates(cluster, pki).issue_all()
+    (tmp_path / "a" / LOCK_FILE).touch()  # It has run.
+    for file in pki.glob(missing):
+        file.unlink()
+    before = {file: file.read_bytes() for file in pki.iterdir()}
+    for command in ("status", "env"):
+        done = CliRunner().invoke(main, [command, "--name", "a", "--data-dir", str(tmp_path)])
+        assert isinstance(done.exception, SystemExit | None)
+    assert {file: file.read_bytes() for file in pki.iterdir()} == before
+
+
+def test_start_without_the_key_of_the_ca_is_refused(tmp_path: Path) -> None:
+    cluster, pki = resolve_settings(tmp_path / "a", wanted()), tmp_path / "a/pki"
+    ClusterCertificates(cluster, pki).issue_all()
+    (pki / "ca.key").unlink()
+    with pytest.raises(OSError, match=r"missing: put it back: .*ca\.key"):
+        ClusterCertificates(cluster, pki).issue_all()

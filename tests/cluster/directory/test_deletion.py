@@ -13,6 +13,7 @@ from click.testing import CliRunner
 from minik8s.cli.main import main
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import ClusterError, image_pool_directory, load_cluster
+from minik8s.cluster.directory.ownership import CLAIM, list_entries
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.node.runtime.images.content_store import current_user_subdirectory
 from minik8s.node.runtime.images.store import ImageStore
@@ -34,7 +35,7 @@ def made(tmp_path: Path) -> Path:
 def cut_short(directory: Path) -> None:
     """Delete it, and fail where a file cannot go: as a `kill -9` at that moment, the rest stays."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("shutil.rmtree", lambda path: (_ for _ in ()).throw(OSError(5, "cut short", str(path))))
+        patch.setattr(deletion, "delete_tree", lambda path: (_ for _ in ()).throw(OSError(5, "cut short", str(path))))
         with pytest.raises(OSError, match="cut short"):
             deletion.delete(directory)
 
@@ -73,7 +74,7 @@ resolve_settings(directory, RequestedSettings(name=directory.name))
 pool = current_user_subdirectory(image_pool_directory(directory))
 asyncio.run(ImageStore(directory / "images", pool=pool).load(archive))
 run_as_namespace_root.run(
-    ["sh", "-c", 'mkdir "$0" && touch "$0/file" && chown -R 5:5 "$0"', str(directory / "upper")]
+    ["sh", "-c", 'mkdir "$0" && touch "$0/file" && chown -R 5:5 "$0"', str(directory / "runtime-node-0")]
 )
 assert list((pool / "layers").iterdir())
 deletion.delete(directory)
@@ -111,7 +112,7 @@ def test_remains_of_a_deletion_are_never_treated_as_a_cluster(made: Path) -> Non
     assert load_cluster(made) is None
     assert (made / "store-0/wal/file").exists()
     resolve_settings(made, RequestedSettings(name="a"))
-    assert [path.name for path in made.iterdir()] == ["cluster.json"]
+    assert list_entries(made) == [CLAIM, "cluster.json"]
 
 
 def test_down_delete_finishes_a_deletion(made: Path) -> None:

@@ -19,19 +19,36 @@ from minik8s.cluster.processes.leftover_resources import release_mounts_and_cgro
 from minik8s.kit.linux import kernel
 directory = Path(sys.argv[1])
 kernel.mount("none", directory, "tmpfs")
-(directory / "volume").mkdir()
-kernel.mount("none", directory / "volume", "tmpfs")
+places = [directory / name for name in sys.argv[2:]]
+for place in places:
+    place.mkdir(parents=True)
+    kernel.mount("none", place, "tmpfs")
 release_mounts_and_cgroups(directory)
-print(kernel.is_mounted(directory), kernel.is_mounted(directory / "volume"))
+print(*map(kernel.is_mounted, [directory, *places]))
 """
 
 
-def test_mounts_below_the_cluster_directory_are_removed_and_the_directory_stays(tmp_path: Path) -> None:
+def test_mounts_of_nodes_are_removed_and_those_of_the_user_stay(tmp_path: Path) -> None:
     if not shutil.which("unshare") or subprocess.run([*IN_PRIVATE, "true"], capture_output=True).returncode:
         pytest.skip("needs the right to mount")
-    line = [*IN_PRIVATE, sys.executable, "-c", SCRIPT, str(tmp_path)]
+    users = ["volumes", "store-0", "mine/disk", "kubelet-node-0", "runtime-notes/a/b"]
+    own = ["kubelet-node-0/pods/uid/volumes/token", "runtime-node-0/containers/c/rootfs"]
+    line = [*IN_PRIVATE, sys.executable, "-c", SCRIPT, str(tmp_path), *users, *own]
     done = subprocess.run(line, capture_output=True, text=True, check=True)
-    assert done.stdout.split() == ["True", "False"]
+    assert done.stdout.split() == ["True"] * (1 + len(users)) + ["False"] * len(own)
+
+
+def test_program_with_the_path_of_a_container_is_found_only_below_a_shim(tmp_path: Path) -> None:
+    home = str(tmp_path / "runtime-node-0/containers/c")
+    script = "sh -c 'echo $$; exec cat'; :"
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with (
+        subprocess.Popen(["sh", "-c", script, "minik8s-shim", home], **pipes) as shim,
+        subprocess.Popen(["sh", "-c", script, "editor", home], **pipes) as editor,
+    ):
+        container = int(shim.stdout.readline())
+        editor.stdout.readline()
+        assert {process.pid for process in find_container_processes(tmp_path)} == {shim.pid, container}
 
 
 def test_pause_process_of_a_pod_is_found_with_its_containers(tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 Used by all commands for existing clusters. `up` and `join` create clusters and need a name.
 """
 
+import shlex
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ from minik8s.cluster.directory.cluster import (
     default_data_directory,
     list_cluster_names,
 )
+from minik8s.cluster.directory.latest_start import latest_started_name
 from minik8s.cluster.processes.supervisor_state import is_running, read_state
 from minik8s.kubectl.connection import kubeconfig
 
@@ -52,6 +54,12 @@ _NAME = click.option(
     help="Name of the cluster on which the command works.  [default: `default`; if it does not exist, the cluster of "
     "kubectl's current context, the only running one, or the only one]",
 )
+_NAME_TO_DELETE = click.option(
+    "--name",
+    shell_complete=complete_cluster_name,
+    help="Name of the cluster on which the command works.  [default: `default`; if it does not exist, the running "
+    "cluster that you have started last. If the command deletes nothing, the cluster that `minik8s status` shows]",
+)
 _DATA_DIR = click.option(
     "--data-dir",
     type=click.Path(path_type=Path),
@@ -63,6 +71,11 @@ _DATA_DIR = click.option(
 def cluster_flags(command: Callable[..., Any]) -> Callable[..., Any]:
     """Adds the flags --name and --data-dir, whose values `select_cluster_directory` takes."""
     return _NAME(_DATA_DIR(command))
+
+
+def cluster_flags_of_deletion(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Adds the same flags to a command that calls `select_cluster_to_delete`."""
+    return _NAME_TO_DELETE(_DATA_DIR(command))
 
 
 def select_cluster_directory(name: str | None, data_directory: Path | None) -> Path:
@@ -80,6 +93,24 @@ def select_cluster_directory(name: str | None, data_directory: Path | None) -> P
         error = f"cluster {chosen or DEFAULT} does not exist in {data_directory} (existing clusters: {listed})"
         raise ClusterError(error if name or len(existing) < 2 else f"{error}: select one with --name")
     return data_directory / chosen
+
+
+def select_cluster_to_delete(name: str | None, data_directory: Path | None, command: str) -> Path:
+    """Returns the directory of the cluster that `command` shall delete, which is never guessed. Raises ClusterError.
+
+    Without a name, that is `default`, or else the running cluster that the user has started last.
+    """
+    parent = (data_directory or default_data_directory()).absolute()
+    existing = _existing_cluster_names(parent)
+    if name or not existing or DEFAULT in existing:
+        return select_cluster_directory(name, data_directory)
+    if (latest := latest_started_name(parent)) in existing and is_running(parent / latest):
+        return parent / latest
+    where = f" --data-dir {shlex.quote(str(data_directory))}" if data_directory else ""
+    lines = "".join(f"\n  minik8s {command} --name {other}{where}" for other in existing)
+    raise ClusterError(
+        f"cluster {DEFAULT} does not exist in {parent}, and nothing was deleted. To delete another one, name it:{lines}"
+    )
 
 
 def _existing_cluster_names(data_directory: Path) -> list[str]:

@@ -1,10 +1,14 @@
 """The flag `--extra-config`, which sets flags of a cluster's components."""
 
-from collections.abc import Callable
+import difflib
+import importlib
+from collections.abc import Callable, Mapping
+from pathlib import Path
 
 import click
 
 from minik8s.cli.options.option_types import F
+from minik8s.cluster.directory.ownership import is_name_of_clusters
 from minik8s.cluster.plan.tasks import COMMANDS
 
 
@@ -20,6 +24,58 @@ def parse_extra_config(ctx: click.Context, param: click.Parameter, values: tuple
     return flags if values else None
 
 
+def resolve_extra_config(
+    given: Mapping[str, str], directory: Path, saved: Mapping[str, str], *, is_simulated: bool = False
+) -> dict[str, str]:
+    """Checks the flags as their components will, and returns them with absolute paths. Raises click.ClickException.
+
+    `saved` are the flags that the cluster in `directory` has now. Simulated nodes get the flags of kubelets.
+    """
+    resolved = {}
+    for place, value in given.items():
+        component, _, flag = place.partition(".")
+        try:
+            option = _find_option("nodes" if is_simulated and component == "kubelet" else component, flag)
+            resolved[place] = _resolve_value(option, value, directory, is_saved=saved.get(place) == value)
+        except click.BadParameter as error:
+            raise click.ClickException(f"--extra-config {place}={value}: {error.message}") from None
+    return resolved
+
+
+def _find_option(component: str, flag: str) -> click.Option:
+    command: click.Command = importlib.import_module(f"minik8s.cli.{component}").command
+    options = {}
+    for option in command.params:
+        options |= {name.removeprefix("--"): option for name in (*option.opts, *option.secondary_opts)}
+    option = options.get(flag)
+    if not isinstance(option, click.Option):
+        similar = "".join(f" Did you mean {name}?" for name in difflib.get_close_matches(flag, options, 1, 0.75))
+        raise click.BadParameter(f"there is no such flag.{similar} `minik8s {component} --help` lists the flags")
+    if option.is_flag:
+        raise click.BadParameter("this flag takes no value, so it cannot be set here")
+    return option
+
+
+def _resolve_value(option: click.Option, value: str, directory: Path, *, is_saved: bool) -> str:
+    if not (isinstance(option.type, click.Path | click.File) or option.metavar == "FILE"):
+        option.type.convert(value, option, None)
+        return value
+    if value in ("", "-"):
+        return value
+    path = Path(value)
+    # Components run in the cluster's directory, so a relative path can also mean a file there.
+    is_in_cluster = (directory / path).exists() or is_name_of_clusters(next(iter(path.parts), ""))
+    if path.is_absolute() or is_saved or (is_in_cluster and not path.exists()):
+        resolved = value
+    else:
+        resolved = str(path.absolute())
+    file = directory / resolved
+    is_created_later = file.is_relative_to(directory / "pki")
+    if isinstance(option.type, click.Path) and not is_created_later:
+        option.type.convert(str(file), option, None)
+    return resolved
+
+
 def _extra_config_option(addition: str = "") -> Callable[[F], F]:
     return click.option(
         "--extra-config",
@@ -27,9 +83,9 @@ def _extra_config_option(addition: str = "") -> Callable[[F], F]:
         callback=parse_extra_config,
         metavar="COMPONENT.FLAG=VALUE",
         help="Set a flag of a component on this machine, such as apiserver.event-ttl=2h. `minik8s COMPONENT --help` "
-        "lists the flags; those that take no value cannot be set. May be repeated. Later starts keep these settings, "
-        "until you give --extra-config again, which replaces all of them; '' removes them. To change them, run "
-        f"`minik8s down` first.{addition}  [default: keep the existing settings]",
+        "lists the flags; those that take no value cannot be set. Paths may be relative. May be repeated. Later "
+        "starts keep these settings, until you give --extra-config again, which replaces all of them; '' removes them. "
+        f"To change them, run `minik8s down` first.{addition}  [default: keep the existing settings]",
     )
 
 

@@ -17,15 +17,15 @@ import msgspec
 from minik8s.cluster.backups import contents, keys_dropped_on_restore, volumes
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.keys_dropped_on_restore import Selector
-from minik8s.cluster.directory import deletion, node_record
+from minik8s.cluster.directory import deletion, node_record, ownership
 from minik8s.cluster.directory.addresses import host_route_destinations, is_local_address, network_lock_names
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, new_store_token, save_cluster
+from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.requested_settings import (
     are_addresses_still_free,
     check_advertise_address,
     check_ip_families,
 )
-from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import reserve_host_wide_name
 from minik8s.kit.crypto.tls import write_private_file
 
@@ -54,46 +54,43 @@ def restore_cluster(
 ) -> Cluster:
     """Restore a cluster, and write its record. `up` can then start it. Raises ClusterError, ArchiveError, VolumesError,
     OSError."""
-    if load_cluster(directory) or node_record.load(directory):
-        again = f"give another --name, or delete that one first: minik8s down --name {directory.name} --delete"
-        raise ClusterError(f"there is a cluster {directory.name} already: {again}")
-    if directory.exists():
-        with lock_data_directory(directory.parent):
-            deletion.finish_pending_deletion(directory)
-        if directory.exists() and {path.name for path in directory.iterdir()} - {"lost+found"}:
-            # A failed restore would delete these files.
-            raise ClusterError(f"{directory} contains other files: move them, or give another --name")
-    with file.open("rb") as source:
+    with lock_cluster(directory, may_create=True), file.open("rb") as source:
+        if load_cluster(directory) or node_record.load(directory):
+            again = f"give another --name, or delete that one first: minik8s down --name {directory.name} --delete"
+            raise ClusterError(f"there is a cluster {directory.name} already: {again}")
         read = contents.read_backup_contents(source, passphrase)
         cluster = restored_cluster_record(read.cluster, directory.name, options)
         _check_can_run_here(cluster)
-        directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        without = keys_dropped_on_restore.machine_address_keys()
+        if options.forget_nodes:
+            without += keys_dropped_on_restore.node_keys_except(cluster.node_names)
         try:
-            without = keys_dropped_on_restore.machine_address_keys()
-            if options.forget_nodes:
-                without += keys_dropped_on_restore.node_keys_except(cluster.node_names)
-            for name, part in read.parts:
-                if name == contents.STORE:
-                    write_members(part, [directory / member for member in cluster.initial_store_members], without)
-                elif name == contents.VOLUMES:
-                    volumes.restore_volumes(part, directory / "volumes")
-                elif name == contents.DISKS:
-                    volumes.restore_volumes(part, directory / "disks")
-            (directory / "pki").mkdir(mode=0o700)
-            for name, data in read.keys.items():
-                write_private_file(directory / "pki" / name, data)
-            save_cluster(cluster, directory)
-        except BaseException as error:
-            with lock_data_directory(directory.parent):
-                deletion.delete(directory)
-            if isinstance(error, ValueError):
-                raise ArchiveError(f"the store in the backup cannot be read: {error}") from error
-            if isinstance(error, OSError):
-                why = f"cannot restore to {directory}: {error.strerror or error}"
-                raise ClusterError(f"{why}; the incomplete cluster was deleted") from error
-            raise
+            with deletion.create_or_roll_back(directory):
+                for name, part in read.parts:
+                    if name == contents.STORE:
+                        write_members(part, [directory / member for member in cluster.initial_store_members], without)
+                    elif name == contents.VOLUMES:
+                        volumes.restore_volumes(part, _empty_place(directory / "volumes"))
+                    elif name == contents.DISKS:
+                        volumes.restore_volumes(part, _empty_place(directory / "disks"))
+                (directory / "pki").mkdir(mode=0o700, exist_ok=True)
+                for name, data in read.keys.items():
+                    write_private_file(directory / "pki" / name, data)
+                save_cluster(cluster, directory)
+        except ValueError as error:
+            raise ArchiveError(f"the store in the backup cannot be read: {error}") from error
+        except OSError as error:
+            why = f"cannot restore to {directory}: {error.strerror or error}"
+            raise ClusterError(f"{why}; the incomplete cluster was deleted") from error
     report_saved_name(read.cluster.name)
     return cluster
+
+
+def _empty_place(path: Path) -> Path:
+    """Refuse to overwrite what is on the user's disk for volumes."""
+    if ownership.list_entries(path):
+        raise ClusterError(f"{path} contains other files: move them, or give another --name")
+    return path
 
 
 def restored_cluster_record(old: Cluster, name: str, options: RestoreOptions) -> Cluster:

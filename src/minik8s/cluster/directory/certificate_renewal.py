@@ -59,6 +59,8 @@ def is_expired(file: Path, now_s: float) -> bool:
 def clock_error(pki: Path, now_s: float) -> str:
     """Return why no certificate of the cluster can be valid at this time; "" if they can. Raises OSError."""
     file = pki / "ca.crt"
+    if not file.exists():
+        return ""
     authority = parse_certificate("ca", file, file.read_bytes(), "nobody")
     if authority.begin_s <= now_s < authority.end_s:
         return ""

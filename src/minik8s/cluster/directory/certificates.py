@@ -4,6 +4,7 @@ The store has its own certificate authority, as with kubeadm: a certificate for 
 store.
 """
 
+import errno
 import ipaddress
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -15,6 +16,7 @@ from msgspec.structs import replace
 
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.private_file_batch import private_file_batch
+from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.kit.crypto import jws
 from minik8s.kit.crypto.tls import CertificateAuthority, Identity, write_private_file
 
@@ -50,16 +52,32 @@ def is_component_user(user: str) -> bool:
 
 
 class ClusterCertificates:
-    """The certificates of a cluster in `directory`. Each is issued when it is first used. Raises OSError."""
+    """The certificates of a cluster in `directory`. Each is issued when it is first used. Raises OSError.
+
+    Once the cluster has run, only `issue_all` creates a CA, or replaces the certificates with which commands read.
+    """
 
     def __init__(self, cluster: Cluster, directory: Path) -> None:
         self._cluster = cluster
         self.directory = directory
-        self._kubernetes = CertificateAuthority(directory, "ca")
-        self._etcd = CertificateAuthority(directory, "etcd-ca") if cluster.store is None else None
+        self._open_authorities(may_create=not (directory.parent / LOCK_FILE).exists())
+
+    def _open_authorities(self, *, may_create: bool) -> None:
+        self._may_create = may_create
+        self._kubernetes = CertificateAuthority(self.directory, "ca", may_create=may_create)
+        has_store = self._cluster.store is None
+        self._etcd = CertificateAuthority(self.directory, "etcd-ca", may_create=may_create) if has_store else None
+
+    def _check_is_issued(self, name: str) -> None:
+        for file in (self.directory / f"{name}.crt", self.directory / f"{name}.key"):
+            if not self._may_create and not file.exists():
+                remedy = "it is missing: put it back, or stop the cluster and start it again"
+                raise FileNotFoundError(errno.ENOENT, remedy, str(file))
 
     def issue_all(self) -> None:
         """Issue all certificates that are missing, in several threads: each file is synced to the disk."""
+        self._open_authorities(may_create=True)
+        self._kubernetes.check_can_sign()  # The controllers need its key.
         self.front_proxy_identity()  # First, as the certificate of the metrics server needs the same CA.
         issues: list[Callable[[], object]] = [
             self.service_account_key,
@@ -82,6 +100,7 @@ class ClusterCertificates:
 
     def admin_identity(self) -> Identity:
         """Return the administrator's client certificate, for kubeconfigs and for the gRPC clients of users."""
+        self._check_is_issued("admin")
         return self._kubernetes.issue("admin", user=ADMINISTRATOR, groups=["system:masters"], is_pkcs8=True)
 
     def named_admin_identity(self, user: str) -> Identity:
@@ -132,6 +151,7 @@ class ClusterCertificates:
         """Return the client certificate with which API servers connect to the store; None for an external etcd without
         TLS."""
         if self._etcd:  # The gRPC clients of users get it, too.
+            self._check_is_issued("apiserver-etcd-client")
             return self._etcd.issue("apiserver-etcd-client", user="kube-apiserver-etcd-client", is_pkcs8=True)
         external = self._cluster.store
         if external and external.ca_file:

@@ -1,137 +1,170 @@
-"""Deletes the data of a cluster. An interrupted deletion is recognized, and finished by the next command.
+"""Deletes what a cluster owns (ownership.py). An interrupted deletion is recognized, and finished by the next command.
 
 First the record is renamed, and the renamed file is deleted last. So a directory always contains either a complete
-cluster, or one that is recognized as partly deleted. `down --delete` and `up` hold
-`component_locks.lock_data_directory` meanwhile.
+cluster, or one that is recognized as partly deleted. No step needs space on the disk. Callers hold the cluster's lock
+and `component_locks.lock_data_directory`.
 """
 
 import contextlib
 import errno
 import os
-import re
-import shutil
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, ClusterError, image_pool_directory
+from minik8s.cluster.directory import ownership
+from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, image_pool_directory
+from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kubelet_directories import delete_custom_root_directory
+from minik8s.cluster.directory.node_record import NodeRecord
+from minik8s.cluster.directory.ownership import CLAIM, DELETED_RECORD, has_only_leftovers
 from minik8s.cluster.processes.component_locks import lock_data_directory
+from minik8s.kit.linux.file_trees import Leftover, delete_tree
 from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import run_as_namespace_root
 from minik8s.node.runtime.images.content_store import current_user_subdirectory
 from minik8s.node.runtime.images.records import ImageRecords
 
-_MARK = "deleted.json"
-_AGAIN = (
-    "import pathlib, sys; from minik8s.cluster.directory import deletion; deletion.delete(pathlib.Path(sys.argv[1]))"
-)
-# Names that only clusters use, and names that other programs may use, too.
-_OWN = re.compile(r"pki|(store|runtime|kubelet)-.+|state\.json")
-_COMMON = frozenset({"logs", "run", "cni", "images", "volumes", "disks", "nodes", "history"})
+_AS_NAMESPACE_ROOT = """
+import pathlib, sys
+from minik8s.cluster.directory import deletion
+for path in sys.argv[2:]:
+    deletion.delete_tree(pathlib.Path(path))
+if sys.argv[1]:
+    deletion._prune_image_layers(pathlib.Path(sys.argv[1]))
+"""
 
 
-def delete(directory: Path) -> None:
-    """Delete a cluster, or continue to delete it. A directory that is a mount is emptied, but stays. Raises OSError."""
-    if os.getuid() == 0:
-        _delete_contents(directory)
-        return
-    try:
-        if not _is_rootless(directory):
-            _delete_contents(directory)
-            return
-    except PermissionError:
-        pass  # Containers from images also create files of other users.
-    if run_as_namespace_root.run([*PYTHON, "-c", _AGAIN, str(directory)]):
-        raise OSError(errno.EPERM, "cannot delete all of it", str(directory))
-    _prune_image_layers(directory)  # Also delete shared image layers that belong to this user.
+def delete(directory: Path) -> list[str]:
+    """Delete a cluster, or continue to delete it. Returns a sentence for each thing of the user that stays.
+
+    The directory stays if it has such things, or if it is a mount or a link. Raises ClusterError, OSError.
+    """
+    notes = delete_contents(directory)
+    with contextlib.suppress(OSError):
+        directory.rmdir()
+    return notes
+
+
+def delete_contents(directory: Path) -> list[str]:
+    """Do what `delete` does, but keep the directory, and with it the cluster's lock."""
+    if not directory.exists():
+        return []
+    claim = ownership.claim_of(directory)
+    leftovers = delete_custom_root_directory(directory)  # Its path is in the record.
+    for record in (JOINED_RECORD, RECORD):
+        with contextlib.suppress(FileNotFoundError):
+            (directory / record).replace(directory / DELETED_RECORD)
+    names = [name for name in ownership.list_entries(directory) if name not in (DELETED_RECORD, CLAIM)]
+    # A claim that is derived depends on the age of the CA, so that is deleted last.
+    own = [directory / name for name in sorted(filter(claim.covers, names), key="pki".__eq__)]
+    notes = [f"kept {path.resolve()}, to which {path} was a link" for path in own if path.is_symlink()]
+    record = _read_deleted_record(directory)
+    leftovers += _delete_trees(own, directory, is_rootless=isinstance(record, Cluster) and record.is_rootless)
+    _prune_image_layers(directory)
+    with_state = ownership.entries_with_state(directory, claim)
+    for left in leftovers:
+        if left.error.errno != errno.EBUSY or any(map(left.path.is_relative_to, with_state)):
+            again = f"minik8s down --name {directory.name} --delete"
+            raise OSError(left.error.errno, f"not deleted: {left.reason}. Resolve that, then: {again}", str(left.path))
+    notes += [f"kept {left}" for left in leftovers]
+    if others := [name for name in names if not claim.covers(name)]:
+        listed = ", ".join(others[:8]) + (f" and {len(others) - 8} more" if others[8:] else "")
+        notes.append(f"kept what is not recorded as the cluster's own in {directory}: {listed}")
+    (directory / DELETED_RECORD).unlink(missing_ok=True)
+    if claim.is_shared or not (others or leftovers):  # Otherwise it lets the next cluster use the directory.
+        (directory / CLAIM).unlink(missing_ok=True)
+    return notes
 
 
 def delete_files(directory: Path) -> None:
-    """Delete a directory as far as possible, including files of the other users that containers have."""
-    shutil.rmtree(directory, ignore_errors=True)
-    if directory.exists() and os.getuid() != 0:
-        with contextlib.suppress(OSError):
-            run_as_namespace_root.run(["rm", "-rf", "--one-file-system", str(directory)])
+    """Delete a directory in which the user has nothing, as far as possible, with the files of containers' users."""
+    _delete_trees([directory])
 
 
-def _delete_contents(directory: Path) -> None:
-    delete_custom_root_directory(directory)  # Its path is in the record.
-    for record in (RECORD, JOINED_RECORD):
-        with contextlib.suppress(FileNotFoundError):
-            (directory / record).replace(directory / _MARK)
-    for path in directory.iterdir():
-        if path.is_dir() and not path.is_symlink():
-            shutil.rmtree(path)
-        elif path.name != _MARK:
-            path.unlink()
-    _prune_image_layers(directory)
-    (directory / _MARK).unlink(missing_ok=True)
-    try:
-        directory.rmdir()
-    except OSError as error:
-        if error.errno != errno.EBUSY:
-            raise
+def _delete_trees(paths: Sequence[Path], cluster: Path | None = None, *, is_rootless: bool = False) -> list[Leftover]:
+    """Containers create files of users who exist only in a user namespace. There the image layers of `cluster` are
+    pruned, too."""
+    leftovers = [left for path in paths for left in delete_tree(path)]
+    if os.getuid() == 0 or not (is_rootless or any(isinstance(left.error, PermissionError) for left in leftovers)):
+        return leftovers
+    with contextlib.suppress(OSError):
+        run_as_namespace_root.run([*PYTHON, "-c", _AS_NAMESPACE_ROOT, str(cluster or ""), *map(str, paths)])
+    return [left for path in paths for left in delete_tree(path)]
 
 
 @contextlib.contextmanager
 def create_or_roll_back(directory: Path) -> Iterator[None]:
-    """Create a directory. If it is new, and the block raises, it is deleted."""
-    is_new = not directory.exists()
-    directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-    try:
-        yield
-    except BaseException:
-        if is_new:
+    """Lock the directory of a cluster, and claim it if it has no record. It is then deleted if the block raises.
+
+    Raises ClusterError, OSError.
+    """
+    with lock_cluster(directory, may_create=True):
+        if any((directory / record).exists() for record in (RECORD, JOINED_RECORD)):
+            yield
+            return
+        prepare_new_directory(directory)
+        try:
+            yield
+        except BaseException:
             with lock_data_directory(directory.parent):
-                delete(directory)
-        raise
+                delete_contents(directory)
+            raise
+
+
+def prepare_new_directory(directory: Path) -> None:
+    """Claim a directory without a record for a new cluster. Raises ClusterError, OSError."""
+    if is_partly_deleted(directory):
+        with lock_data_directory(directory.parent):
+            delete_contents(directory)
+    ownership.claim_for_new_cluster(directory)
+
+
+def finish_pending_deletion(directory: Path) -> None:
+    """Finish an interrupted deletion, so that a new cluster starts without data. Raises ClusterError if there is other
+    data."""
+    if is_partly_deleted(directory):
+        delete_contents(directory)
+    ownership.check_is_free(directory)
+
+
+def is_partly_deleted(directory: Path) -> bool:
+    """Whether the deletion of a cluster has begun, and was not finished. Raises ClusterError."""
+    if (directory / RECORD).exists() or not (directory / DELETED_RECORD).exists():
+        return False
+    return bool(_read_deleted_record(directory) or ownership.read_claim(directory))
+
+
+def has_remains(directory: Path) -> bool:
+    """Whether a directory has what is left of a cluster that cannot start any more. Raises ClusterError, OSError."""
+    return is_partly_deleted(directory) or has_only_leftovers(directory) or has_damaged_record(directory)
+
+
+def has_damaged_record(directory: Path) -> bool:
+    """Whether the directory of a cluster has a record that is not JSON. Raises ClusterError."""
+    for record in (RECORD, JOINED_RECORD):
+        try:
+            msgspec.json.decode((directory / record).read_bytes())
+        except msgspec.DecodeError:
+            has_store = (directory / "pki" / "etcd-ca.crt").exists() and any(directory.glob("store-*"))
+            return has_store or ownership.read_claim(directory) is not None
+        except OSError:
+            continue
+        break
+    return False
+
+
+def _read_deleted_record(directory: Path) -> Cluster | NodeRecord | None:
+    for kind in (Cluster, NodeRecord):
+        with contextlib.suppress(OSError, msgspec.DecodeError):
+            record: Cluster | NodeRecord = msgspec.json.decode((directory / DELETED_RECORD).read_bytes(), type=kind)
+            return record
+    return None
 
 
 def _prune_image_layers(directory: Path) -> None:
     """Delete shared image layers that no cluster needs any more."""
     with contextlib.suppress(DataFormatTooNewError):  # A later release can delete them.
         ImageRecords(current_user_subdirectory(image_pool_directory(directory))).collect_garbage()
-
-
-def _is_rootless(directory: Path) -> bool:
-    """Whether files may belong to users who exist only in the cluster's user namespace."""
-    for record in (RECORD, _MARK):
-        with contextlib.suppress(OSError, msgspec.DecodeError):
-            return msgspec.json.decode((directory / record).read_bytes(), type=Cluster).is_rootless
-    return False
-
-
-def has_only_leftovers(directory: Path) -> bool:
-    """Whether a directory without a record contains only remains of a cluster."""
-    try:
-        names = {path.name for path in directory.iterdir()}
-    except (FileNotFoundError, NotADirectoryError):
-        return False
-    own = {name for name in names if _OWN.fullmatch(name)}
-    return _MARK in names or (bool(own) and names <= own | _COMMON)
-
-
-def has_damaged_record(directory: Path) -> bool:
-    """Whether a directory has the store of a cluster with its CA, and a record that is not JSON."""
-    try:
-        msgspec.json.decode((directory / RECORD).read_bytes())
-    except msgspec.DecodeError:
-        return (directory / "pki" / "etcd-ca.crt").exists() and any(directory.glob("store-*"))
-    except OSError:
-        pass
-    return False
-
-
-def finish_pending_deletion(directory: Path) -> None:
-    """Finish an interrupted deletion, so that a new cluster starts without data. Raises ClusterError if there is other
-    data."""
-    if (directory / _MARK).exists():
-        delete(directory)
-    elif has_only_leftovers(directory):
-        again = f"minik8s down --name {directory.name} --delete"
-        raise ClusterError(
-            f"{directory} has data of a cluster, but no {RECORD}: restore that file, or delete everything: {again}"
-        )

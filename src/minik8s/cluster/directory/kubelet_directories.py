@@ -4,7 +4,6 @@ Manifests of CSI drivers mount directories below /var/lib/kubelet, so users choo
 apply them unchanged.
 """
 
-import shutil
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -12,13 +11,16 @@ from pathlib import Path
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.kit.linux import kernel, mount_propagation
+from minik8s.kit.linux.file_trees import Leftover, delete_tree
 
 ROOT_DIR = "kubelet.root-dir"
-# What a kubelet and the drivers of its node create there. Other files may belong to another program.
 _OWNER = "minik8s-cluster"
 """A file there with the directory of the cluster that created the content. Without it, the content may belong to the
 kubelet of another program, such as k3s, and is never unmounted or deleted."""
-_CONTENT = ("pods", "plugins", "plugins_registry", "device-plugins", "logs", "images", "dra_manager_state", _OWNER)
+_EARLIER = "minik8s-kept"
+"""A file there with the names in `_CONTENT` that had content before the cluster, a line for each."""
+# What a kubelet and the drivers of its node create there. Other files may belong to another program.
+_CONTENT = ("pods", "plugins", "plugins_registry", "device-plugins", "logs", "images", "dra_manager_state")
 
 
 def kubelet_directory(directory: Path, name: str, extra_config: Mapping[str, str]) -> Path:
@@ -56,7 +58,14 @@ def claim_custom_root_directory(directory: Path) -> None:
     root = custom_root_directory(directory)
     if root and not _is_owned_by_cluster(root, directory) and not any((root / "pods").glob("*")):
         root.mkdir(parents=True, exist_ok=True, mode=0o700)
+        if not (root / _OWNER).exists() and (earlier := [name for name in _CONTENT if any((root / name).glob("*"))]):
+            (root / _EARLIER).write_text("\n".join(earlier))
         (root / _OWNER).write_text(str(directory))
+
+
+def _own_content(root: Path) -> list[Path]:
+    earlier = (root / _EARLIER).read_text().split() if (root / _EARLIER).exists() else []
+    return [root / name for name in _CONTENT if name not in earlier]
 
 
 def _is_owned_by_cluster(root: Path, directory: Path) -> bool:
@@ -71,19 +80,22 @@ def unmount_custom_root_volumes(directory: Path) -> None:
     Raises OSError.
     """
     if (root := custom_root_directory(directory)) and _is_owned_by_cluster(root, directory):
-        kernel.unmount_below(root)
+        for path in _own_content(root):
+            kernel.unmount_below(path)
         mount_propagation.stop_propagation(root)
 
 
-def delete_custom_root_directory(directory: Path) -> None:
-    """Delete what the kubelet of a cluster has outside of the cluster's directory. Raises OSError."""
+def delete_custom_root_directory(directory: Path) -> list[Leftover]:
+    """Delete what the kubelet of a cluster has outside of the cluster's directory. Returns what is left of that.
+
+    Raises OSError.
+    """
     root = custom_root_directory(directory)
     if root is None or not _is_owned_by_cluster(root, directory):
-        return
-    for path in (root / name for name in _CONTENT):
-        if path.is_dir():
-            shutil.rmtree(path)
-        else:
-            path.unlink(missing_ok=True)
+        return []
+    leftovers = [left for path in _own_content(root) for left in delete_tree(path)]
+    for name in (_OWNER, _EARLIER):
+        (root / name).unlink(missing_ok=True)
     with suppress(OSError):  # It contains other files.
         root.rmdir()
+    return leftovers

@@ -3,7 +3,7 @@
 import os
 import random
 import re
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from ipaddress import IPv4Address
 from itertools import count
 from pathlib import Path
@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.api import releases
-from minik8s.cluster.directory import deletion, node_record
+from minik8s.cluster.directory import deletion, node_record, ownership
 from minik8s.cluster.directory.access_errors import why_unwritable
 from minik8s.cluster.directory.addresses import (
     NoFreeAddressError,
@@ -40,6 +40,7 @@ from minik8s.cluster.directory.cluster import (
     max_nodes,
     save_cluster,
 )
+from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kubelet_directories import check_kubelet_directory
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import is_running, read_state, reserve_host_wide_name
@@ -51,6 +52,11 @@ SIMULATIONS = ("instant", "realistic")
 IP_FAMILIES = ("ipv4", "ipv4,ipv6")
 _DEFAULT = {"stores": 3, "apiservers": 2, "nodes": 2}
 _ELECTED = ("schedulers", "controllers")  # With two API servers there are two of each, one of them as standby.
+_OTHER_COMMAND_S = 60.0
+_CHANGEABLE = (
+    *("apiservers", "nodes", "schedulers", "controllers", "store", "kubeconfig", "extra_config"),
+    *("control_plane_endpoint", "kubernetes_version", "history_bytes", "pod_lifecycle"),
+)
 _USUAL_PORTS = {"ingress": 80, "ingress/https": 443, "advertised": 6443}  # the usual ports for browsers and kubeadm
 _MOVABLE = ("ingress", "ingress/https")  # these may change, as Ingresses contain them; joined machines would not notice
 
@@ -89,6 +95,48 @@ def resolve_settings(
 
     To start a new cluster, pass `promises`: until it is closed, no other cluster gets the same network.
     """
+    check_settings(directory, settings)
+    with lock_cluster(directory, _OTHER_COMMAND_S, may_create=True):
+        previous, size = _check_against_record(directory, settings)  # It may have changed before the lock.
+        if previous:
+            ownership.record_claim(directory)
+        else:
+            deletion.prepare_new_directory(directory)
+        with lock_data_directory(directory.parent):
+            kept = _reusable_ports(previous, directory) if previous else {}
+            neighbours = _other_clusters(directory)
+            rng = rng or ids.system_random()
+            cluster = _assign_addresses(previous, settings, size, kept, neighbours, rng, promises)
+            needs_restart = previous and _settings_needing_restart(cluster) != _settings_needing_restart(previous)
+            if needs_restart and is_running(directory):
+                again = f"minik8s down --name {settings.name}, then up again"
+                raise ClusterError(
+                    f"cluster {settings.name} is running; these flags take effect when it starts: {again}"
+                )
+            if cluster != previous:
+                save_cluster(cluster, directory)
+    return cluster
+
+
+def restore_settings(previous: Cluster, directory: Path) -> bool:
+    """Undo what flags have changed in the record. Returns False if they changed nothing. Raises ClusterError, OSError.
+
+    What the start has recorded about the store and other machines is kept.
+    """
+    cluster = load_cluster(directory)
+    if cluster is None:
+        return False
+    restored = msgspec.structs.replace(cluster, **{name: getattr(previous, name) for name in _CHANGEABLE})
+    if restored != cluster:
+        save_cluster(restored, directory)
+    return restored != cluster
+
+
+def check_settings(directory: Path, settings: RequestedSettings) -> None:
+    """Check that the cluster in `directory`, or a new one there, can have the settings. Changes nothing.
+
+    Raises ClusterError, OSError.
+    """
     if settings.engine not in (None, *ENGINES):
         raise ClusterError(f"there is no engine {settings.engine!r}; there are {', '.join(ENGINES)}")
     if settings.kubernetes_version:
@@ -100,13 +148,14 @@ def resolve_settings(
         raise ClusterError("--fault-injection needs a store of the cluster's own: leave out --store-endpoints")
     if settings.store and settings.stores is not None:
         raise ClusterError("--stores sets the members of the cluster's own store: leave out it or --store-endpoints")
-    data_directory = directory.parent
+    _check_against_record(directory, settings)
+
+
+def _check_against_record(directory: Path, settings: RequestedSettings) -> tuple[Cluster | None, dict[str, int]]:
+    """Return the present record, and the numbers of components that the cluster shall have."""
     if load_cluster(directory) is None and node_record.load(directory):
         raise ClusterError(f"{directory} is for a node of another machine's cluster: give another --name")
     previous = load_cluster(directory)
-    if previous is None and directory.exists():
-        with lock_data_directory(data_directory):
-            deletion.finish_pending_deletion(directory)
     size = {
         key: _first_not_none(getattr(settings, key), getattr(previous, key, None), _DEFAULT[key]) for key in _DEFAULT
     }
@@ -131,25 +180,16 @@ def resolve_settings(
         check_endpoint(previous or _new_cluster_record(settings, size, 0), settings.control_plane_endpoint)
     if unwritable := why_unwritable(directory):
         raise ClusterError(unwritable)
-    data_directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-    directory.mkdir(exist_ok=True, mode=0o700)
-    with lock_data_directory(data_directory):
-        clusters = [
-            load_cluster(data_directory / name) for name in list_cluster_names(data_directory) if name != settings.name
-        ]
-        neighbours = [record for record in clusters if record]  # A cluster may have been deleted meanwhile.
-        kept = _reusable_ports(previous, directory) if previous else {}
-        cluster = _assign_addresses(previous, settings, size, kept, neighbours, rng or ids.system_random(), promises)
-        if (
-            previous
-            and is_running(directory)
-            and _settings_needing_restart(cluster) != _settings_needing_restart(previous)
-        ):
-            again = f"minik8s down --name {settings.name}, then up again"
-            raise ClusterError(f"cluster {settings.name} is running; these flags take effect when it starts: {again}")
-        if cluster != previous:
-            save_cluster(cluster, directory)
-    return cluster
+    return previous, size
+
+
+def _other_clusters(directory: Path) -> list[Cluster]:
+    """Return the records beside that of a cluster. One that cannot be read stops no other cluster."""
+    records = []
+    for name in set(list_cluster_names(directory.parent)) - {directory.name}:
+        with suppress(ClusterError):
+            records.append(load_cluster(directory.parent / name))
+    return [record for record in records if record]  # A cluster may have been deleted meanwhile.
 
 
 def reserve_new_store_member(cluster: Cluster, directory: Path) -> tuple[Cluster, str]:
@@ -157,13 +197,8 @@ def reserve_new_store_member(cluster: Cluster, directory: Path) -> tuple[Cluster
     used = {*cluster.initial_store_members, *cluster.store_names}
     name = next(name for number in count() if (name := f"{cluster.store_prefix}{number}") not in used)
     with lock_data_directory(directory.parent):
-        clusters = [
-            load_cluster(directory.parent / other)
-            for other in list_cluster_names(directory.parent)
-            if other != cluster.name
-        ]
         ports = {listener: port for listener, port in cluster.ports.items() if not listener.startswith(f"{name}/")}
-        taken = {port for record in clusters if record for port in record.ports.values()}
+        taken = {port for record in _other_clusters(directory) for port in record.ports.values()}
         for listener in cluster.of_store(name):
             try:
                 ports[listener] = find_free_port(taken | set(ports.values()), cluster.network)

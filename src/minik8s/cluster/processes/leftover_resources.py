@@ -4,41 +4,74 @@ Normally there is nothing to do, as a container runtime that is stopped also sto
 """
 
 import contextlib
+import re
+from collections.abc import Iterable
 from pathlib import Path
 
 from minik8s.cluster.processes import pod_cgroups
-from minik8s.cluster.processes.process_identity import Process, find_process
+from minik8s.cluster.processes.process_identity import Process, find_process, parent_pid
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
-from minik8s.kit.linux import kernel
+from minik8s.kit.linux import kernel, mount_propagation
 from minik8s.node.disks import loop_devices
 
 CGROUPS = Path("/sys/fs/cgroup")
 _SUPERVISOR = b"minik8s.cluster.processes.supervisor"
+_MOUNT_INFO = Path("/proc/self/mountinfo")
+# The entries of a cluster's directory in which its components mount something.
+_OF_NODES = re.compile(r"(kubelet|runtime)-node-\d+|kubelet|runtime-node|nodes|disks")
 
 
 def find_container_processes(directory: Path, node: str = "") -> list[Process]:
     """Return the processes of containers whose runtime has its state below `directory`; only those of `node`, if given.
 
-    Containers of the engine `process` are recognized by their environment, those of `oci` by their cgroup, and the
-    processes that wait for them by their arguments.
+    Containers of the engine `process` are recognized by their environment, and those of `oci` by their cgroup. A shim,
+    which waits for a container, has its own name before the container's directory in its arguments. All that a shim
+    has started is included.
     """
-    place = f"runtime-{node}/" if node else ""
-    mark, names = f"\0MINIK8S_CONTAINER={directory}/{place}".encode(), _container_cgroup_names(directory, node or "*")
-    waiting = f"\0{directory}/{place or 'runtime-'}".encode()
-    processes = []
-    for path in Path("/proc").glob("[0-9]*"):
+    place = f"runtime-{node}/" if node else "runtime-"
+    mark = f"\0MINIK8S_CONTAINER={directory}/{place}".encode()
+    shim_arguments = f"\0minik8s-shim\0{directory}/{place}".encode()
+    names = _container_cgroup_names(directory, node or "*")
+    processes = {int(path.name): find_process(int(path.name)) for path in Path("/proc").glob("[0-9]*")}
+    shims, containers = set(), set()
+    for pid in processes:
         with contextlib.suppress(OSError):
-            own = {line.rpartition("/")[2] for line in (path / "cgroup").read_text().splitlines()}
-            is_waiting = waiting in (path / "cmdline").read_bytes()
-            if own & names or is_waiting or mark in b"\0" + (path / "environ").read_bytes():
-                processes.append(find_process(int(path.name)))
-    return [process for process in processes if process]
+            path = Path(f"/proc/{pid}")
+            cgroups = {line.rpartition("/")[2] for line in (path / "cgroup").read_text().splitlines()}
+            if shim_arguments in (path / "cmdline").read_bytes():
+                shims.add(pid)
+            elif cgroups & names or mark in b"\0" + (path / "environ").read_bytes():
+                containers.add(pid)
+    pids = containers | _with_descendants(shims, processes)
+    return [process for pid, process in processes.items() if process and pid in pids]
+
+
+def _with_descendants(ancestors: set[int], pids: Iterable[int]) -> set[int]:
+    parents = {pid: parent_pid(pid) for pid in pids} if ancestors else {}
+    family = set(ancestors)
+    while children := {pid for pid, parent in parents.items() if parent in family} - family:
+        family |= children
+    return family
 
 
 def release_mounts_and_cgroups(directory: Path) -> None:
-    """Release mounts and disks below `directory`, and delete the cgroups of its containers. Raises OSError."""
-    kernel.unmount_below(directory)  # The directory itself may be a mount of the user, and stays.
-    loop_devices.detach_all(directory)
+    """Release the mounts and disks of a cluster's nodes, and delete the cgroups of its containers. Raises OSError.
+
+    Components mount nothing on the entries of the cluster's directory, and nothing elsewhere in it. Such mounts are the
+    user's, and stay. Only a kubelet binds its directory to itself.
+    """
+    mounted = [Path(mount.path) for mount in mount_propagation.parse_mounts(_MOUNT_INFO.read_bytes())]
+    for entry in directory.glob("*"):
+        if not _OF_NODES.fullmatch(entry.name):
+            continue
+        root = entry.resolve()
+        below = {path.relative_to(root).parts[:1] for path in mounted if path.is_relative_to(root)}
+        for (name,) in below - {()}:
+            kernel.unmount_below(root / name)
+        if () in below and entry.name.startswith("kubelet"):
+            mount_propagation.stop_propagation(root)
+        if not entry.name.startswith("runtime"):
+            loop_devices.detach_all(root)
     # Containers of kubelets without pod cgroups are directly below /minik8s.
     for name in _container_cgroup_names(directory):
         for cgroup in (*CGROUPS.glob(f"minik8s/{name}"), *CGROUPS.glob(f"*/minik8s/{name}")):

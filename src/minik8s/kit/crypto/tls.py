@@ -8,6 +8,7 @@ Keys are written as `EC PRIVATE KEY`, as kubeadm and cert-manager do: the Java c
 """
 
 import datetime
+import errno
 import functools
 import ipaddress
 import os
@@ -15,7 +16,7 @@ import ssl
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 from cryptography import x509
@@ -26,6 +27,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from minik8s.kit.crypto.subject import identity_of
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
+T = TypeVar("T")
 _API_SERVER_NAME = ("DNS", "kubernetes.default.svc")  # Pods expect it in the certificate of every API server.
 _NOT_LOADED = (0, 0)  # instead of the stamp of a certificate
 
@@ -50,20 +52,38 @@ class Identity(DataclassCompatible, msgspec.Struct, frozen=True):
 class CertificateAuthority:
     """A certificate authority that issues certificates, with its own certificate and key in `directory`.
 
-    They are stored as NAME.crt and NAME.key, and created if they are missing.
+    They are stored as NAME.crt and NAME.key, and created if there is no certificate. No file is ever replaced. As with
+    kubeadm, the key is only needed to sign. Raises OSError.
     """
 
-    def __init__(self, directory: Path, name: str = "ca") -> None:
+    def __init__(self, directory: Path, name: str = "ca", *, may_create: bool = True) -> None:
         self.directory = directory
         self.cert_file = directory / f"{name}.crt"
         self.key_file = directory / f"{name}.key"
-        if self.cert_file.exists() and self.key_file.exists():
-            self._cert = x509.load_pem_x509_certificate(self.cert_file.read_bytes())
-            key = serialization.load_pem_private_key(self.key_file.read_bytes(), None)
-            assert isinstance(key, ec.EllipticCurvePrivateKey)
-            self._key = key
-            return
-        self._key = ec.generate_private_key(ec.SECP256R1())
+        if may_create and not os.path.lexists(self.cert_file):
+            self._create(name)
+
+    @functools.cached_property
+    def _cert(self) -> x509.Certificate:
+        return _load_pem(self.cert_file, x509.load_pem_x509_certificate)
+
+    @functools.cached_property
+    def _key(self) -> ec.EllipticCurvePrivateKey:
+        key = _load_pem(self.key_file, lambda pem: serialization.load_pem_private_key(pem, None))
+        assert isinstance(key, ec.EllipticCurvePrivateKey)
+        return key
+
+    def check_can_sign(self) -> None:
+        """Checks that certificate and key are there, and belong together. Raises OSError."""
+        if self._cert.public_key() != self._key.public_key():
+            raise OSError(errno.EINVAL, f"it is not the key of {self.cert_file.name}", str(self.key_file))
+
+    def _create(self, name: str) -> None:
+        """A key without a certificate is kept, so all that it has signed stays valid."""
+        self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        if not os.path.lexists(self.key_file):
+            self._key = ec.generate_private_key(ec.SECP256R1())
+            write_private_file(self.key_file, _key_pem(self._key))
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"minik8s-{name}")])
         builder = _certificate_builder(
             subject, subject, self._key.public_key(), signed_by=self._key.public_key(), days=3650
@@ -71,8 +91,6 @@ class CertificateAuthority:
         builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         builder = builder.add_extension(_key_usage(ca=True), critical=True)
         self._cert = builder.sign(self._key, hashes.SHA256())
-        directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        write_private_file(self.key_file, _key_pem(self._key))
         write_private_file(self.cert_file, self._cert.public_bytes(serialization.Encoding.PEM))
 
     @property
@@ -346,11 +364,24 @@ def write_private_file(path: Path, data: bytes) -> None:
     """Replace `path` atomically with a file only its owner can read. Raises OSError."""
     scratch = path.with_name(f".{path.name}.{os.getpid()}")
     fd = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(fd, "wb") as file:
-        file.write(data)
-        file.flush()
-        os.fsync(file.fileno())
-    scratch.replace(path)
+    try:
+        with os.fdopen(fd, "wb") as file:
+            file.write(data)
+            file.flush()
+            os.fsync(file.fileno())
+        scratch.replace(path)
+    except BaseException:
+        scratch.unlink(missing_ok=True)
+        raise
+
+
+def _load_pem(file: Path, parse: Callable[[bytes], T]) -> T:
+    try:
+        return parse(file.read_bytes())
+    except FileNotFoundError:
+        raise FileNotFoundError(errno.ENOENT, "this file of the CA is missing: put it back", str(file)) from None
+    except ValueError:
+        raise OSError(errno.EINVAL, "this file of the CA is damaged: restore it", str(file)) from None
 
 
 def _is_certificate_for(file: Path, subject: x509.Name, hosts: Iterable[x509.GeneralName]) -> bool:
