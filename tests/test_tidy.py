@@ -11,7 +11,11 @@ from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
+import click
+
+from minik8s.cli.main import GROUPS, main
 from tests import dense_lines, destructive_calls
+from tests.chaos.commands import catalog
 
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = ROOT / "src/minik8s"
@@ -459,6 +463,27 @@ def test_destructive_call_check_detects_each_form():
     assert needed("client.create_subresource(PODS, name, 'eviction', body); csi.DeleteVolumeRequest()") == 2
     assert needed("return {'metadata': {'finalizers': left or None}, 'spec': {'claimRef': None}}") == 1
     assert needed("queue.delete(key); return {'finalizers': [*finalizers, FINALIZER]}") == 0
+
+
+def command_names(command: click.Command, words: str) -> Iterator[str]:
+    if isinstance(command, click.Group) and words != "kubectl":
+        context = click.Context(command)
+        for name in command.list_commands(context):
+            yield from command_names(command.get_command(context, name), f"{words} {name}")
+    else:
+        yield words
+
+
+def test_every_command_is_listed_for_the_check_of_commands():
+    *for_users, _components = GROUPS.values()
+    names = set()
+    for name in itertools.chain(*for_users, ["store"]):
+        names.update(command_names(main.get_command(click.Context(main), name), name))
+    lines = [*(case.line for case in catalog.CASES.values()), *itertools.chain(*catalog.REFUSED.values())]
+    lines += [*catalog.READING, *catalog.NOT_TRIED]
+    missing = [name for name in sorted(names) if not any(f"{line} ".startswith(f"{name} ") for line in lines)]
+    assert missing == [], "list it in tests/chaos/commands/catalog.py: as a case if it changes a cluster"
+    assert set(catalog.NOT_TRIED) <= names
 
 
 def test_source_does_not_call_eval_exec_pickle_load_or_a_shell():

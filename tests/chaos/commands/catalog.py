@@ -1,0 +1,97 @@
+"""Every command, by what it can do to a cluster. tests/test_tidy.py fails for one that is missing here."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.processes.supervisor_state import is_running
+from tests.chaos.commands.home import SMALL, Home, Start
+
+
+@dataclass(frozen=True)
+class Case:
+    """A command line that succeeds. Each of its steps is disturbed; in the short form, only so many of them."""
+
+    start: Start
+    line: str
+    is_done: Callable[[Home], bool]
+    short_steps: int = 0
+    keeps_start: bool = False  # It leaves the home fit for the next trial.
+
+
+def _has_snapshot(home: Home) -> bool:
+    return is_running(home.data / ".snapshots/saved")
+
+
+def _has_backup(home: Home) -> bool:
+    return any(home.backups.glob("shop-*.backup"))
+
+
+def _has_stores(count: int) -> Callable[[Home], bool]:
+    return lambda home: home.serves() and len(load_cluster(home.shop).store_names) == count
+
+
+CASES = {
+    "up-new": Case(Start.NOTHING, f"up --name shop {SMALL}", lambda home: home.serves(has_data=False), 1),
+    "up-again": Case(Start.STOPPED, "up --name shop --extra-config apiserver.event-ttl=2h", Home.serves),
+    "up-force": Case(Start.STOPPED, "up --name shop --force-new-cluster", Home.serves),
+    "restore": Case(Start.NOTHING, "restore shop.backup --name shop", Home.serves, 1),
+    "down": Case(Start.RUNNING, "down --name shop", Home.is_stopped),
+    "delete": Case(Start.STOPPED, "down --name shop --delete", Home.is_deleted, 6),
+    "backup": Case(Start.RUNNING, "backup backups --name shop --keep 1", _has_backup, 3, keeps_start=True),
+    "renew": Case(Start.RUNNING, "certs renew --name shop", Home.serves, 2, keeps_start=True),
+    "upgrade": Case(Start.RUNNING, "upgrade --name shop", Home.serves),
+    "member-add": Case(Start.RUNNING, "up --name shop --stores 2", _has_stores(2)),
+    "snapshot-save": Case(Start.RUNNING, "snapshot save saved --name shop", _has_snapshot),
+    "snapshot-fork": Case(Start.SAVED, "snapshot fork saved --name fork", lambda home: home.serves("fork")),
+    "snapshot-delete": Case(
+        Start.SAVED, "snapshot delete saved", lambda home: not any(home.data.glob(".snapshots/*/*"))
+    ),
+}
+
+_JOIN = "join 127.0.0.1:1 --token abcdef.0123456789abcdef --discovery-token-unsafe-skip-ca-verification --wait 0.2"
+REFUSED = {
+    Start.PROJECT: (
+        f"up --name shop {SMALL}",
+        "restore shop.backup --name shop",
+        "down --name shop --delete",
+        "down --delete",
+        "leave",
+        f"{_JOIN} --name shop",
+        "snapshot delete ../other",
+    ),
+    Start.STOPPED: (
+        "up --name shop --extra-config apiserver.no-such-flag=1",
+        "up --name shop --force-new-cluster --engine process",
+        "restore shop.backup --name shop",
+        "backup backups --name shop",
+        "certs renew nobody --name shop",
+        "upgrade --name shop",
+        "leave --name shop",
+        "remove-machine nobody --name shop",
+        "store member add --name shop",
+        "store member remove store-0 --name shop",
+        "store member repair store-0 --name shop",
+        "snapshot save saved --name shop",
+        "snapshot fork nothing --name shop",
+        f"{_JOIN} --name shop",
+    ),
+}
+"""Command lines that must fail and change nothing, by what they find. Those that need several machines or members to
+succeed are interrupted in tests/cluster."""
+
+READING = ("status", "env", "certs check", "history", "requests", "token list", "image list", "store member list")
+"""Commands that must write nothing, also if a file of the cluster is missing."""
+
+NOT_TRIED = (
+    # They choose no cluster, or create their own.
+    "clusters", "snapshot list", "doctor", "examples", "completion", "envtest", "verify", "sweep", "rehearse",
+    # They work through an API, or with files that the user names.
+    "kubectl", "why", "ui", "token create", "token delete", "store put", "store get", "store del", "store watch",
+    "store member promote", "store snapshot restore", "store snapshot save", "store snapshot status",
+    # They disturb a cluster on purpose.
+    "clock", "fault api", "fault client", "fault cut", "fault damage", "fault delay", "fault kill", "fault pause",
+    "fault restart", "fault resume", "fault schedule", "fault slow-disk",
+    # The store of images has its own locks, and its own tests of them.
+    "image build", "image load", "image pull", "image remove",
+)  # fmt: skip
