@@ -11,7 +11,7 @@ import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import DURATION, FILE, exit_with_message_on_error
-from minik8s.cluster.backups import backup
+from minik8s.cluster.backups import backup, bound_claims
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.volumes import VolumesError
 from minik8s.cluster.clients.store_members import StoreCallError
@@ -131,8 +131,12 @@ def command(
             cluster, directory, target, restore_member_data.check_backup, passphrase=secret, has_volumes=has_volumes
         )
         click.echo(f"{target}: {summary}; {'encrypted' if secret else 'not encrypted'}, readable by its owner only")
-        if not has_volumes and (count := sum(1 for _ in (directory / "volumes").glob("*"))):
-            click.echo(f"the data of {count} volumes is not included: use --volumes to add it", err=True)
+        volumes = [*directory.glob("volumes/*"), *directory.glob("disks/volumes/[!.]*")]
+        if volumes and not has_volumes:
+            click.echo(f"the data of {len(volumes)} volumes is not included: use --volumes to add it", err=True)
+        if summary.foreign_claims:
+            claims = bound_claims.join_claim_names(summary.foreign_claims)
+            click.echo(f"warning: the data of these claims is not in {directory}, and not included: {claims}", err=True)
         if keep:
             # After the clock was set back, the new backup does not have the last name.
             earlier = [path.name for path in file.iterdir() if path != target]

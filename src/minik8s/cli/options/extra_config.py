@@ -44,9 +44,9 @@ def resolve_extra_config(
 
 def _find_option(component: str, flag: str) -> click.Option:
     command: click.Command = importlib.import_module(f"minik8s.cli.{component}").command
-    options = {}
-    for option in command.params:
-        options |= {name.removeprefix("--"): option for name in (*option.opts, *option.secondary_opts)}
+    options: dict[str, click.Parameter] = {}
+    for parameter in command.params:
+        options |= {name.removeprefix("--"): parameter for name in (*parameter.opts, *parameter.secondary_opts)}
     option = options.get(flag)
     if not isinstance(option, click.Option):
         similar = "".join(f" Did you mean {name}?" for name in difflib.get_close_matches(flag, options, 1, 0.75))

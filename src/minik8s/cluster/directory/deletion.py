@@ -9,6 +9,7 @@ import contextlib
 import errno
 import os
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from pathlib import Path
 
 import msgspec
@@ -54,9 +55,9 @@ def delete_contents(directory: Path) -> list[str]:
         return []
     claim = ownership.claim_of(directory)
     leftovers = delete_custom_root_directory(directory)  # Its path is in the record.
-    for record in (JOINED_RECORD, RECORD):
+    for name in (JOINED_RECORD, RECORD):
         with contextlib.suppress(FileNotFoundError):
-            (directory / record).replace(directory / DELETED_RECORD)
+            (directory / name).replace(directory / DELETED_RECORD)
     names = [name for name in ownership.list_entries(directory) if name not in (DELETED_RECORD, CLAIM)]
     # A claim that is derived depends on the age of the CA, so that is deleted last.
     own = [directory / name for name in sorted(filter(claim.covers, names), key="pki".__eq__)]
@@ -87,12 +88,12 @@ def delete_files(directory: Path) -> None:
 def _delete_trees(paths: Sequence[Path], cluster: Path | None = None, *, is_rootless: bool = False) -> list[Leftover]:
     """Containers create files of users who exist only in a user namespace. There the image layers of `cluster` are
     pruned, too."""
-    leftovers = [left for path in paths for left in delete_tree(path)]
+    leftovers = list(chain.from_iterable(map(delete_tree, paths)))
     if os.getuid() == 0 or not (is_rootless or any(isinstance(left.error, PermissionError) for left in leftovers)):
         return leftovers
     with contextlib.suppress(OSError):
         run_as_namespace_root.run([*PYTHON, "-c", _AS_NAMESPACE_ROOT, str(cluster or ""), *map(str, paths)])
-    return [left for path in paths for left in delete_tree(path)]
+    return list(chain.from_iterable(map(delete_tree, paths)))
 
 
 @contextlib.contextmanager
@@ -156,11 +157,10 @@ def has_damaged_record(directory: Path) -> bool:
     return False
 
 
-def _read_deleted_record(directory: Path) -> Cluster | NodeRecord | None:
+def _read_deleted_record(directory: Path) -> msgspec.Struct | None:
     for kind in (Cluster, NodeRecord):
         with contextlib.suppress(OSError, msgspec.DecodeError):
-            record: Cluster | NodeRecord = msgspec.json.decode((directory / DELETED_RECORD).read_bytes(), type=kind)
-            return record
+            return msgspec.json.decode((directory / DELETED_RECORD).read_bytes(), type=kind)
     return None
 
 

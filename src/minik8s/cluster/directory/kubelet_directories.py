@@ -6,6 +6,7 @@ apply them unchanged.
 
 from collections.abc import Mapping
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 
 from minik8s.cluster.directory import node_record
@@ -93,7 +94,7 @@ def delete_custom_root_directory(directory: Path) -> list[Leftover]:
     root = custom_root_directory(directory)
     if root is None or not _is_owned_by_cluster(root, directory):
         return []
-    leftovers = [left for path in _own_content(root) for left in delete_tree(path)]
+    leftovers = list(chain.from_iterable(map(delete_tree, _own_content(root))))
     for name in (_OWNER, _EARLIER):
         (root / name).unlink(missing_ok=True)
     with suppress(OSError):  # It contains other files.
