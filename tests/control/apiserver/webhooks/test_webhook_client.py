@@ -1,5 +1,6 @@
 """Whose certificate a webhook shows, and where a Service's webhook is reached."""
 
+import asyncio
 import base64
 import json
 import random
@@ -9,7 +10,12 @@ import pytest
 from aiohttp import web
 
 from minik8s.api.request import Request
-from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient, resolve_service_endpoint, webhook_url
+from minik8s.control.apiserver.webhooks.webhook_client import (
+    CALLS_MAX,
+    WebhookClient,
+    resolve_service_endpoint,
+    webhook_url,
+)
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential
 from minik8s.kit.crypto import tls
 from minik8s.kit.net.proxies import ProxySettings
@@ -18,6 +24,7 @@ from tests.control.apiserver.admission.dynamic.webhook_server import saying, web
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.apiserver.writes.client import Client, refused
 from tests.kubectl.connection.test_proxy_connection import proxy
+from tests.sim.control.steered import in_virtual_time, settle
 
 
 @world
@@ -163,3 +170,20 @@ async def test_a_dual_stack_service_is_reached_in_its_primary_family(families, e
         reader, {"namespace": "d", "name": "s"}, lambda found: offered.extend(found) or found[0]
     )
     assert offered == [(expected, 443)]
+
+
+@in_virtual_time
+async def test_the_calls_of_a_silent_webhook_are_limited_and_delay_no_other_webhook():
+    hosts = []
+
+    class SilentWebhookClient(WebhookClient):
+        async def _post(self, config, url, body, credentials):
+            hosts.append(url.host)
+            await asyncio.Event().wait()
+
+    client = SilentWebhookClient(None, rng=random.Random(1))
+    names = ["silent.invalid"] * (CALLS_MAX + 1) + ["other.invalid"]
+    calls = [asyncio.create_task(client.post({"url": f"https://{name}/"}, b"", timeout_s=30)) for name in names]
+    await settle(1)
+    assert hosts == names[1:]
+    await asyncio.gather(*calls, return_exceptions=True)

@@ -15,6 +15,7 @@ import ssl
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Protocol
+from weakref import WeakValueDictionary
 
 import aiohttp
 from yarl import URL
@@ -30,7 +31,7 @@ from minik8s.kit.net.http_client import BodyTooLarge, open_session, post, proxy_
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 
 ANSWER_BYTES_MAX = 3 * 1024 * 1024
-CALLS_MAX = 128  # concurrent calls; further ones wait, within their timeouts
+CALLS_MAX = 128  # concurrent calls of each webhook; further ones wait, within their timeouts
 NO_CREDENTIALS: Mapping[str, Credential] = {}
 _FAILURES = {
     400: "the server rejected our request for an unknown reason",
@@ -89,7 +90,7 @@ class WebhookClient:
         self._rng = rng
         self._proxies = proxies
         self._session: aiohttp.ClientSession | None = None
-        self._slots = asyncio.Semaphore(CALLS_MAX)
+        self._slots: WeakValueDictionary[URL, asyncio.Semaphore] = WeakValueDictionary()  # of the webhooks in use
 
     async def post(
         self, config: Document, body: bytes, *, timeout_s: float, credentials: Mapping[str, Credential] = NO_CREDENTIALS
@@ -98,8 +99,9 @@ class WebhookClient:
         url = webhook_url(config).update_query(timeout=f"{timeout_s:g}s")
         # As upstream, errors always have the port of a Service.
         shown = f"https://{url.host}:{url.port}{url.raw_path_qs}" if config.get("service") else str(url)
+        slots = self._slots.setdefault(url, asyncio.Semaphore(CALLS_MAX))
         try:
-            async with asyncio.timeout(timeout_s), self._slots:
+            async with asyncio.timeout(timeout_s), slots:
                 return await self._post(config, url, body, credentials)
         except _ServiceUnreachable as error:
             raise WebhookFailed(f'Post "{shown}": {error}') from None
@@ -126,7 +128,7 @@ class WebhookClient:
             # This comes before the check of the caBundle, which the webhook's program often writes itself.
             await self._refuse_simulated_pods(config["service"])
         if self._session is None:
-            self._session = open_session(aiohttp.TCPConnector(limit=CALLS_MAX), middlewares=(reconnect_middleware,))
+            self._session = open_session(aiohttp.TCPConnector(limit=0), middlewares=(reconnect_middleware,))
         own = credential_for(credentials, url.host or "", url.port or 443)
         context = _build_tls_context(config.get("caBundle") or "", own.pem)
         target, name = url, None
