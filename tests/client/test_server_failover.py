@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import math
+import random
 
 import pytest
 
@@ -99,6 +100,18 @@ async def test_no_server_is_left_for_a_slowness_that_all_share(a_s, b_s):
 
 
 @in_virtual_time
+async def test_no_server_is_left_on_a_starved_machine_whose_checks_take_very_different_times():
+    async with two_servers() as (a, b, _):
+        rng = random.Random(1)
+        for _ in range(100):
+            for server in (a, b):
+                server.check_s = rng.uniform(0.3, 2.5)
+                server.reports.put_nowait(NOT_SERVING)
+            await asyncio.sleep(3)
+        assert (a.closes, b.closes) == (0, 0)
+
+
+@in_virtual_time
 async def test_server_that_is_often_busy_for_a_moment_is_rarely_left():
     async with two_servers() as (a, _, _):
         for _ in range(20):
@@ -118,7 +131,9 @@ async def test_slow_server_is_used_again_when_the_other_one_fails():
         await asyncio.sleep(5)
         b.check_s = math.inf
         b.reports.put_nowait(NOT_SERVING)
-        await asyncio.sleep(5)
+        await asyncio.sleep(2)
+        assert "a" not in left()
+        await asyncio.sleep(10)
         assert left() == ["b"]
 
 

@@ -8,11 +8,13 @@ A doubt is a request that waits, a ping without a response, or the server's own 
 a check (grpc.health.v1) when it has read the store, and its cache has caught up. A client leaves a server by closing
 the connection, so that its watches and requests end, and continue at another one.
 
-No server is left for a slowness that all share, as on a busy machine or during an election in the store. A server that
-returns at once was only busy, so the client's patience with it doubles.
+No server is left for a slowness that all share, as on a busy machine or during an election in the store. The other
+server must pass check after check while this one passes none, and for ten times as long as the slowest of them took.
+A server that passes a check soon after it was left was only busy, so the client's patience with it doubles.
 """
 
 import asyncio
+import math
 from asyncio import sleep
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -31,7 +33,8 @@ _REWATCH_S = 1.0
 _UPGRADE_S = 30.0  # until a server of an earlier release is asked for reports again
 _PROMPT_CHECKS = 4  # in a row, before a server is used again
 _LOOKS = 5  # The patience is counted in looks, so that a pause of our own event loop counts as only one.
-_FALSE_ALARM_S = 3.0  # A server that is back within this time should not have been left.
+_SLOWER_FACTOR = 10.0  # On a starved machine, the checks of healthy servers differ by less.
+_FALSE_ALARM_S = 3.0  # A server that passes a check within this time should not have been left.
 _PATIENCE_FACTOR_MAX = 16.0
 _PATIENCE_HALF_LIFE_S = 60.0
 
@@ -98,30 +101,31 @@ class ServerFailover:
             server.doubt.clear()
             server.is_compared = True
             try:
-                better = await self._find_better_server(server)
+                is_worse = await self._is_another_server_better(server)
             finally:
                 server.is_compared = False
-            if better is None:
+            if is_worse:
+                await self._stay_away(server)
+            else:
                 server.is_left = False
                 await sleep(_CHECK_EVERY_S)
-            else:
-                better.is_left = False
-                await self._stay_away(server)
 
-    async def _find_better_server(self, server: ServerStanding) -> ServerStanding | None:
-        """Wait until any server passes a check. Returns that one, unless `server` passes in time, too."""
+    async def _is_another_server_better(self, server: ServerStanding) -> bool:
+        """Wait until any server passes a check. Returns whether `server` then stays far behind that one."""
         async with asyncio.TaskGroup() as tasks:
             checks = {tasks.create_task(_check_until_passed(each.channel)): each for each in self.standings.values()}
             own = next(check for check, checked in checks.items() if checked is server)
             passed, _ = await asyncio.wait(checks, return_when=asyncio.FIRST_COMPLETED)
-            look_s = server.patience.seconds(asyncio.get_running_loop().time()) / _LOOKS
-            for _ in range(_LOOKS):
-                if not own.done():
-                    await asyncio.wait([own], timeout=look_s)
-            better = None if own.done() else checks[passed.pop()]
+            if not own.done():
+                other = next(checked for check, checked in checks.items() if check in passed)
+                other.is_left = False
+                lead = tasks.create_task(_keep_passing(other.channel, server.patience))
+                checks[lead] = other
+                await asyncio.wait([own, lead], return_when=asyncio.FIRST_COMPLETED)
+            is_worse = not own.done()
             for check in checks:
                 check.cancel()
-        return better
+        return is_worse
 
     async def _stay_away(self, server: ServerStanding) -> None:
         """Leave a server. Returns when it may be used again."""
@@ -132,17 +136,32 @@ class ServerFailover:
             log.warning("leaving an API server that does not serve", server=channel.address)
         if channel.is_ready:  # A server that shuts down accepts no calls, but completes those that it has.
             await channel.close()
-        prompt_checks = 0
+        prompt_checks, passed_s = 0, math.inf
         while server.is_left and prompt_checks < _PROMPT_CHECKS:
             await sleep(_CHECK_EVERY_S)
             asked_s = loop.time()
-            is_prompt = await _passes_check(channel) and loop.time() - asked_s < self._prompt_s
-            prompt_checks = prompt_checks + 1 if is_prompt else 0
+            has_passed = await _passes_check(channel)
+            passed_s = min(passed_s, loop.time()) if has_passed else passed_s
+            prompt_checks = prompt_checks + 1 if has_passed and loop.time() - asked_s < self._prompt_s else 0
         server.is_left = False
         if was_in_use:
             log.info("using an API server again", server=channel.address)
-            if loop.time() - left_s < _FALSE_ALARM_S:
+            if passed_s - left_s < _FALSE_ALARM_S:
                 server.patience.double(loop.time())
+
+
+async def _keep_passing(channel: Channel, patience: Patience) -> None:
+    """Check a server several times, and return when another one that has passed no check meanwhile is clearly worse."""
+    loop = asyncio.get_running_loop()
+    begun_s = loop.time()
+    look_s = patience.seconds(begun_s) / _LOOKS
+    looks, needed_s = 0, 0.0
+    while looks < _LOOKS or loop.time() - begun_s < needed_s:
+        asked_s = loop.time()
+        await _check_until_passed(channel)
+        needed_s = max(needed_s, min(_SLOWER_FACTOR * (loop.time() - asked_s), _PATIENCE_FACTOR_MAX * patience.least_s))
+        await sleep(max(0.0, asked_s + look_s - loop.time()))
+        looks += 1
 
 
 async def _follow_reports(server: ServerStanding) -> None:
