@@ -3,8 +3,9 @@
 Pods are created in batches that start with one pod and double (upstream's slow start), so that an invalid template
 costs one failed request and not hundreds.
 
-A write whose outcome is unknown may still take effect later. So it is repeated unchanged: a create with the same name
-and for the same place, a delete of the same pod. Whichever request takes effect, exactly one pod is created or deleted.
+A write that has timed out may still take effect later. So it is repeated unchanged: a create with the same name and for
+the same place, a delete of the same pod. Whichever request takes effect, exactly one pod is created or deleted. A
+delete that the server has refused is not repeated, also after the 500 for a webhook that is down.
 """
 
 import asyncio
@@ -14,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api import errors
 from minik8s.api.core_v1 import PODS, Pod, PodTemplateSpec
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
@@ -21,6 +23,7 @@ from minik8s.api.meta_v1 import is_terminating, key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.transport import TIMEOUT_S
 from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.adoption import adopt_and_release
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
@@ -58,23 +61,25 @@ class PodControl:
         self._component = component
         self._wording = wording or _default_event_message
         self._pods = context.informer(COMPACT_PODS)
-        # Writes of unknown outcome. Creates: key → (place, suffix); deletes: key → UIDs.
+        # Writes of unknown outcome. Creates: key → (place, suffix); deletes: key → UID → the owner's generation then.
         self._doubtful: dict[str, list[tuple[str, str]]] = {}
-        self._condemned: dict[str, set[str]] = {}
+        self._condemned: dict[str, dict[str, int | None]] = {}
+        # Such deletes from before a change of the spec: key → their UIDs, and until when they can arrive.
+        self._revoked: dict[str, tuple[set[str], float]] = {}
 
     def forget_owner(self, key: str) -> None:
         """Removes the state of an owner that is gone."""
         self._doubtful.pop(key, None)
         self._condemned.pop(key, None)
+        self._revoked.pop(key, None)
 
     def pending_deletions(self, key: str, pods: Iterable[Pod]) -> set[str]:
         """Returns the UIDs of `pods` with a delete request of unknown outcome. They have to be deleted first."""
-        uids = self._condemned.pop(key, set())
-        if uids:
-            uids &= {pod.metadata.uid for pod in pods if not is_terminating(pod)}
-        if uids:
-            self._condemned[key] = uids
-        return uids
+        condemned = self._condemned.pop(key, {})
+        living = {pod.metadata.uid for pod in pods if not is_terminating(pod)} if condemned else set()
+        if pending := {uid: generation for uid, generation in condemned.items() if uid in living}:
+            self._condemned[key] = pending
+        return set(pending)
 
     async def adopt_and_release(
         self, owner: Workload, adopt: Sequence[Pod], let_go: Iterable[Pod], writes: Writes, *, finalizer: str = ""
@@ -112,6 +117,11 @@ class PodControl:
 
         Continues after an error, and returns the first.
         """
+        pods = list(pods)
+        revoked, until_s = self._revoked.get(key_of(owner), (set(), 0.0))
+        is_risky = bool(revoked - {pod.metadata.uid for pod in pods}) and self._context.clock.monotonic_s() < until_s
+        if pods and is_risky:
+            return "FailedDelete", errors.timeout("an earlier deletion of another pod may still take effect")
         is_still_wanted = partial(has_same_spec, self._context.client, self._kind, owner)
         victims = await Victim.confirmed(PODS, pods, is_still_wanted, may_change=True)
 
@@ -125,10 +135,10 @@ class PodControl:
                 self.emit_event(
                     owner, WARNING, "FailedDelete", self._wording("delete", owner, meta.name, error.message)
                 )
-                if error.code >= 500:
-                    self._condemned.setdefault(key_of(owner), set()).add(meta.uid)
+                if error.code in (502, 504):  # A proxy reports a lost response with a code of its own.
+                    self._condemned.setdefault(key_of(owner), {})[meta.uid] = owner.metadata.generation
                 raise
-            self._condemned.get(key_of(owner), set()).discard(meta.uid)
+            self._condemned.get(key_of(owner), {}).pop(meta.uid, None)
             self.emit_event(owner, NORMAL, "SuccessfulDelete", self._wording("delete", owner, meta.name, ""))
 
         try:
@@ -141,9 +151,15 @@ class PodControl:
         """Repeats delete requests of unknown outcome. Returns whether there were any.
 
         For owners whose pods are not interchangeable: if they chose another pod instead, two could be missing at once.
+        After a change of the spec, the request is not repeated. The deletion of other pods then waits for a while.
         """
-        pods = list(pods)
-        pending_deletions = self.pending_deletions(key_of(owner), pods)
+        key, pods = key_of(owner), list(pods)
+        pending_deletions = self.pending_deletions(key, pods)
+        if set(self._condemned.get(key, {}).values()) - {owner.metadata.generation}:
+            self._revoked[key] = set(self._condemned.pop(key)), self._context.clock.monotonic_s() + TIMEOUT_S
+            return False
+        if key in self._revoked:
+            self._revoked[key][0].intersection_update(pod.metadata.uid for pod in pods if not is_terminating(pod))
         failure = await self.delete_pods(owner, [pod for pod in pods if pod.metadata.uid in pending_deletions], writes)
         if failure:
             raise failure[1]
