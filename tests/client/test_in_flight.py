@@ -45,6 +45,26 @@ def test_the_users_of_one_connection_share_a_limit_that_does_not_delay_other_res
     run(main())
 
 
+def test_the_slow_requests_of_one_namespace_hold_up_no_other_namespace_and_all_get_their_turn():
+    async def main():
+        limit, ended = InFlightLimit(2), []
+
+        async def request(namespace, duration_s):
+            turn = await limit.acquire(namespace)
+            await asyncio.sleep(duration_s)
+            limit.release(turn)
+            ended.append(namespace)
+
+        slow = [asyncio.create_task(request("slow", 30)) for _ in range(50)]
+        await asyncio.sleep(10)
+        slow.pop().cancel()  # while it is held back
+        await asyncio.wait_for(request("other", 0), 0.1)
+        await asyncio.wait_for(asyncio.gather(*slow), 300)
+        assert ended == ["other", *["slow"] * 49]
+
+    run(main())
+
+
 def test_requests_begin_in_their_order_and_cancelled_ones_give_up_their_turn():
     async def main():
         limit, begun = InFlightLimit(1), []

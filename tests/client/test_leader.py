@@ -234,17 +234,58 @@ async def test_a_new_leader_keeps_its_lease_while_its_watches_recover_from_an_ou
         await candidate.stop()
 
 
+@pytest.mark.parametrize("names", ["a", "ab"], ids=["alone", "all are stale"])
 @in_virtual_time
-async def test_the_only_candidate_leads_nearly_all_the_time_although_its_watches_are_stale():
+async def test_a_leader_with_stale_watches_keeps_its_lease_if_no_other_could_do_better(names):
     async with local_api(clock=LoopClock()) as api:
-        leading, seconds_led = set(), 0
-        candidate = Candidate(api, "a", random.Random(1), leading)
-        candidate.stale_reason = "the watches of secrets are stale"
+        leading = set()
+        candidates = [Candidate(api, name, random.Random(name), leading) for name in names]
+        for candidate in candidates:
+            candidate.stale_reason = "the watches of secrets are stale"
+        await leader(leading)
+        first = set(leading)
         for _ in range(100):
             await settle(1)
-            seconds_led += len(leading)
-        assert 94 <= seconds_led < 100
-        await candidate.stop()
+            assert leading == first
+        for candidate in candidates:
+            await candidate.stop()
+
+
+@pytest.mark.parametrize("begin_s", [10, 11, 12, 13, 14])
+@in_virtual_time
+async def test_a_leader_keeps_its_lease_through_an_outage_of_seven_seconds(begin_s):
+    async with local_api(clock=LoopClock()) as api:
+        transport = SteeredTransport(api.as_user(ADMIN))
+        client = Client(transport, field_manager="a")
+        election = LeaderElection(client, "x", identity="a", clock=LoopClock(), rng=random.Random(1))
+        async with running(election.run(asyncio.Event().wait)):
+            await settle(begin_s)
+            with transport.unreachable():
+                await settle(7)
+                assert election.is_leader
+            for _ in range(40):
+                await settle(0.1)
+                assert election.is_leader
+
+
+@pytest.mark.parametrize("holders", [[], ["b", ""]], ids=["nobody else", "another leader"])
+@in_virtual_time
+async def test_a_term_is_resumed_only_if_no_other_candidate_has_led_in_between(holders):
+    async with local_api(clock=LoopClock()) as api:
+        admin, transport = Client(api.as_user(ADMIN), field_manager="t"), SteeredTransport(api.as_user(ADMIN))
+        client = Client(transport, field_manager="a")
+        election = LeaderElection(client, "x", identity="a", clock=LoopClock(), rng=random.Random(1), timing=TIMING)
+        async with running(election.run(asyncio.Event().wait)):
+            await settle()
+            assert not election.is_resumed
+            with transport.unreachable():
+                await settle(10)
+                assert not election.is_leader
+                for holder in holders:
+                    spec = {"holderIdentity": holder, "leaseTransitions": 1}
+                    await admin.patch(LEASES, "x", {"spec": spec}, namespace="kube-system")
+            await settle()
+            assert (election.is_leader, election.is_resumed) == (True, not holders)
 
 
 @in_virtual_time

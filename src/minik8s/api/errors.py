@@ -34,6 +34,9 @@ REASON_CODES = {
 NAMESPACE_TERMINATING = "NamespaceTerminating"
 """The reason of the cause that refuses new objects in a namespace that is being deleted."""
 
+AGGREGATED_SERVER = "AggregatedServer"
+"""The reason of the cause in a 5xx that an aggregated API server has caused. Every API server would answer the same."""
+
 CAUSES_CHARS_MAX = 1 << 20
 """How long the causes in a response can be. The last one can exceed it."""
 
@@ -75,6 +78,10 @@ class StatusError(Exception):
         self.continue_token = ""  # for an expired list page: the token with which an inconsistent list can continue
         # Warnings of admission plugins that ran before the refusal. They are sent beside the Status document.
         self.warnings: tuple[str, ...] = ()
+
+    def has_cause(self, reason: str) -> bool:
+        """Whether one of the causes has this reason."""
+        return any(cause.reason == reason for cause in self.causes)
 
     def status(self) -> dict[str, Any]:
         """The Status document."""

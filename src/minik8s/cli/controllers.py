@@ -113,7 +113,8 @@ Example:
     type=click.IntRange(min=1),
     default=5,
     show_default=True,
-    help="Number of objects that each controller handles at the same time. The garbage collector handles at least 20.",
+    help="Number of objects that each controller handles at the same time. The garbage collector handles at least 20. "
+    "An object that takes more than a second, as for a slow webhook, does not count.",
 )
 @click.option(
     "--root-ca-file",

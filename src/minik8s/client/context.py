@@ -61,8 +61,9 @@ class Reconciler(Protocol):
     """The interface of a controller: which objects it watches, and how it reconciles a key.
 
     It can have an attribute `workers`: the least number of keys that it processes at the same time. It can have
-    a method `on_elected`, which is called whenever its process becomes the leader. A controller that trusts no cache
-    can have an attribute `sync_timeout_s`: it starts after this time even if a kind cannot be listed, and it has no
+    a method `on_elected`, which is called whenever its process becomes the leader, and a method `on_resumed`, which
+    is called instead if no other process has led since its last term. A controller that trusts no cache can have an
+    attribute `sync_timeout_s`: it waits at most this long for its caches, not at all for a broken kind, and it has no
     barrier.
     """
 

@@ -13,6 +13,7 @@ created there, and the changes of the deletion add the key again. An exception o
 logged as an error and counted in `faults`, but the other keys are still processed.
 """
 
+import asyncio
 from asyncio import TaskGroup
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeVar
@@ -24,6 +25,7 @@ from minik8s.api.kind import Kind, T
 from minik8s.api.request import MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
+from minik8s.client.places import Place
 from minik8s.client.workqueue import WorkQueue
 from minik8s.kit.process.log import get_logger
 
@@ -118,14 +120,17 @@ class Controller:
         client: Client,
         informers: Informers,
         workers: int = 4,
+        slow_after_s: float | None = None,
     ) -> None:
-        """`informers` are those that `reconcile` reads. The barrier waits for these only."""
+        """`informers` are those that `reconcile` reads. The barrier waits for these only. A key that takes longer than
+        `slow_after_s` no longer counts for `workers`, so that one which waits for a webhook holds up no others."""
         self.name = name
         self.queue = queue
         self._reconcile = reconcile
         self._client = client
         self._informers = informers
         self._workers = workers
+        self._slow_after_s = slow_after_s
         self.faults = 0  # exceptions that no reconcile should raise
         self._pending: dict[str, Writes] = {}  # key → writes that its informers may not show yet
 
@@ -133,18 +138,22 @@ class Controller:
         """Wait for the informers' first lists, and then process keys until cancelled."""
         for informer in tuple(self._informers.values()):
             await informer.synced.wait()
+        vacancies = asyncio.Semaphore(self._workers)
         try:
             async with TaskGroup() as tasks:
-                for _ in range(self._workers):
-                    tasks.create_task(self._run_worker())
+                while await vacancies.acquire():
+                    tasks.create_task(self._run_worker(vacancies))
         finally:
             self.queue.close()
 
-    async def _run_worker(self) -> None:
-        while True:
+    async def _run_worker(self, vacancies: asyncio.Semaphore) -> None:
+        """Process keys until one is so slow that another worker has taken this one's place."""
+        place = Place(vacancies)
+        while place.is_held:
             key = await self.queue.get()
             try:
-                await self._process_key(key)
+                with place.given_up_after(self._slow_after_s):
+                    await self._process_key(key)
             finally:
                 self.queue.done(key)
 
@@ -159,7 +168,7 @@ class Controller:
         try:
             again_s = await self._reconcile(key, writes)
         except StatusError as error:
-            if any(cause.reason == NAMESPACE_TERMINATING for cause in error.causes):
+            if error.has_cause(NAMESPACE_TERMINATING):
                 self.queue.forget(key)
                 return
             delay_s = self.queue.retry(key)
@@ -194,12 +203,14 @@ class Controller:
     async def _wait_for_relists(self) -> None:
         """Wait until no informer is older than the last list of another one.
 
-        After a restore of the store, the restored pods would otherwise meet a ReplicaSet in its undone state.
+        After a restore of the store, the restored pods would otherwise meet a ReplicaSet in its undone state. A
+        kind that cannot be listed is left out: most keys do not depend on it.
         """
         informers = tuple(self._informers.values())
         revision = max((informer.relisted_revision for informer in informers), default=0)
-        for informer in informers:
-            await informer.reach(revision, expects_event=False)
+        for informer in informers if revision else ():
+            if not informer.is_broken:
+                await informer.reach(revision, expects_event=False)
 
     async def _wait_for_own_writes(self, key: str) -> None:
         writes = self._pending.get(key)

@@ -2,16 +2,17 @@
 
 Each verb and resource has its own limit: thousands of new pods delay neither a Lease nor a deletion. A request that is
 slow for a reason of its own, such as a webhook, stops to count after a second, so that it does not hold up the others.
-There is room for only a few of those: if the server is the reason, more requests would make it slower still.
+There is room for only a few of those: if the server is the reason, more requests would make it slower still. When that
+room is full, only namespaces without a slow request may begin one, so that one team's webhook stops no other team.
 """
 
 import asyncio
-from collections import deque
+from collections import Counter, deque
 
 IN_FLIGHT_MAX = 16  # for each verb and resource
 COUNTED_S = 1.0
 SLOW_FACTOR = 4
-"""With slow requests, the number in flight grows to this multiple of the limit."""
+"""With slow requests, the number in flight grows to this multiple of the limit for one namespace."""
 
 Turn = asyncio.Future[None]
 
@@ -22,13 +23,16 @@ class InFlightLimit:
     def __init__(self, limit: int) -> None:
         self._limit = limit
         self._begun_s: dict[Turn, float] = {}  # of the requests that count, the oldest first
-        self._slow: set[Turn] = set()
+        self._namespaces: dict[Turn, str] = {}
+        self._slow: Counter[str] = Counter()  # by namespace
         self._waiting: deque[Turn] = deque()
+        self._held_back: dict[str, deque[Turn]] = {}  # by namespace, while the room for slow requests is full
         self._timer: asyncio.TimerHandle | None = None
 
-    async def acquire(self) -> Turn:
+    async def acquire(self, namespace: str = "") -> Turn:
         """Wait until a request may begin. Pass the result to `release` when it has ended."""
         turn: Turn = asyncio.get_running_loop().create_future()
+        self._namespaces[turn] = namespace
         self._waiting.append(turn)
         self._admit()
         try:
@@ -40,28 +44,31 @@ class InFlightLimit:
 
     def release(self, turn: Turn) -> None:
         """Let the next request begin."""
-        self._begun_s.pop(turn, None)
-        self._slow.discard(turn)
+        namespace = self._namespaces.pop(turn)
+        if self._begun_s.pop(turn, None) is None and not turn.cancelled():
+            self._slow -= Counter([namespace])
+            for name in list(filter(self._may_begin, self._held_back)):
+                self._waiting.extendleft(reversed(self._held_back.pop(name)))
         self._admit()
 
     def _admit(self) -> None:
-        if not self._waiting:
-            return
-        loop = self._waiting[0].get_loop()
         while self._waiting and len(self._begun_s) < self._limit:
-            if not (turn := self._waiting.popleft()).cancelled():
-                self._begun_s[turn] = loop.time()
+            if (turn := self._waiting.popleft()).cancelled():
+                continue
+            if self._may_begin(namespace := self._namespaces[turn]):
+                self._begun_s[turn] = turn.get_loop().time()
                 turn.set_result(None)
-        if self._waiting and self._timer is None and self._has_room_for_slow():
+            else:
+                self._held_back.setdefault(namespace, deque()).append(turn)
+        if self._waiting and self._timer is None:
             oldest, begun_s = next(iter(self._begun_s.items()))
-            self._timer = loop.call_at(begun_s + COUNTED_S, self._stop_counting, oldest)
+            self._timer = oldest.get_loop().call_at(begun_s + COUNTED_S, self._stop_counting, oldest)
 
     def _stop_counting(self, turn: Turn) -> None:
         self._timer = None
-        if turn in self._begun_s:
-            del self._begun_s[turn]
-            self._slow.add(turn)
+        if self._begun_s.pop(turn, None) is not None:
+            self._slow[self._namespaces[turn]] += 1
         self._admit()
 
-    def _has_room_for_slow(self) -> bool:
-        return len(self._slow) < (SLOW_FACTOR - 1) * self._limit
+    def _may_begin(self, namespace: str) -> bool:
+        return namespace not in self._slow or self._slow.total() + len(self._begun_s) < SLOW_FACTOR * self._limit

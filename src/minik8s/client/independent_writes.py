@@ -12,10 +12,14 @@ after it. At the end the first error is raised, so that the key is reconciled ag
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 
-from minik8s.api.errors import StatusError
+from minik8s.api.errors import AGGREGATED_SERVER, StatusError
 
 OVERLOADED = ("ServiceUnavailable", "Timeout", "TooManyRequests")
-"""With these errors, the next write would fail for the same reason."""
+
+
+def is_server_failure(error: StatusError) -> bool:
+    """Whether the API server is busy or out of reach, so that requests for other objects would fail, too."""
+    return error.reason in OVERLOADED and not error.has_cause(AGGREGATED_SERVER)
 
 
 @contextmanager
@@ -28,7 +32,7 @@ def defer_write_errors() -> Iterator[Callable[[], AbstractContextManager[None]]]
         try:
             yield
         except StatusError as error:
-            if error.reason in OVERLOADED:
+            if is_server_failure(error):
                 raise
             refusals.append(error)
 

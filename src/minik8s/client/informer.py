@@ -29,6 +29,7 @@ from minik8s.api.kind import Kind, T
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.request import WatchEvent
 from minik8s.client.client import Client
+from minik8s.client.independent_writes import is_server_failure
 from minik8s.client.transport import WatchStream
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
@@ -42,6 +43,7 @@ Handler = Callable[[str, Any, Any], None]
 
 _REVISION_TOO_LARGE = "ResourceVersionTooLarge"  # the cause of an error
 _STALE_AFTER_S = 10.0  # of failures without news between them; a change of the server takes much less
+BROKEN_AFTER_S = 10.0
 _STEP_CHANGES = 1000  # of a list
 # How long `reach` waits for an event before it requests a bookmark, and between such requests.
 _PROGRESS_DELAY_S = 0.05
@@ -208,6 +210,7 @@ class Informer(Generic[T]):
         self.synced = asyncio.Event()  # set once the first list is in; stays set
         self.stale_reason: str | None = None  # the last error, while a copy exists that gets no news
         self._failing_since_s: float | None = None
+        self._refused_since_s: float | None = None
         self.relisted_revision = 0  # of the last list, unless that was the first one
         self.store: Store[T] = Store()
         self.items: Mapping[str, T] = MappingProxyType(self.store.items)
@@ -228,6 +231,21 @@ class Informer(Generic[T]):
     def revision(self) -> int:
         """The revision of the last list, event or bookmark. `items` contains all changes before it."""
         return self.store.revision
+
+    @property
+    def is_current(self) -> bool:
+        """Whether a copy exists, and no request has failed since its last news."""
+        return self.synced.is_set() and self._failing_since_s is None
+
+    @property
+    def refused_for_s(self) -> float | None:
+        """How long a working server has been refusing this kind, as for an unreadable object; None if it has not."""
+        return None if self._refused_since_s is None else self._clock.monotonic_s() - self._refused_since_s
+
+    @property
+    def is_broken(self) -> bool:
+        """Whether the kind has been refused for so long that work which can do without it should not wait."""
+        return (self.refused_for_s or 0.0) >= BROKEN_AFTER_S
 
     def get(self, key: str) -> T | None:
         """Return the object from the local copy, or None."""
@@ -297,6 +315,10 @@ class Informer(Generic[T]):
         now_s = self._clock.monotonic_s()
         if self._failing_since_s is None:
             self._failing_since_s = now_s
+        if is_server_failure(error):
+            self._refused_since_s = None
+        elif self._refused_since_s is None and error.code != 410:
+            self._refused_since_s = now_s
         if error.code == 404:
             self.stale_reason = None  # A kind that is not served has no news.
         elif self.synced.is_set() and now_s - self._failing_since_s >= _STALE_AFTER_S:
@@ -331,7 +353,7 @@ class Informer(Generic[T]):
             await self._watch_events()
         except StatusError as error:
             # A server that merely lags gives the same error. A list would only add to its work.
-            if any(cause.reason == _REVISION_TOO_LARGE for cause in error.causes):
+            if error.has_cause(_REVISION_TOO_LARGE):
                 self.store.must_list = await self._current_revision() < self.revision
             raise
 
@@ -381,7 +403,7 @@ class Informer(Generic[T]):
                 handler(change.type, change.old, change.new)
 
     def _announce_news(self) -> None:
-        self._failing_since_s = self.stale_reason = None
+        self._failing_since_s = self._refused_since_s = self.stale_reason = None
         self._moved.set()
         self._moved = LightweightAsyncEvent()
 

@@ -7,15 +7,15 @@ write contains the resourceVersion, so that only one of two candidates succeeds.
 Lease, and the next one takes over within `retry_period_s`. If it was killed, this takes `lease_duration_s`, or no time
 if the next candidate has the same identity (`file_locks.reserve_stored_identity`).
 
-A leader whose watches are stale releases the Lease, too, and lets the other candidates go first. It takes the Lease
-again if none does: they may all lack the same kind, and a leader for the other kinds is better than none.
+A leader whose watches are stale says so in an annotation of the Lease. A candidate whose own watches work answers with
+another annotation, and only then does the leader release the Lease. If all lack the same kind, nothing changes.
 """
 
 import asyncio
 import math
 import random
 from asyncio import sleep
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -30,9 +30,11 @@ from minik8s.kit.time.clock import Clock, clock_without_offset, micro_timestamp
 log = get_logger(__name__)
 
 _JUST_AFTER_S = 0.01  # A candidate tries when a Lease has just expired, however long its retry period is.
-_OFFER_EVERY_S = 60.0  # how often a leader with stale watches offers its Lease to the others
+_STALE = "minik8s.io/stale-watches"
+_SUCCESSOR = "minik8s.io/successor"
+_RENEWAL_S = 2.0  # as upstream
 _FIRST_OFFER_S = 7.0  # of a term; after an outage, informers need up to 5 s of back-off to notice its end
-_OFFER_RETRY_PERIODS = 3  # how long; a candidate tries at least every 1.2 periods
+_OFFER_RETRY_PERIODS = 3  # that a leader stands back for its successor; a candidate tries at least every 1.2 periods
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,13 +50,13 @@ class LeaderElectionTiming:
 
     @property
     def renewal_s(self) -> float:
-        """How often a leader renews the Lease. Each renewal is a write to the store, so it is as rare as possible."""
-        return self.renew_deadline_s / 2
+        """How often a leader renews the Lease. It survives a pause that is this much shorter than its deadline."""
+        return min(max(_RENEWAL_S, self.retry_period_s), self.renew_deadline_s / 2)
 
     @property
     def attempt_s(self) -> float:
         """The time limit for one attempt. A second attempt, at another server, must fit in before the deadline."""
-        return max(self.retry_period_s, self.renew_deadline_s / 4)
+        return max(self.retry_period_s, self.renew_deadline_s / 2)
 
     def fault(self) -> str | None:
         """Return what is wrong with these values, in the words of upstream, or None."""
@@ -121,18 +123,30 @@ class LeaderElection:
         self._seen = LeaseObservation()
         self._held: Lease | None = None  # as last written, so that a renewal needs one request
         self._stale_watches: Check = lambda: None
-        self._next_offer_s = -math.inf
+        self._sees_all: Callable[[], bool] = lambda: True
+        self._first_offer_s = math.inf
+        self._transitions: int | None = None  # of the Lease in this candidate's last term
         self._is_out_of_touch = False
         self.is_leader = False
+        self.is_resumed = False
+        """Whether the present term follows one of this candidate, without another leader in between."""
 
     def lost_lease_error(self) -> str | None:
         """The check `leader-election` of /readyz. It fails from the loss of the Lease until that can be read again."""
         return "the lease was lost, and cannot be read" if self._is_out_of_touch else None
 
-    async def run(self, lead: Callable[[], Awaitable[None]], *, stale_watches: Check = lambda: None) -> None:
+    async def run(
+        self,
+        lead: Callable[[], Awaitable[None]],
+        *,
+        stale_watches: Check = lambda: None,
+        sees_all: Callable[[], bool] | None = None,
+    ) -> None:
         """Call `lead` while this candidate is the leader, and cancel it when it is not. An exception of `lead` ends the
-        election. `stale_watches` returns why this candidate cannot see the cluster, or None."""
+        election. `stale_watches` returns why this candidate cannot see the cluster, or None. It asks for the Lease of
+        a leader with stale watches if `sees_all` is true; by default, if its own are not stale."""
         self._stale_watches = stale_watches
+        self._sees_all = sees_all or (lambda: not stale_watches())
         while True:
             deadline_s = self._timer.monotonic_s() + self._timing.renew_deadline_s
             # The answer is worthless after the deadline, as when the process was frozen in between.
@@ -140,16 +154,20 @@ class LeaderElection:
                 await self._sleep_retry_period()
                 continue
             self._is_out_of_touch = False
-            self._next_offer_s = max(self._next_offer_s, self._timer.monotonic_s() + _FIRST_OFFER_S)
+            self._first_offer_s = self._timer.monotonic_s() + _FIRST_OFFER_S
+            transitions = _transitions(self._held)
+            self.is_resumed = transitions == self._transitions
+            self._transitions = transitions
             log.info("became leader", lease=self._name, identity=self._identity)
             self.is_leader = True
             try:
                 await self._lead_until_lost(lead, deadline_s)
+                has_successor = _has_annotation(self._held, _SUCCESSOR)
             finally:
                 self.is_leader, self._is_out_of_touch = False, True
                 await self._release_lease()
             log.warning("lost leadership", lease=self._name, identity=self._identity)
-            if self._stale_watches():
+            if has_successor:
                 await sleep(_OFFER_RETRY_PERIODS * self._timing.retry_period_s)
 
     async def _lead_until_lost(self, lead: Callable[[], Awaitable[None]], deadline_s: float) -> None:
@@ -168,9 +186,8 @@ class LeaderElection:
         while (left_s := deadline_s - self._timer.monotonic_s()) > 0:
             await sleep(min(left_s, pause_s))
             asked_s = self._timer.monotonic_s()
-            if asked_s >= self._next_offer_s and (error := self._stale_watches()):
-                log.warning("releasing the lease", lease=self._name, error=error)
-                self._next_offer_s = asked_s + _OFFER_EVERY_S
+            if _has_annotation(self._held, _SUCCESSOR):
+                log.warning("releasing the lease", lease=self._name, error=self._stale_watches())
                 return
             # A call to a frozen server must end early enough for another one to another server.
             if await self._try_acquire_or_renew(min(self._timing.attempt_s, max(deadline_s - asked_s, 0.01))):
@@ -186,10 +203,7 @@ class LeaderElection:
             async with asyncio.timeout(timeout_s):
                 if self._held is not None:
                     held, self._held = self._held, None
-                    transitions = (held.spec.leaseTransitions or 0) if held.spec else 0
-                    self._held = await self._patch_lease(
-                        held, self._build_lease_spec(transitions=transitions, acquire=False)
-                    )
+                    self._held = await self._renew(held)
                     return True
                 return await self._acquire_or_renew_lease()
         except TimeoutError:
@@ -207,20 +221,32 @@ class LeaderElection:
                 raise
             spec = self._build_lease_spec(transitions=0, acquire=True)
             document: dict[str, Any] = {"metadata": {"name": self._name, "namespace": self._namespace}, "spec": spec}
+            self._transitions = None  # Nothing tells who has led since the last term.
             self._held = await self._client.create(LEASES, document)
             return True
         now_s = self._timer.monotonic_s()
         self._seen.see(lease, now_s)
         self._is_out_of_touch = False
+        holder = lease.spec.holderIdentity if lease.spec else None
+        if holder and holder != self._identity:
+            self._transitions = None
         if not may_take(lease, self._seen, self._identity, now_s):
+            if _has_annotation(lease, _STALE) and not _has_annotation(lease, _SUCCESSOR) and self._sees_all():
+                await self._patch_lease(lease, {}, {_SUCCESSOR: self._identity})
             return False
-        old = lease.spec
-        is_ours = old is not None and old.holderIdentity == self._identity
-        transitions = ((old.leaseTransitions or 0) if old else 0) + (0 if is_ours else 1)
-        self._held = await self._patch_lease(
-            lease, self._build_lease_spec(transitions=transitions, acquire=not is_ours)
-        )
+        if holder == self._identity:
+            self._held = await self._renew(lease)
+            return True
+        is_own_release = _transitions(lease) == self._transitions and not holder
+        spec = self._build_lease_spec(transitions=_transitions(lease) + (not is_own_release), acquire=True)
+        self._held = await self._patch_lease(lease, spec, _without_offer(lease))
         return True
+
+    async def _renew(self, lease: Lease) -> Lease:
+        """Renew the Lease, and make or withdraw the offer to hand it over."""
+        is_offered = self.is_leader and self._timer.monotonic_s() >= self._first_offer_s and self._stale_watches()
+        spec = self._build_lease_spec(transitions=_transitions(lease), acquire=False)
+        return await self._patch_lease(lease, spec, {_STALE: "true"} if is_offered else _without_offer(lease))
 
     async def _release_lease(self) -> None:
         """Release the Lease. If that fails, it expires."""
@@ -239,8 +265,12 @@ class LeaderElection:
         except (TimeoutError, StatusError) as error:
             log.info("lease not released", lease=self._name, error=str(error))
 
-    async def _patch_lease(self, lease: Lease, spec: dict[str, Any]) -> Lease:
-        patch = {"metadata": {"resourceVersion": lease.metadata.resourceVersion}, "spec": spec}
+    async def _patch_lease(
+        self, lease: Lease, spec: dict[str, Any], annotations: Mapping[str, str | None] | None = None
+    ) -> Lease:
+        patch: dict[str, Any] = {"metadata": {"resourceVersion": lease.metadata.resourceVersion}, "spec": spec}
+        if annotations:
+            patch["metadata"]["annotations"] = annotations
         return await self._client.patch(LEASES, self._name, patch, namespace=self._namespace)
 
     def _build_lease_spec(self, *, transitions: int, acquire: bool) -> dict[str, Any]:
@@ -258,3 +288,16 @@ class LeaderElection:
         pause_s = self._timing.retry_period_s * (1 + 0.2 * self._rng.random())
         expires_in_s = self._seen.changed_s + math.ceil(self._timing.lease_duration_s) - self._timer.monotonic_s()
         await sleep(min(pause_s, expires_in_s + _JUST_AFTER_S) if expires_in_s > 0 else pause_s)
+
+
+def _transitions(lease: Lease | None) -> int:
+    return (lease.spec.leaseTransitions or 0) if lease and lease.spec else 0
+
+
+def _has_annotation(lease: Lease | None, name: str) -> bool:
+    return lease is not None and name in (lease.metadata.annotations or {})
+
+
+def _without_offer(lease: Lease) -> dict[str, None]:
+    """Return the patch of the annotations that removes an offer and its answer."""
+    return {name: None for name in (_STALE, _SUCCESSOR) if _has_annotation(lease, name)}

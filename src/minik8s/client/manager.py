@@ -1,10 +1,12 @@
 """Runs the controllers of a process: shared informers, one Lease, and a queue with workers for each controller.
 
 Informers always run, so that a standby process starts with full caches. A new leader first reads the server's revision.
-Each controller starts when the caches that it reads contain everything that the previous leader wrote.
+Each controller starts when the caches that it reads contain everything that the previous leader wrote. If there
+was no other leader since this process's last term, it goes on without the kinds that are broken, as it did then.
 """
 
 import asyncio
+import contextlib
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
@@ -24,14 +26,24 @@ from minik8s.kit.process.log import get_logger
 log = get_logger(__name__)
 
 _STEP_OBJECTS = 2000
+_LOOK_S = 1.0  # whether a kind that a controller waits for has turned out to be broken
 
 
 class Manager:
     """Runs the controllers of the component `name`. Of several processes with the same Lease, one is active."""
 
     def __init__(
-        self, name: str, context: Context[Any], controllers: Iterable[Any], *, lease: str, identity: str
+        self,
+        name: str,
+        context: Context[Any],
+        controllers: Iterable[Any],
+        *,
+        lease: str,
+        identity: str,
+        slow_after_s: float | None = None,
     ) -> None:
+        """`slow_after_s` is that of `Controller`."""
+        self._slow_after_s = slow_after_s
         self.name = name
         self.registry = CollectorRegistry()
         self._context = context
@@ -53,6 +65,7 @@ class Manager:
         self.followed: dict[Informer[Any], asyncio.Task[None]] = {}  # for kinds that controllers added while running
         self._context.follow, self._context.unfollow = self._add_dynamic_watch, self._remove_dynamic_watch
         self._on_elected: list[Callable[[], None]] = []
+        self._on_resumed: list[Callable[[], None]] = []
         self._reads: dict[Controller, list[Informer[Any]]] = {}
         self._sync_timeouts_s: dict[str, float] = {}  # by the name of the controller
         for make in controllers:
@@ -82,14 +95,18 @@ class Manager:
                 tasks.create_task(informer.run())
             tasks.create_task(self._context.events.run())
             if self._config.leader_elect:
-                await self._election.run(self._run_as_leader, stale_watches=self._stale_watches_error)
+                await self._election.run(
+                    self._run_as_leader,
+                    stale_watches=self._stale_watches_error,
+                    sees_all=lambda: all(informer.is_current for informer in self.informers.values()),
+                )
             else:
                 await self._run_as_leader()
 
     async def _run_as_leader(self) -> None:
         """Run the controllers, as leader."""
         revision = await self._fetch_current_revision()
-        for notify in self._on_elected:
+        for notify in self._on_resumed if self._election.is_resumed else self._on_elected:
             notify()
         async with asyncio.TaskGroup() as tasks:
             shown = {
@@ -97,11 +114,21 @@ class Manager:
                 for each in self.informers.values()
             }
             for loop, reads in self._reads.items():
-                tasks.create_task(self._run_controller_after_sync(loop, [shown[informer] for informer in reads]))
+                tasks.create_task(self._run_controller_after_sync(loop, {each: shown[each] for each in reads}))
 
-    async def _run_controller_after_sync(self, loop: Controller, shown: list[asyncio.Task[None]]) -> None:
-        if shown:
-            await asyncio.wait(shown, timeout=self._sync_timeouts_s.get(loop.name))
+    async def _run_controller_after_sync(
+        self, loop: Controller, shown: dict[Informer[Any], asyncio.Task[None]]
+    ) -> None:
+        timeout_s = self._sync_timeouts_s.get(loop.name)
+
+        def is_needed(informer: Informer[Any]) -> bool:
+            has_led_with_it = self._election.is_resumed and informer.synced.is_set()
+            return not (informer.is_broken and (timeout_s or has_led_with_it))
+
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                while needed := [task for each, task in shown.items() if not task.done() and is_needed(each)]:
+                    await asyncio.wait(needed, timeout=_LOOK_S)
         # Changes during the previous leader's term are processed once more.
         shared = set(self.informers.values())
         for queue, watch, informer in list(self._watches):
@@ -139,6 +166,7 @@ class Manager:
         watches = tuple(reconciler.watches())
         if on_elected := getattr(reconciler, "on_elected", None):
             self._on_elected.append(on_elected)
+            self._on_resumed.append(getattr(reconciler, "on_resumed", on_elected))
         adds = self._adds.labels(reconciler.name)
         self._depth.labels(reconciler.name).set_function(lambda: len(queue))
         self._queues[reconciler.name] = queue
@@ -156,6 +184,7 @@ class Manager:
             client=self._client,
             informers=informers,
             workers=max(self._config.workers, getattr(reconciler, "workers", 0)),
+            slow_after_s=self._slow_after_s,
         )
 
     def _add_dynamic_watch(self, name: str, watch: Watch) -> Informer[Any]:

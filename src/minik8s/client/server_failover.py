@@ -136,7 +136,8 @@ class ServerFailover:
             log.warning("leaving an API server that does not serve", server=channel.address)
         if channel.is_ready:  # A server that shuts down accepts no calls, but completes those that it has.
             await channel.close()
-        prompt_checks, passed_s = 0, math.inf
+        prompt_checks = 0
+        passed_s = math.inf
         while server.is_left and prompt_checks < _PROMPT_CHECKS:
             await sleep(_CHECK_EVERY_S)
             asked_s = loop.time()
@@ -155,7 +156,8 @@ async def _keep_passing(channel: Channel, patience: Patience) -> None:
     loop = asyncio.get_running_loop()
     begun_s = loop.time()
     look_s = patience.seconds(begun_s) / _LOOKS
-    looks, needed_s = 0, 0.0
+    looks = 0
+    needed_s = 0.0
     while looks < _LOOKS or loop.time() - begun_s < needed_s:
         asked_s = loop.time()
         await _check_until_passed(channel)

@@ -8,6 +8,9 @@ from typing import Protocol
 
 from minik8s.api.request import Request, Response, WatchEvent
 
+TIMEOUT_S = 65.0
+"""How long a request waits for its response. An API server may take 60 s, as for slow webhooks, and then says so."""
+
 
 class WatchStream(Protocol):
     """The events of one watch. Ends without an error when the server ends the watch. Raises StatusError if it fails."""

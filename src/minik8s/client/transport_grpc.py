@@ -2,9 +2,12 @@
 
 There is one connection to each API server, used in turn. A server that keeps requests waiting gets no new ones
 (`stalled_servers`). A server has failed when its connection is reset or misses a ping, or when `server_failover` leaves
-it. Reads are then repeated at other servers until their timeout. Writes are repeated only if certainly no server has
+it. Reads are then repeated at other servers for up to 15 s. Writes are repeated only if certainly no server has
 processed them. Otherwise they fail with Timeout (unknown outcome), or with ServiceUnavailable if no server can be
 reached. A watch ends with one of these errors, and its reader opens another one from its last revision.
+
+What fails behind a healthy server, as a webhook or an aggregated server, would fail behind the others, too. Such a
+request gets all the time that the server gives it, and is not repeated.
 """
 
 import asyncio
@@ -22,6 +25,7 @@ from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.client.in_flight import InFlightLimit
 from minik8s.client.server_failover import ServerFailover
 from minik8s.client.stalled_servers import ServerResponsiveness
+from minik8s.client.transport import TIMEOUT_S
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.client_call import ClientCall
@@ -45,6 +49,7 @@ _METHODS = {
 }
 _READS = frozenset({"get", "list"})
 _RETRY_DELAY_S = 0.1
+_SEARCH_S = 15.0  # for a server that works
 _LIMITS = RpcLimits(
     message_bytes_max=WINDOW_MAX,  # A list can have any size.
     preface_timeout_s=2.0,  # to make a connection; TLS on a busy machine takes a while
@@ -64,7 +69,7 @@ class GrpcTransport:
         servers: Sequence[str],
         identity: Identity | None = None,
         *,
-        timeout_s: float = 15.0,
+        timeout_s: float = TIMEOUT_S,
         server_name: str = "",
         in_flight_max: int = 0,
         keepalive_timeout_s: float = KEEPALIVE_TIMEOUT_S,
@@ -85,6 +90,7 @@ class GrpcTransport:
             self._servers[channel] = ServerResponsiveness(standing.doubt.set)
         self._turn = 0
         self._timeout_s = timeout_s
+        self._search_s = min(timeout_s, _SEARCH_S)
         self._metadata: Sequence[tuple[str, str]] = ()
         self._in_flight_max = in_flight_max
         self._in_flight: dict[tuple[str, ...], InFlightLimit] = defaultdict(lambda: InFlightLimit(in_flight_max))
@@ -103,7 +109,7 @@ class GrpcTransport:
         if not self._in_flight_max:
             return await self._call_with_retries(request)
         limit = self._in_flight[request.verb, request.group, request.resource, request.subresource]
-        turn = await limit.acquire()
+        turn = await limit.acquire(request.namespace)
         try:
             return await self._call_with_retries(request)
         finally:
@@ -112,17 +118,19 @@ class GrpcTransport:
     async def _call_with_retries(self, request: Request) -> Response:
         path, message = f"/{SERVICE}/{_METHODS[request.verb]}", _request_message(request).SerializeToString()
         loop = asyncio.get_running_loop()
-        deadline_s = loop.time() + self._timeout_s
-        left_s = self._timeout_s
+        begun_s = loop.time()
+        spent_s = 0.0
         while True:
             try:
-                channel = self._next_connected_channel() or await self._wait_for_channel(left_s)
-                answer = api_pb2.Response.FromString(await self._call_server(channel, path, message, left_s))
+                channel = self._next_connected_channel() or await self._wait_for_channel(self._search_s - spent_s)
+                response = await self._call_server(channel, path, message, self._timeout_s - spent_s)
+                answer = api_pb2.Response.FromString(response)
             except RpcError as failure:
                 error = _to_status_error(failure)
-                left_s = deadline_s - loop.time()
+                spent_s = loop.time() - begun_s
                 is_repeatable = request.verb in _READS and _is_transient(error)
-                if left_s < 2 * _RETRY_DELAY_S or not (is_repeatable or self._can_retry_on_other_server(failure)):
+                is_late = spent_s > self._search_s - 2 * _RETRY_DELAY_S
+                if is_late or not (is_repeatable or self._can_retry_on_other_server(failure)):
                     raise error from failure
                 await sleep(_RETRY_DELAY_S)
                 continue
@@ -144,8 +152,8 @@ class GrpcTransport:
     async def watch(self, request: Request) -> "GrpcWatch":
         """Open a watch. If the server rejects it, the error may only be raised by the first iteration."""
         try:
-            channel = await self._wait_for_channel(self._timeout_s)
-            call = await channel.stream(f"/{SERVICE}/Watch", metadata=self._metadata, timeout_s=self._timeout_s)
+            channel = await self._wait_for_channel(self._search_s)
+            call = await channel.stream(f"/{SERVICE}/Watch", metadata=self._metadata, timeout_s=self._search_s)
             await call.write(api_pb2.WatchRequest(open=_request_message(request)).SerializeToString())
         except RpcError as failure:
             raise _to_status_error(failure) from failure
@@ -253,4 +261,4 @@ def _to_status_error(failure: RpcError) -> errors.StatusError:
 
 
 def _is_transient(error: errors.StatusError) -> bool:
-    return error.reason in ("ServiceUnavailable", "Timeout")
+    return error.reason in ("ServiceUnavailable", "Timeout") and not error.has_cause(errors.AGGREGATED_SERVER)

@@ -14,6 +14,7 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.request import JSON, Request, Response, WatchEvent
+from minik8s.client.transport import TIMEOUT_S
 from minik8s.kit.crypto.tls import system_trust_context
 from minik8s.kit.net.http_client import no_write_retry_middleware, open_session
 
@@ -28,6 +29,7 @@ _METHODS = {
     "deletecollection": "DELETE",
 }
 _LINE_BYTES_MAX = 64 * 1024 * 1024
+_CONNECT_S = 15.0
 
 
 class _RevisionMetadata(msgspec.Struct):
@@ -58,13 +60,13 @@ class RestTransport:
         *,
         tls: ssl.SSLContext | None = None,
         bearer_token: str | Callable[[], str] = "",
-        timeout_s: float = 15.0,
+        timeout_s: float = TIMEOUT_S,
     ) -> None:
         """`tls` contains the CA and the client's certificate. A function is asked for the token of each request."""
         self._url = url.rstrip("/")
         self._tls = tls
         self._bearer_token = bearer_token
-        self._timeout = aiohttp.ClientTimeout(total=timeout_s)
+        self._timeout = aiohttp.ClientTimeout(total=timeout_s, connect=min(timeout_s, _CONNECT_S))
         self._session: aiohttp.ClientSession | None = None
 
     async def call(self, request: Request) -> Response:
@@ -83,7 +85,7 @@ class RestTransport:
         """Open a watch. Raises StatusError if the server rejects it."""
         try:
             # No total time limit: the server ends a watch. sock_read ends a silent one, as bookmarks arrive regularly.
-            timeout = aiohttp.ClientTimeout(total=None, sock_connect=self._timeout.total, sock_read=180)
+            timeout = aiohttp.ClientTimeout(total=None, sock_connect=self._timeout.connect, sock_read=180)
             answer = await self._send_http_request(request, timeout)
             if answer.status >= 400:
                 raise errors.from_answer(answer.status, await answer.read())

@@ -1,4 +1,4 @@
-"""Lags, failures and late writes at the moment that a test chooses. The stories leave that to a seed."""
+"""Lags, failures and late writes at the moment that a test chooses. The cluster's simulation leaves that to a seed."""
 
 import asyncio
 import contextlib
@@ -6,7 +6,7 @@ import functools
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from typing import Any
 
-from minik8s.api.errors import StatusError
+from minik8s.api.errors import StatusError, service_unavailable
 from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.client.client import Client
 from minik8s.client.transport import Transport, WatchStream
@@ -54,6 +54,19 @@ class SteeredTransport:
             yield
         finally:
             ended.set()
+
+    @contextlib.contextmanager
+    def unreachable(self) -> Any:
+        """Fails all requests during the block. Open watches go on."""
+
+        async def fail(request: Request) -> None:
+            raise service_unavailable("the API server cannot be reached")
+
+        before, self.before = self.before, fail
+        try:
+            yield
+        finally:
+            self.before = before
 
     async def repeat_writes(self, plural: str) -> None:
         """Delivers each earlier write of a kind but its creation once more, as if it had been on its way until now."""

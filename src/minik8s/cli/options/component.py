@@ -85,8 +85,8 @@ _ELECTION = option_group(
         default="10s",
         show_default=True,
         help="How long the leader tries to renew its Lease before it stops leading and stands by. It renews the Lease "
-        "twice in this time. Must be shorter than --leader-elect-lease-duration, by default 15s, and longer than 1.2 "
-        "times --leader-elect-retry-period, by default 2s. Ignored with --leader-elect false.",
+        "at least twice in this time. Must be shorter than --leader-elect-lease-duration, by default 15s, and longer "
+        "than 1.2 times --leader-elect-retry-period, by default 2s. Ignored with --leader-elect false.",
     ),
     click.option(
         "--leader-elect-retry-period",

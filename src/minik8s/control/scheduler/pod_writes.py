@@ -1,8 +1,7 @@
 """Writes the scheduler's decisions about pods to the API server: bindings, preemptions, and the condition PodScheduled.
 
 A binding or deletion whose outcome is unknown may still take effect after later decisions. So it is repeated unchanged
-until the outcome is known. The caller waits until then, and scheduling cycles wait when too many bindings are in
-progress.
+until the outcome is known. The caller waits until then.
 """
 
 import random

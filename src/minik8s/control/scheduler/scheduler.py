@@ -164,7 +164,11 @@ class Scheduler:
             tasks.create_task(self._events.run())
             try:
                 if self._config.leader_elect:
-                    await self._election.run(self._schedule_as_leader, stale_watches=self._stale_watches_error)
+                    await self._election.run(
+                        self._schedule_as_leader,
+                        stale_watches=self._stale_watches_error,
+                        sees_all=lambda: all(informer.is_current for informer in self._informers),
+                    )
                 else:
                     await self._schedule_as_leader()
             finally:
@@ -323,14 +327,19 @@ class Scheduler:
         )
 
     async def _wait_for_fresh_caches(self) -> None:
-        """Waits until the caches include all writes of earlier leaders."""
+        """Waits until the caches include all writes of earlier leaders.
+
+        Without another leader since the last term, the scheduler goes on without broken kinds, as it did then.
+        """
         for informer in self._informers:
             await informer.synced.wait()
         backoff = Backoff(self._rng)
         while True:
             try:
                 revision = await self._client.current_revision(NODES)
-                await reach_all([*self._informers, *self._devices.informers], revision, expects_event=False)
+                informers = [*self._informers, *self._devices.informers]
+                needed = [each for each in informers if not (each.is_broken and self._election.is_resumed)]
+                await reach_all([self._pods, *needed], revision, expects_event=False)
                 return
             except (StatusError, TimeoutError) as error:
                 log.info("waiting for caches", error=str(error))

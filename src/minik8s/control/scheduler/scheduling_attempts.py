@@ -19,6 +19,8 @@ from minik8s.api.errors import StatusError
 from minik8s.api.policy_v1 import PodDisruptionBudget
 from minik8s.api.syntax.duration import parse_duration_ns
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
+from minik8s.client.in_flight import COUNTED_S
+from minik8s.client.places import Place
 from minik8s.client.victims import Victim
 from minik8s.control.scheduler import queueing_hints, scheduling_cycle
 from minik8s.control.scheduler.config.plugin_args import DefaultPreemptionArgs, DynamicResourcesArgs, VolumeBindingArgs
@@ -83,13 +85,14 @@ class SchedulingAttemptRunner:
         self._meters = meters
         self._rng = rng
         self._slots = asyncio.Semaphore(bindings_max)
+        self._places: dict[str, Place] = {}  # of the attempts in progress, by the UID of the pod
         self._evicted = evicted
         self._waiting = waiting
         self._announced: set[str] = set()  # UIDs of assumed pods whose status names their node
         self._refresh_pods = refresh_pods
 
     async def run(self, key: str, pod: Pod, profile: Profile) -> Coroutine[Any, Any, None]:
-        """Runs the scheduling cycle for a pod, once few enough pods are being bound.
+        """Runs the scheduling cycle for a pod, once few enough pods are being bound. Slow bindings do not count.
 
         The caller awaits the returned coroutine, which writes the result, concurrently with later cycles.
         """
@@ -99,18 +102,21 @@ class SchedulingAttemptRunner:
             rest = await self._begin_attempt(profile, key, info, since)
         except (PodRejected, SchedulingError) as error:
             rest = self._handle_binding_failure(profile, key, info, error)
-        return self._finish_attempt(rest, info, profile)
+        return self._finish_attempt(rest, info, profile, Place(self._slots))
 
-    async def _finish_attempt(self, rest: Awaitable[None], info: PodInfo, profile: Profile) -> None:
+    async def _finish_attempt(self, rest: Awaitable[None], info: PodInfo, profile: Profile, place: Place) -> None:
+        self._places[info.uid] = place
         try:
-            await rest
+            with place.given_up_after(COUNTED_S):
+                await rest
         except (StatusError, SchedulingError) as error:
             log.info("scheduling attempt failed", pod=info.key, error=str(error))
         finally:
             profile.user_plugins.end_attempt(info)
             self._devices.end_cycle(info)
             self._announced.discard(info.uid)
-            self._slots.release()
+            self._places.pop(info.uid, None)
+            place.give_up()
 
     async def _begin_attempt(self, profile: Profile, key: str, info: PodInfo, since: int) -> Awaitable[None]:
         if profile.user_plugins and (plugin := profile.user_plugins.gating_plugin(info)):
@@ -305,7 +311,7 @@ class SchedulingAttemptRunner:
         Raises PodRejected, SchedulingError and StatusError.
         """
         if profile.user_plugins.has_permit_plugins():
-            await self._wait_without_slot(profile.user_plugins.permit(info, name))
+            await self._wait_without_slot(info, profile.user_plugins.permit(info, name))
         for plugin in profile.enabled["preBind"]:
             if plugin == volumebinding.NAME:
                 if name not in self._nodes:
@@ -326,7 +332,7 @@ class SchedulingAttemptRunner:
         timeout_s = args.bindTimeoutSeconds
         find_node = functools.partial(self._nodes.get, node)
         bound = self._volumes.wait_until_bound(info, find_node, timeout_s)
-        await self._wait_without_slot(self._waiting.wait(info.uid, bound))
+        await self._wait_without_slot(info, self._waiting.wait(info.uid, bound))
 
     async def _wait_for_devices(self, profile: Profile, info: PodInfo, node: str) -> None:
         """Waits until drivers have prepared the pod's devices. Raises SchedulingError and StatusError."""
@@ -334,20 +340,18 @@ class SchedulingAttemptRunner:
         self._emit_event(profile, info, NORMAL, "BindingConditionsPending", message)
         await self._announce_node(info, node)
         prepared = self._devices.wait_until_prepared(info, _binding_timeout_s(profile))
-        await self._wait_without_slot(self._waiting.wait(info.uid, prepared))
+        await self._wait_without_slot(info, self._waiting.wait(info.uid, prepared))
 
     async def _announce_node(self, info: PodInfo, node: str) -> None:
         """Nominates the node in the status of a pod that will wait, so that the next leader keeps its room, too."""
         self._announced.add(info.uid)
         await self._writes.nominate_node(info.pod, node)
 
-    async def _wait_without_slot(self, until: Awaitable[None]) -> None:
-        """Frees the binding slot during a wait, which can take minutes, or depend on pods that need slots."""
-        self._slots.release()
-        try:
-            await until
-        finally:
-            await self._slots.acquire()
+    async def _wait_without_slot(self, info: PodInfo, until: Awaitable[None]) -> None:
+        """Frees the binding slot before a wait, which may depend on pods that need slots."""
+        if place := self._places.get(info.uid):
+            place.give_up()
+        await until
 
     async def _run_bind_plugins(self, profile: Profile, info: PodInfo, node: str) -> None:
         """Binds the pod by the first extender or Bind plugin that can do it. Raises SchedulingError and StatusError."""

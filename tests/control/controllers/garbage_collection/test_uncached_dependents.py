@@ -110,3 +110,44 @@ async def test_a_definition_is_a_dependent_and_an_owner():
         await create_role("dependent", owner_reference(stored, CUSTOMRESOURCEDEFINITIONS))
         await client.delete(CLUSTERROLES, "owner", propagation="Foreground")
         await until(are_all_gone)
+
+
+@in_virtual_time
+async def test_the_patience_for_orphaning_begins_with_the_first_failure_and_not_with_the_deletion():
+    async with collecting() as (client, transport):
+        owner = await create_owner(client)
+        with transport.lagging("secrets"):
+            with transport.lagging("configmaps"):
+                await create_dependent(client, "child", owner)
+                await client.delete(CONFIGMAPS, "owner", propagation="Orphan", **HERE)
+                await settle(60)
+                transport.before = failing_lists("secrets", errors.internal("a Secret cannot be decrypted"))
+            await settle(8)
+            transport.before = None
+            await settle(20)
+        assert await left(client, CONFIGMAPS) == {}
+        assert await left(client) == {"child": []}
+
+
+@in_virtual_time
+async def test_a_dependent_is_collected_once_the_kind_of_its_absent_owner_is_defined(monkeypatch):
+    monkeypatch.setattr(background_processing, "_SMALL_BYTES_OF_EXPRESSIONS", 1 << 20)
+    async with collecting() as (client, _):
+        await create_dependent(
+            client, "child", {"apiVersion": "example.com/v1", "kind": "Gadget", "name": "a", "uid": "1"}
+        )
+        assert await left(client) == {"child": ["a"]}
+        await define(client.transport)
+        await settle(30)
+        assert await left(client) == {}
+
+
+@pytest.mark.parametrize("api_version", ["extensions/v1beta1", "v1beta1"])
+@in_virtual_time
+async def test_a_dependent_stays_if_it_names_its_deleted_owner_by_a_version_that_is_not_served(api_version):
+    async with collecting() as (client, _):
+        await create_dependent(client, "child", await create_owner(client) | {"apiVersion": api_version})
+        await settle()
+        await client.delete(CONFIGMAPS, "owner", **HERE)
+        await settle(60)
+        assert await left(client) == {"child": ["owner"]}

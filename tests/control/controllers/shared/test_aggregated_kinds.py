@@ -145,3 +145,20 @@ async def test_a_namespace_stays_while_the_deletion_of_an_object_is_refused(code
         await settle()
         conditions = (await client.get(NAMESPACES, "team")).status.conditions
         assert any(condition.message.endswith("not now") for condition in conditions)
+
+
+@in_virtual_time
+async def test_an_owner_with_a_known_dependent_outwaits_a_long_outage_of_the_aggregated_server():
+    async with collecting() as (client, transport):
+        server = await register(client, transport)
+        server.add("child", ownerReferences=[await create_owner(client)])
+        await settle(40)
+        server.failing = {"list", "patch"}
+        await set_available(client, "False")
+        await client.delete(CONFIGMAPS, "owner", propagation="Orphan", **HERE)
+        await settle(120)
+        server.failing = set()
+        await set_available(client, "True")
+        await settle(60)
+        assert await left(client, CONFIGMAPS) == {}
+        assert [note["ownerReferences"] for note in server.notes.values()] == [None]

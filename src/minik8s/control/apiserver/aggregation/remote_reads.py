@@ -63,10 +63,17 @@ class AggregatedApiReader:
         except (BackendUnavailable, WebhookFailed) as error:
             if isinstance(error, BackendNotRunning) and request.path == remote.path:
                 return Response(msgspec.json.encode(empty_resource_list(remote.group, remote.version)))
-            raise errors.service_unavailable(str(error)) from error
+            raise _blame_server(errors.service_unavailable(str(error)), remote) from error
         if response.status >= 400:
-            raise errors.from_answer(response.status, body)
+            raise _blame_server(errors.from_answer(response.status, body), remote)
         return Response(body, code=response.status)
+
+
+def _blame_server(error: errors.StatusError, remote: AggregatedApi) -> errors.StatusError:
+    """Tells the client that a 5xx is not this API server's, so that it does not try the others."""
+    if error.code >= 500:
+        error.causes += (errors.Cause(errors.AGGREGATED_SERVER, f"{remote.group}/{remote.version}"),)
+    return error
 
 
 def _is_ambiguous(request: Request) -> bool:

@@ -11,13 +11,15 @@ Each object is checked in two roles:
 
 An owner must have the UID in the reference, and be in the dependent's namespace or cluster-scoped. As upstream, a
 reference to an object in another namespace counts as a reference to a missing owner. An object whose reference
-names a kind or version that is not served stays, unless the collector has seen the deletion of that owner.
+names a kind or version that is not served stays, unless that kind was deleted with the owner, or the owner is deleted
+in the foreground: upstream lets such an owner wait for ever.
 
 The objects of aggregated API servers have no caches and no keys. One further key lists and checks them all.
 
 `dependent_action` and `is_deletion_blocked` are pure.
 """
 
+import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -25,13 +27,14 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apiregistration_v1 import APISERVICES
+from minik8s.api.conditions import find_condition
 from minik8s.api.core_v1 import EVENTS, NAMESPACES
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectWithMetadata, OwnerReference, key_of
 from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING, InvolvedObject
-from minik8s.client.informer import Informer
+from minik8s.client.informer import BROKEN_AFTER_S, Informer
 from minik8s.client.unstructured import PartialObject, list_metadata, metadata_kind
 from minik8s.client.victims import Victim, read_again
 from minik8s.control.controllers.garbage_collection.uncached_dependents import lagging_caches, list_dependents
@@ -54,7 +57,6 @@ _ABSENT_S = 30.0  # A UID that is gone can only return when the store is restore
 _AGGREGATED = "aggregated"  # the key for all objects of aggregated API servers
 _POLL_S = 30.0
 _LOOK_AGAIN_S = 2.0  # for blocking dependents whose end has no event
-_ORPHAN_PATIENCE_S = 10.0  # A dependent that is not orphaned is deleted later, so a short failure must not hide it.
 _COMPONENT = "garbage-collector-controller"
 
 Dependents = list[tuple[Kind[Any], InvolvedObject]]
@@ -62,6 +64,7 @@ Dependents = list[tuple[Kind[Any], InvolvedObject]]
 
 SOLID, WAITING, ABSENT = "solid", "waiting", "absent"
 """The states of an owner: it exists; it is being deleted in the foreground; it is gone."""
+_UNSERVED = "unserved"  # The kind of the owner is known, but not the version in the reference.
 
 
 @dataclass(slots=True)
@@ -113,7 +116,9 @@ class GarbageCollector:
         self._client = context.client
         # As upstream, events are left out: they have no owners, and expire after an hour.
         self._kinds = {kind.plural: kind for kind in kinds if kind.plural != EVENTS.plural}
-        self._places = {(kind.group, kind.name): plural for plural, kind in self._kinds.items()}
+        self._places: dict[tuple[str, str], str] = {}  # by group and kind
+        for plural, kind in self._kinds.items():
+            self._places |= dict.fromkeys(_names_of(kind), plural)
         self._informers: dict[str, Informer[Any]] = {
             plural: context.informer(kind) for plural, kind in self._kinds.items()
         }
@@ -127,6 +132,8 @@ class GarbageCollector:
         self._absent: dict[tuple[object, ...], float] = {}  # owners that the server did not have → until when
         self._api_services = context.informer(APISERVICES)
         self._aggregated: dict[tuple[str, str], Kind[PartialObject]] | None = None  # by group and name; None: unknown
+        self._polled: dict[Kind[Any], list[PartialObject]] = {}  # the aggregated objects with owners, as last listed
+        self._skipping_since_s: BoundedCache[str, float] = BoundedCache(_GONE_MAX)  # by the UID of an orphaning owner
         definitions = context.informer(DEFINITIONS)
         definitions.add_handler(self._on_definition_change)
 
@@ -134,10 +141,20 @@ class GarbageCollector:
         for plural, kind in self._kinds.items():
             yield Watch(kind, self._event_key_mapper_for_resource(plural, kind), _can_change_ownership)
         yield Watch(APISERVICES, lambda api_service: [_AGGREGATED] if api_service.spec.service else [])
+        yield Watch(DEFINITIONS, self._keys_naming_definition)
 
     def on_elected(self) -> None:
         """Forgets the aggregated kinds, which only a leader discovers."""
         self._aggregated = None
+
+    def on_resumed(self) -> None:
+        """Keeps the aggregated kinds, as their servers may be silent."""
+
+    def _keys_naming_definition(self, definition: Definition) -> Iterable[str]:
+        """Yields the objects whose owner has this kind and is not cached. It could not be read before."""
+        if (kind := kind_of(definition)) is not None:
+            for key, _ in self._dependents_of_kind(kind, set()):
+                yield key
 
     def _on_definition_change(self, type_: str, old: Definition | None, new: Definition) -> None:
         """Starts, updates or stops the informer of a custom kind when its definition changes."""
@@ -147,7 +164,8 @@ class GarbageCollector:
             return
         if place in self._kinds:
             gone = self._kinds.pop(place)
-            self._places.pop((gone.group, gone.name), None)
+            for name in _names_of(gone):
+                self._places.pop(name, None)
             # The objects still exist if the definition is only temporarily not served.
             informer = self._informers[place]
             self._context.unfollow(informer, is_gone=type_ == "DELETED")  # This calls `keys`, which needs the informer.
@@ -160,7 +178,7 @@ class GarbageCollector:
             )
             self._kinds[place], self._informers[place] = kind, informer
             self._add_indexes(place)
-            self._places[kind.group, kind.name] = place
+            self._places |= dict.fromkeys(_names_of(kind), place)
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if key == _AGGREGATED:
@@ -175,25 +193,32 @@ class GarbageCollector:
         meta = obj.metadata
         if meta.deletionTimestamp is None:
             if meta.ownerReferences:
-                await self._collect_if_ownerless(kind, obj)
+                return await self._collect_if_ownerless(kind, obj)
         elif ORPHAN in (meta.finalizers or ()):
-            await self._orphan_dependents(kind, obj)
+            return await self._orphan_dependents(kind, obj)
         elif FOREGROUND in (meta.finalizers or ()):
             return await self._delete_in_foreground(kind, obj)
         return None
 
     async def _poll_aggregated_kinds(self) -> float | None:
         """Checks the objects of aggregated API servers, and the cached objects that may have lost such an owner."""
-        for kind in await self._discover_aggregated_kinds():
-            try:
-                objects = await list_metadata(self._client, kind)
-                living = {obj.metadata.uid for obj in objects if obj.metadata.deletionTimestamp is None}
-                entries = [*self._dependents_of_kind(kind, living), *((kind, obj) for obj in objects)]
-                await write_concurrently(entries, lambda entry: self._check_object(*entry))
-            except StatusError as error:
-                log.info("cannot collect the garbage of an aggregated kind", kind=kind.name, error=error.message)
+        kinds = await self._discover_aggregated_kinds()
+        async with asyncio.TaskGroup() as tasks:
+            for kind in kinds:
+                tasks.create_task(self._poll_aggregated_kind(kind))
         has_remote = any(api_service.spec.service for api_service in self._api_services.items.values())
         return RoutineDelay(_POLL_S) if has_remote else None
+
+    async def _poll_aggregated_kind(self, kind: Kind[PartialObject]) -> None:
+        try:
+            objects = await list_metadata(self._client, kind)
+            self._polled[kind] = [obj for obj in objects if obj.metadata.ownerReferences]
+            living = {obj.metadata.uid for obj in objects if obj.metadata.deletionTimestamp is None}
+            entries: Dependents = [(self._kind_of_key(key), obj) for key, obj in self._dependents_of_kind(kind, living)]
+            entries += [(kind, obj) for obj in objects]
+            await write_concurrently(entries, lambda entry: self._check_object(*entry))
+        except StatusError as error:
+            log.info("cannot collect the garbage of an aggregated kind", kind=kind.name, error=error.message)
 
     async def _discover_aggregated_kinds(self) -> list[Kind[PartialObject]]:
         """Returns the kinds whose servers respond. As upstream, the kinds of a silent server stay known."""
@@ -201,16 +226,17 @@ class GarbageCollector:
         known = (self._aggregated or {}).values()
         kept = [kind for kind in known if f"{kind.group}/{kind.version}" in discovered.silent]
         self._aggregated = {(kind.group, kind.name): kind for kind in [*kept, *discovered.kinds]}
+        self._polled = {kind: self._polled.get(kind, []) for kind in self._aggregated.values()}
         return discovered.kinds
 
-    def _dependents_of_kind(self, kind: Kind[Any], living: set[str]) -> Iterable[tuple[Kind[Any], InvolvedObject]]:
-        """Yields the cached objects that name an owner of an uncached kind which is not among the `living` UIDs."""
-        for uid in self._by_owner_uid:
+    def _dependents_of_kind(self, kind: Kind[Any], living: set[str]) -> Iterable[tuple[str, InvolvedObject]]:
+        """Yields the keys and cached objects that name an owner of a kind which is neither cached nor living."""
+        for uid, dependents in self._by_owner_uid.items():
             if uid in living or uid in self._by_own_uid:
                 continue
-            for dependent_kind, dependent in self._dependents_of(uid):
+            for key, dependent in dependents.items():
                 if any(_names_kind(reference, kind) for reference in dependent.metadata.ownerReferences or ()):
-                    yield dependent_kind, dependent
+                    yield key, dependent
 
     def _event_key_mapper_for_resource(
         self, plural: str, kind: Kind[Any]
@@ -243,14 +269,17 @@ class GarbageCollector:
                 return False
         return True
 
-    async def _collect_if_ownerless(self, kind: Kind[Any], obj: InvolvedObject) -> None:
+    async def _collect_if_ownerless(self, kind: Kind[Any], obj: InvolvedObject) -> float | None:
         self._warn_of_owner_namespace(obj)
         states: dict[str, str] = {}
         for reference in obj.metadata.ownerReferences or ():
             owner_kind = self._kind_of_owner(reference)
             if owner_kind and owner_kind.namespaced and not obj.metadata.namespace:
-                return  # As upstream: a cluster-scoped object cannot have a namespaced owner.
+                return None  # As upstream: a cluster-scoped object cannot have a namespaced owner.
             states[reference.uid] = await self._owner_state(reference, obj)
+        if _UNSERVED in states.values():
+            # As upstream, the object stays as it is. An API server may learn of a version later than the collector.
+            return RoutineDelay(_POLL_S)
         dependents = [dependent for _, dependent in self._dependents_of(obj.metadata.uid)]
         verdict = dependent_action(obj.metadata.finalizers or (), states, has_dependents=bool(dependents))
         # The server has confirmed the states. The version matters, too: a reference may just have been removed.
@@ -262,17 +291,20 @@ class GarbageCollector:
             victim = await victim.patch(self._client, _unblock_owners_patch(obj))
         if victim and verdict.delete:
             await victim.delete(self._client, propagation=verdict.delete)
+        return None
 
     async def _owner_state(self, owner: OwnerReference, dependent: ObjectWithMetadata) -> str:
         """Returns the state of an owner. The cache is trusted only if it says SOLID, which destroys nothing."""
         kind, version = self._kind_of_owner(owner), owner.apiVersion.rpartition("/")[2]
+        if kind is None or version != kind.version:
+            for true_kind, waiting in self._objects_with_uid(owner.uid):
+                if _is_deleting_dependents(waiting) and _was_served_as(true_kind, waiting, owner, dependent):
+                    live = await read_again(self._client, metadata_kind(true_kind), waiting)
+                    if live is not None and _is_deleting_dependents(live):
+                        return WAITING
         if kind is None:
-            # The kind is unknown, or the reference names a group that the kind had in earlier releases.
-            waiting = (kind for kind, obj in self._objects_with_uid(owner.uid) if _is_deleting_dependents(obj))
-            kind = next((kind for kind in waiting if _names_kind(owner, kind)), None)
-            if kind is None:
-                return self._unreadable_owner_state(owner)
-            version = kind.version
+            gone = self._gone.get(owner.uid)  # Its kind may have been deleted with it.
+            return ABSENT if gone and _names_kind(owner, gone) else SOLID
         namespace = (dependent.metadata.namespace or "") if kind.namespaced else ""
         cached = self._cached_owner(owner, namespace)
         if cached is not None and not _is_deleting_dependents(cached):
@@ -282,9 +314,8 @@ class GarbageCollector:
         except StatusError as error:
             if error.code != 404:
                 raise
-            if cached is None:
-                return self._unreadable_owner_state(owner)
-            owner_object = await read_again(self._client, metadata_kind(kind), cached)  # in a version that is served
+            gone = self._gone.get(owner.uid)
+            return ABSENT if gone and _names_kind(owner, gone) and gone.version == version else _UNSERVED
         if owner_object is None:
             return ABSENT
         return WAITING if _is_deleting_dependents(owner_object) else SOLID
@@ -303,11 +334,6 @@ class GarbageCollector:
         key = f"{namespace}/{owner.name}" if namespace and self._kinds[place].namespaced else owner.name
         cached: ObjectWithMetadata | None = self._informers[place].get(key)
         return cached if cached is not None and cached.metadata.uid == owner.uid else None
-
-    def _unreadable_owner_state(self, owner: OwnerReference) -> str:
-        """An owner whose kind or version is not served counts as existing, unless its deletion was seen."""
-        gone = self._gone.get(owner.uid)
-        return ABSENT if gone and _names_kind(owner, gone) else SOLID
 
     def _warn_of_owner_namespace(self, obj: InvolvedObject) -> None:
         """Emits a warning event if an owner exists, but in another namespace."""
@@ -350,16 +376,24 @@ class GarbageCollector:
             return None
         return owner_object if owner_object.metadata.uid == owner.uid else None
 
-    async def _orphan_dependents(self, kind: Kind[Any], obj: ObjectWithMetadata) -> None:
+    async def _orphan_dependents(self, kind: Kind[Any], obj: ObjectWithMetadata) -> float | None:
+        """A dependent that is not orphaned is deleted later, so a short failure of its kind must not hide it."""
+
         async def orphan(dependent_kind: Kind[Any], dependent: ObjectWithMetadata) -> None:
             patch = _remove_owners_patch(dependent, [obj.metadata.uid])
             await Victim.unchanged(dependent_kind, dependent).patch(self._client, patch)
 
-        assert obj.metadata.deletionTimestamp is not None
-        waited_s = self._context.clock.now_s() - obj.metadata.deletionTimestamp.timestamp()
-        cached, listed = await self._all_dependents(obj, may_skip=waited_s >= _ORPHAN_PATIENCE_S)
+        cached, listed, skipped = await self._all_dependents(obj)
         await write_concurrently([*cached, *listed], lambda entry: orphan(*entry))
+        failing_s = self._failing_kinds()
+        if any(failing_s.get(each, 0.0) < BROKEN_AFTER_S for each in skipped):
+            now_s = self._context.clock.monotonic_s()
+            if (since_s := self._skipping_since_s.get(obj.metadata.uid)) is None:
+                self._skipping_since_s.put(obj.metadata.uid, since_s := now_s)
+            if now_s - since_s < BROKEN_AFTER_S:
+                return _LOOK_AGAIN_S
         await Victim.unchanged(kind, obj).remove_finalizer(self._client, ORPHAN)
+        return None
 
     async def _delete_in_foreground(self, kind: Kind[Any], obj: ObjectWithMetadata) -> float | None:
         """Removes the finalizer `foregroundDeletion` of an owner once no dependent blocks it.
@@ -369,24 +403,44 @@ class GarbageCollector:
         uid = obj.metadata.uid
         if is_deletion_blocked(uid, self._by_owner_uid.get(uid, {}).values()):
             return None
-        cached, listed = await self._all_dependents(obj, may_skip=True)
+        cached, listed, skipped = await self._all_dependents(obj)
         living = [entry for entry in listed if entry[1].metadata.deletionTimestamp is None]
         await write_concurrently(living, lambda entry: self._collect_if_ownerless(*entry))
         if is_deletion_blocked(uid, (dependent for _, dependent in [*cached, *listed])):
-            return _LOOK_AGAIN_S if listed else None
+            return _LOOK_AGAIN_S if listed or skipped else None
         await Victim.unchanged(kind, obj).remove_finalizer(self._client, FOREGROUND)
         return None
 
-    async def _all_dependents(self, obj: ObjectWithMetadata, *, may_skip: bool) -> tuple[Dependents, Dependents]:
-        """Returns the dependents that exist now: those in the caches, and those of the kinds that it had to list."""
+    async def _all_dependents(self, obj: ObjectWithMetadata) -> tuple[Dependents, Dependents, list[Kind[Any]]]:
+        """Returns the dependents in the caches, those of the kinds that it had to list, and the kinds that failed."""
         lagging = await lagging_caches(self._informers, await self._client.current_revision(NAMESPACES))
         if self._aggregated is None:
             await self._discover_aggregated_kinds()
         uncached = [kind for name, kind in self._kinds.items() if name in lagging]
         uncached += (self._aggregated or {}).values()
-        listed, skipped = await list_dependents(self._client, uncached, obj.metadata, may_skip=may_skip)
+        listed, skipped = await list_dependents(self._client, uncached, obj.metadata, failing=self._failing_kinds())
         outdated = [kind for kind in uncached if kind not in skipped]
-        return [entry for entry in self._dependents_of(obj.metadata.uid) if entry[0] not in outdated], [*listed]
+        cached = [entry for entry in self._dependents_of(obj.metadata.uid) if entry[0] not in outdated]
+        for kind in skipped:
+            cached += [(kind, each) for each in self._polled.get(kind, ()) if obj.metadata.uid in _owner_uids(each)]
+        return cached, [*listed], skipped
+
+    def _failing_kinds(self) -> dict[Kind[Any], float]:
+        """Returns the kinds that their informer or APIService shows to be unavailable, and for how many seconds."""
+        failing_s = {}
+        for place, informer in self._informers.items():
+            if (refused_s := informer.refused_for_s) is not None:
+                failing_s[self._kinds[place]] = refused_s
+        for kind in (self._aggregated or {}).values():
+            api_service = self._api_services.get(f"{kind.version}.{kind.group}")
+            available = find_condition(api_service, "Available") if api_service else None
+            if available and available.status != "True":
+                since = available.lastTransitionTime
+                failing_s[kind] = self._context.clock.now_s() - since.timestamp() if since else 0.0
+        return failing_s
+
+    def _kind_of_key(self, key: str) -> Kind[Any]:
+        return self._kinds[key.partition("/")[0]]
 
     def _add_indexes(self, plural: str) -> None:
         store, prefix = self._informers[plural].store, f"{plural}/"
@@ -395,11 +449,11 @@ class GarbageCollector:
 
     def _dependents_of(self, uid: str) -> Dependents:
         """The cached objects that name this UID as an owner."""
-        return [(self._kinds[key.partition("/")[0]], obj) for key, obj in self._by_owner_uid.get(uid, {}).items()]
+        return [(self._kind_of_key(key), obj) for key, obj in self._by_owner_uid.get(uid, {}).items()]
 
     def _objects_with_uid(self, uid: str) -> list[tuple[Kind[Any], ObjectWithMetadata]]:
         """The cached objects with this UID, each with its kind."""
-        return [(self._kinds[key.partition("/")[0]], obj) for key, obj in self._by_own_uid.get(uid, {}).items()]
+        return [(self._kind_of_key(key), obj) for key, obj in self._by_own_uid.get(uid, {}).items()]
 
 
 def _can_change_ownership(type_: str, old: ObjectWithMetadata | None, new: ObjectWithMetadata) -> bool:
@@ -426,9 +480,22 @@ def _owner_api_group(owner: OwnerReference) -> str:
     return owner.apiVersion.rpartition("/")[0]
 
 
+def _names_of(kind: Kind[Any]) -> tuple[tuple[str, str], ...]:
+    """The group and the kind as a reference can name them. As upstream, the kind may be in lower case."""
+    return (kind.group, kind.name), (kind.group, kind.name.lower())
+
+
 def _names_kind(owner: OwnerReference, kind: Kind[Any]) -> bool:
-    """Whether a reference names a kind, also in lower case or by the group that had it in earlier releases."""
-    return owner.kind in (kind.name, kind.name.lower()) and _owner_api_group(owner) in (kind.group, "extensions")
+    return (_owner_api_group(owner), owner.kind) in _names_of(kind)
+
+
+def _was_served_as(
+    kind: Kind[Any], obj: ObjectWithMetadata, owner: OwnerReference, dependent: ObjectWithMetadata
+) -> bool:
+    """Whether a reference names an object, perhaps by a group or version of earlier releases."""
+    is_kind = owner.kind == kind.name and _owner_api_group(owner) in (kind.group, "extensions")
+    is_near = obj.metadata.namespace in (None, "", dependent.metadata.namespace)
+    return is_kind and is_near and obj.metadata.name == owner.name
 
 
 def _is_deleting_dependents(obj: ObjectWithMetadata) -> bool:

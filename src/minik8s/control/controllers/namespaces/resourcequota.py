@@ -7,9 +7,12 @@ includes every write up to the quota's own revision. So the controller waits for
 its patch fails if the quota has changed since; then it counts again.
 
 Custom resources and Events are not watched here: the controller lists those that a quota limits, and recounts them more
-often. A cluster has several Events for each pod, and hardly any quota limits them.
+often. A cluster has several Events for each pod, and hardly any quota limits them. So are the kinds whose informer is
+refused. As upstream, a kind that cannot be listed keeps its last usage, and the others are counted. A list that takes
+long is left to a second key of the quota, so that the first one stays free for the deletions of pods.
 """
 
+import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
@@ -20,22 +23,28 @@ from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
 from minik8s.api.compute_resources.resource_lists import Amounts
 from minik8s.api.core_v1 import EVENTS, PODS, RESOURCEQUOTAS, PersistentVolumeClaim, Pod, ResourceQuota, Service
 from minik8s.api.documents import FINAL_PHASES, Document
+from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectWithMetadata, key_of, split_key
 from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS, ResourceClaim
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
+from minik8s.client.in_flight import COUNTED_S
 from minik8s.client.informer import Informer, reach_all
 from minik8s.control.controllers.shared.builtin_kinds import KINDS
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.custom_kinds import DEFINITIONS, kind_of
 from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
+from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.cluster_timers import RoutineDelay
+
+log = get_logger(__name__)
 
 _encode = msgspec.json.Encoder().encode
 
 _RESYNC_S = 300.0  # as upstream
-_CUSTOM_RESYNC_S = 15.0  # of quotas that limit custom kinds
+_CUSTOM_RESYNC_S = 15.0  # of quotas that limit kinds which are listed
+_PATIENT = "patient:"  # begins the second key of a quota
 
 
 def calculate_usage(
@@ -141,6 +150,7 @@ class ResourceQuotaController:
     """
 
     name = "resourcequota"
+    sync_timeout_s = 30.0  # Each count waits for the caches that it needs.
 
     def __init__(self, context: Context, kinds: Sequence[Kind[Any]] = KINDS) -> None:
         self._context = context
@@ -148,6 +158,7 @@ class ResourceQuotaController:
         self._quotas.add_index("namespace", _namespace_index_keys)
         self._classes = context.informer(DEVICECLASSES)
         self._pacing = ReconcilePacing(context.clock, pause_per_object_s=100e-6)
+        self._with_slow_lists: set[str] = set()  # keys
         self._definitions = context.informer(DEFINITIONS)
         self._kinds = [kind for kind in kinds if kind.namespaced and kind is not EVENTS]
         self._informers: dict[str, Informer[Any]] = {kind.plural: context.informer(kind) for kind in self._kinds}
@@ -155,7 +166,7 @@ class ResourceQuotaController:
             informer.add_index("namespace", _namespace_index_keys)
 
     def watches(self) -> Iterable[Watch]:
-        own = Watch(RESOURCEQUOTAS, lambda quota: [key_of(quota)])
+        own = Watch(RESOURCEQUOTAS, self._keys_of_quota)
         other_kinds = [kind for kind in self._kinds if kind is not RESOURCEQUOTAS]
         classes = Watch(
             DEVICECLASSES,
@@ -164,29 +175,50 @@ class ResourceQuotaController:
         return [own, classes, *(Watch(kind, self._quota_key_function(kind), _can_free_quota) for kind in other_kinds)]
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
-        namespace, name = split_key(key)
+        if key.startswith(_PATIENT):
+            key = key.removeprefix(_PATIENT)
+            if key in self._with_slow_lists:
+                await self._recount(key, writes, list_timeout_s=None)
+                self._with_slow_lists.discard(key)
+            quota = self._quotas.get(key)
+            return RoutineDelay(_CUSTOM_RESYNC_S) if quota and _may_have_slow_lists(quota) else None
         if self._quotas.get(key) is None:
             self._pacing.forget(key)
+            self._with_slow_lists.discard(key)
             return None
         if left_s := self._pacing.pause_left_s(key):
             return left_s
+        return await self._recount(key, writes, list_timeout_s=COUNTED_S)
+
+    async def _recount(self, key: str, writes: Writes, *, list_timeout_s: float | None) -> float:
+        namespace, name = split_key(key)
         live = await self._context.client.get(RESOURCEQUOTAS, name, namespace=namespace)
         document = msgspec.to_builtins(live)
         concerned = [kind for kind in self._kinds if _quota_limits_kind(live, kind)]
+        cached = [kind for kind in concerned if self._informers[kind.plural].refused_for_s is None]
         revision = int(live.metadata.resourceVersion or 0)
-        await reach_all([self._informers[kind.plural] for kind in concerned], revision)
+        await reach_all([self._informers[kind.plural] for kind in cached], revision)
+        if RESOURCECLAIMS in concerned and not self._classes.synced.is_set():
+            await self._classes.reach(0)
+        async with asyncio.TaskGroup() as tasks:
+            refused = [kind for kind in concerned if kind not in cached]
+            lists = [(kind, tasks.create_task(self._list(key, kind, None))) for kind in refused]
+            for kind in self._unwatched_kinds(live):
+                lists.append((kind, tasks.create_task(self._list(key, kind, list_timeout_s))))
         objects: list[tuple[Kind[Any], Sequence[Any]]] = [
-            (kind, self._informers[kind.plural].by_index("namespace", namespace)) for kind in concerned
+            (kind, self._informers[kind.plural].by_index("namespace", namespace)) for kind in cached
         ]
+        objects += [(kind, items) for kind, task in lists if (items := task.result()) is not None]
         hard = document["spec"].get("hard") or {}
-        custom = await self._list_custom_objects(hard, namespace)
-        if _quota_limits_kind(live, EVENTS):
-            custom.append((EVENTS, (await self._context.client.list(EVENTS, namespace=namespace)).items))
-        objects += custom
         names = device_quota.extended_resource_names(map(msgspec.to_builtins, self._classes.items.values()))
         used = calculate_usage(document, objects, now_s=self._context.clock.now_s(), resource_names=names)
         status = document.get("status") or {}
         before = {field: status.get(field) or {} for field in ("hard", "used")}
+        uncounted = [kind for kind, task in lists if task.result() is None]
+        for kind in uncounted:
+            # Admission refuses new objects of a kind whose usage has never been counted.
+            unknown = [each for each in hard if quota_usage.limit_applies_to_kind(kind.plural, kind.group, each)]
+            used = {each: amount for each, amount in used.items() if each not in unknown or each in before["used"]}
         after = {"hard": hard, "used": used}
         if before != after:
             patch = {
@@ -196,17 +228,33 @@ class ResourceQuotaController:
             }
             await writes.patch(RESOURCEQUOTAS, name, patch, namespace=namespace, subresource="status")
         self._pacing.start_pause(key, sum(len(items) for _, items in objects))
-        return RoutineDelay(_CUSTOM_RESYNC_S if custom else _RESYNC_S)
+        return RoutineDelay(_CUSTOM_RESYNC_S if lists else _RESYNC_S)
 
-    async def _list_custom_objects(self, hard: Amounts, namespace: str) -> list[tuple[Kind[Any], Sequence[Any]]]:
-        """Lists from the server the custom resources that a quota limits."""
-        objects: list[tuple[Kind[Any], Sequence[Any]]] = []
-        for name in hard:
+    def _unwatched_kinds(self, quota: ResourceQuota) -> list[Kind[Any]]:
+        """Returns the kinds without an informer that a quota limits: Events and custom resources."""
+        kinds: list[Kind[Any]] = [EVENTS] if _quota_limits_kind(quota, EVENTS) else []
+        for name in quota.spec.hard or {}:
             definition = self._definitions.get(name.removeprefix("count/"))
             kind = kind_of(definition) if definition is not None else None
             if kind is not None and kind.namespaced:
-                objects.append((kind, (await self._context.client.list(kind, namespace=namespace)).items))
-        return objects
+                kinds.append(kind)
+        return kinds
+
+    async def _list(self, key: str, kind: Kind[Any], timeout_s: float | None) -> Sequence[Any] | None:
+        """Lists the objects of a kind in the namespace of a quota; None if that fails."""
+        try:
+            async with asyncio.timeout(timeout_s):
+                return (await self._context.client.list(kind, namespace=split_key(key)[0])).items
+        except TimeoutError:
+            self._with_slow_lists.add(key)
+        except StatusError as error:
+            log.info("cannot count a kind for a quota", quota=key, kind=kind.name, error=error.message)
+        return None
+
+    def _keys_of_quota(self, quota: ResourceQuota) -> Iterable[str]:
+        yield key_of(quota)
+        if _may_have_slow_lists(quota):
+            yield _PATIENT + key_of(quota)
 
     def _quota_key_function(self, kind: Kind[Any]) -> Callable[[ObjectWithMetadata], Iterable[str]]:
         def keys(obj: ObjectWithMetadata) -> Iterable[str]:
@@ -214,6 +262,11 @@ class ResourceQuotaController:
             return [key_of(quota) for quota in quotas if _quota_limits_kind(quota, kind)]
 
         return keys
+
+
+def _may_have_slow_lists(quota: ResourceQuota) -> bool:
+    """Whether a quota limits Events, or a kind of a group that may be a custom one."""
+    return any(name == "count/events" or (name.startswith("count/") and "." in name) for name in quota.spec.hard or {})
 
 
 def _namespace_index_keys(obj: ObjectWithMetadata) -> Iterable[str]:

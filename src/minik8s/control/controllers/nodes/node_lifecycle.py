@@ -33,6 +33,7 @@ from minik8s.control.controllers.nodes.node_health import (
     ready_status,
     unknown_conditions,
 )
+from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import clock_offset_s, timestamp
@@ -69,9 +70,13 @@ class NodeLifecycleController:
         return (Watch(COMPACT_NODES, self._keys_of_node), Watch(COMPACT_PODS, self._keys_of_pod))
 
     def on_elected(self) -> None:
+        """Starts the countdowns of tolerations again, too."""
+        self.on_resumed()
+        self._evictions.forget_all()
+
+    def on_resumed(self) -> None:
         """Gives every node a full grace period: what has ended the last term may have stopped the heartbeats, too."""
         self._pulses.clear()
-        self._evictions.forget_all()
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         node = self._nodes.get(key)
@@ -110,11 +115,15 @@ class NodeLifecycleController:
         pods: list[Pod] = []
         if _is_unhealthy(node) or self._evictions.has_countdowns(key):
             pods += self._pods.by_index("node", key)
+
+        async def mark_not_ready(place: int) -> None:
+            pods[place] = await self._mark_not_ready(pods[place], writes)
+
         evict_in_s = None
         with defer_write_errors() as attempt:
-            for place, pod in enumerate(pods if ready_status(node) == "Unknown" else ()):
-                with attempt():
-                    pods[place] = await self._mark_not_ready(pod, writes)
+            with attempt():
+                ready = [place for place, pod in enumerate(pods) if is_ready(pod)]
+                await write_concurrently(ready if ready_status(node) == "Unknown" else (), mark_not_ready)
             with attempt():
                 evict_in_s = await self._evictions.evict_due_pods(node, pods, writes)
         # Check again when the grace period ends. The return of a silent node is a change of the Node.
@@ -190,8 +199,6 @@ class NodeLifecycleController:
 
     async def _mark_not_ready(self, pod: Pod, writes: Writes) -> Pod:
         """Marks a pod of a lost node as not ready, so that Services skip it. Returns the pod as it is afterwards."""
-        if not is_ready(pod):
-            return pod
         condition = {"type": "Ready", "status": "False", "lastTransitionTime": timestamp(self._context.clock)}
         patch = {"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [condition]}}
         where = {"namespace": pod.metadata.namespace, "patch_type": STRATEGIC_MERGE_PATCH, "subresource": "status"}

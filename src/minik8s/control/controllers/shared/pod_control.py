@@ -153,7 +153,8 @@ class PodControl:
         For owners whose pods are not interchangeable: if they chose another pod instead, two could be missing at once.
         After a change of the spec, the request is not repeated. The deletion of other pods then waits for a while.
         """
-        key, pods = key_of(owner), list(pods)
+        key = key_of(owner)
+        pods = list(pods)
         pending_deletions = self.pending_deletions(key, pods)
         if set(self._condemned.get(key, {}).values()) - {owner.metadata.generation}:
             self._revoked[key] = set(self._condemned.pop(key)), self._context.clock.monotonic_s() + TIMEOUT_S
