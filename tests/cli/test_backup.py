@@ -4,6 +4,7 @@ from pathlib import Path
 
 import click
 import pytest
+from click.testing import CliRunner
 
 from minik8s.cli.backup import command
 from minik8s.cluster.directory.requested_settings import resolve_settings
@@ -30,3 +31,15 @@ def test_backup_command_errors_state_the_cause_or_remedy(tmp_path: Path) -> None
     (tmp_path / "key").unlink()
     assert refusal(file, "--check") == "this is not a backup of a cluster, or its start is damaged"
     assert sorted(path.name for path in tmp_path.iterdir() if path.is_file() and path.name[0] != ".") == ["a.backup"]
+
+
+def test_regular_backups_stay_with_the_cluster_of_the_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def create_default_or_end(duration_s: float) -> None:
+        if (tmp_path / "default").exists():
+            raise KeyboardInterrupt
+        resolve_settings(tmp_path / "default", wanted("default"))
+
+    resolve_settings(tmp_path / "a", wanted())
+    monkeypatch.setattr("time.sleep", create_default_or_end)
+    done = CliRunner().invoke(command, [str(tmp_path), "--data-dir", str(tmp_path), "--every", "1h"])
+    assert done.output.count("cluster a is not running") == 2

@@ -1,6 +1,7 @@
 """`minik8s down --delete` gets rid of a cluster whatever has happened to the files around it."""
 
 import os
+import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
@@ -11,10 +12,11 @@ import pytest
 from click.testing import CliRunner, Result
 
 from minik8s.cli import down
+from minik8s.cli.main import main
 from minik8s.cluster.directory.latest_start import record_latest_start
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.processes.process_identity import find_process
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, read_state
 from tests.cluster.factories import wanted
 
 
@@ -97,3 +99,20 @@ def running(directory: Path) -> Iterator[None]:
         state = SupervisorState(supervisor=find_process(process.pid), tasks=[])
         (directory / STATE_FILE).write_bytes(msgspec.json.encode(state))
         yield
+
+
+def test_deletion_after_a_refused_start_takes_no_other_cluster(home: Path) -> None:
+    record_latest_start(home / "a")
+    with running(home / "a"):
+        for line in (["up", "--nodes", "-1"], ["down", "--delete"], ["leave"]):
+            assert CliRunner().invoke(main, [*line, "--data-dir", str(home)]).exit_code == 1
+    assert (home / "a/cluster.json").exists()
+
+
+def test_deletion_of_a_copied_directory_leaves_the_original_cluster_running(home: Path) -> None:
+    (home / "config").write_text("current-context: minik8s-a")
+    with running(home / "a"):
+        shutil.copytree(home / "a", home / "copy")
+        assert delete(home, "copy").exit_code == 0
+        assert read_state(home / "a").supervisor.is_alive()
+    assert "minik8s-a" in (home / "config").read_text()

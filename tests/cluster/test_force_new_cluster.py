@@ -34,6 +34,15 @@ def test_force_new_cluster_seeds_renamed_store_members_from_the_surviving_member
     assert not (tmp_path / "a/store-1").exists()
 
 
+def test_data_of_a_damaged_member_is_kept(tmp_path: Path) -> None:
+    resolve_settings(tmp_path / "a", wanted(stores=2))
+    restore_member_data.write_member_data(StoreStateMachine(), tmp_path / "a/store-1")
+    (tmp_path / "a/store-0/wal").mkdir(parents=True)
+    (tmp_path / "a/store-0/wal/1.wal").write_text("damaged")
+    force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_stopped_members)
+    assert (tmp_path / "a/store-0.replaced/wal/1.wal").read_text() == "damaged"
+
+
 def test_missing_member_data_cannot_start_a_new_cluster(tmp_path: Path) -> None:
     with pytest.raises(ClusterError, match="cluster a is not on this machine"):
         force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_stopped_members)

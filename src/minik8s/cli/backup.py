@@ -19,7 +19,6 @@ from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.time.clock import SystemClock
 
-_LAST_S = 253402300799.0  # the end of the year 9999
 BACKUP_ERRORS = (ArchiveError, StoreCallError, ClusterError, VolumesError)
 
 
@@ -138,10 +137,9 @@ def command(
             claims = bound_claims.join_claim_names(summary.foreign_claims)
             click.echo(f"warning: the data of these claims is not in {directory}, and not included: {claims}", err=True)
         if keep:
-            # After the clock was set back, the new backup does not have the last name.
-            earlier = [path.name for path in file.iterdir() if path != target]
-            newest = backup.backup_file_name(cluster.name, _LAST_S)
-            for old in backup.backups_to_delete([*earlier, newest], cluster.name, keep):
+            for old in backup.backups_to_delete(
+                (path.name for path in file.iterdir()), cluster.name, keep, target.name
+            ):
                 (file / old).unlink(missing_ok=True)
 
     while every_s is not None:

@@ -21,7 +21,7 @@ from minik8s.cluster.directory import certificate_renewal, deletion, node_record
 from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.cluster import RECORD, ClusterError, default_data_directory
 from minik8s.cluster.directory.cluster_lock import lock_cluster
-from minik8s.cluster.directory.latest_start import forget_latest_start, record_latest_start
+from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.machines.control_plane_bundle import BundleError
 from minik8s.cluster.machines.token_discovery import DiscoveryError, JoinCredentials, enroll_node
@@ -176,7 +176,7 @@ def command(
         if error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts()):
             raise StartupError(f"this machine cannot join as a node: {error}")
         directory = (data_dir or default_data_directory()).absolute() / name
-        forget_latest_start(directory.parent)
+        forget_other_start(directory)
         if extra_config:
             saved = joined.extra_config if (joined := node_record.load(directory)) else {}
             extra_config = resolve_extra_config(extra_config, directory, saved)

@@ -12,7 +12,7 @@ from minik8s.cluster.backups import restore_notes
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
 from minik8s.cluster.directory.cluster import check_name_and_size, default_data_directory
 from minik8s.cluster.directory.cluster_lock import lock_cluster
-from minik8s.cluster.directory.latest_start import forget_latest_start, record_latest_start
+from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
@@ -106,7 +106,7 @@ def command(
 
     with exit_with_message_on_error(*BACKUP_ERRORS, StartupError, KubeconfigError):
         directory = (data_dir or default_data_directory()).absolute() / name
-        forget_latest_start(directory.parent)
+        forget_other_start(directory)
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
         options = RestoreOptions(
             advertise_address=advertise_address,

@@ -24,7 +24,7 @@ from minik8s.cluster.directory.cluster import (
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.deletion import delete_files
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
-from minik8s.cluster.directory.latest_start import forget_latest_start, record_latest_start
+from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
 from minik8s.cluster.faults.clock_skip import record_inherited_time
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import is_running
@@ -155,7 +155,7 @@ def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconf
     progress = StartupProgress()
     with exit_with_message_on_error(*_ERRORS):
         directory = (data_dir or default_data_directory()).absolute() / name
-        forget_latest_start(directory.parent)
+        forget_other_start(directory)
         source, saved = _load_snapshot(snapshot_name, data_dir)
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
         with lock_data_directory(source.parent):

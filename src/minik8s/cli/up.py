@@ -18,7 +18,7 @@ from minik8s.cli.options.option_types import SIZE, RenamedOption, exit_with_mess
 from minik8s.cli.options.source_limits import parse_source_limits, source_limit
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore, default_data_directory, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
-from minik8s.cluster.directory.latest_start import forget_latest_start, record_latest_start
+from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
 from minik8s.cluster.directory.requested_settings import (
     ENGINES,
     IP_FAMILIES,
@@ -335,8 +335,7 @@ def command(
         ExitStack() as lock,
     ):
         directory = (data_dir or default_data_directory()).absolute() / name
-        if not is_running(directory):  # If this start fails, a `down --delete` after it must not take another cluster.
-            forget_latest_start(directory.parent)
+        forget_other_start(directory)
         existing = load_cluster(directory)
         if extra_config:
             is_simulated = bool(dump or source_context) or (existing.engine if existing else engine) == "fake"
@@ -382,10 +381,21 @@ def command(
                 launch.install_gateway_api(wait_s)
         except KeyboardInterrupt as error:
             raise click.ClickException("interrupted: the cluster was stopped, and its data remains") from error
+        except StartupError as error:
+            raise StartupError(f"{error}{_saved_flags_note(directory)}") from error
         _install_operator(installation, directory, progress)
         lock.close()
         if foreground:
             launch.run_in_foreground(supervisor)
+
+
+def _saved_flags_note(directory: Path) -> str:
+    """Says where the flags of components come from, as the error of a component can name one."""
+    cluster = load_cluster(directory)
+    if not (cluster and cluster.extra_config):
+        return ""
+    flags = ", ".join(cluster.extra_config)
+    return f"\nThe cluster has these settings from --extra-config: {flags}. --extra-config '' removes them."
 
 
 def _install_operator(installation: "InstallationPlan | None", directory: Path, progress: StartupProgress) -> None:

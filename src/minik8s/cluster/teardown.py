@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.cluster import RECORD, Cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import unmount_custom_root_volumes
 from minik8s.cluster.processes.component_locks import lock_data_directory
@@ -57,6 +57,9 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
         return killed
 
     def _remove_context(self, file: Path, state: str) -> None:
+        original = self.directory.with_name(self.cluster.name)
+        if original != self.directory and (original / RECORD).exists():
+            return  # The directory is a copy that was never started, so the context is that of the original.
         try:
             kubeconfig.remove_entries(file, self.cluster.context)
         except kubeconfig.KubeconfigError as error:

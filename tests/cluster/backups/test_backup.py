@@ -211,3 +211,9 @@ def test_ipv6_cluster_cannot_be_restored_with_an_advertise_address():
     old = Cluster(name="a", stores=1, apiservers=1, nodes=1, network=44, ports={}, engine="oci", has_ipv6=True)
     with pytest.raises(ClusterError, match="cannot be used with --advertise-address"):
         restored_cluster_record(old, "b", RestoreOptions(advertise_address="192.0.2.7"))
+
+
+def test_backups_from_before_the_clock_was_set_back_are_deleted_first():
+    names = [backup.backup_file_name("a", now_s) for now_s in (5000, 6000, 100, 200)]
+    assert backup.backups_to_delete(names, "a", 3, newest=names[-1]) == names[:1]
+    assert backup.backups_to_delete(names, "a", 1, newest=names[-1]) == names[:3]

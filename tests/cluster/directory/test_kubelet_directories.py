@@ -55,6 +55,17 @@ def test_cluster_deletion_keeps_preexisting_files_in_the_kubelet_root_dir(tmp_pa
     assert not root.exists()
 
 
+def test_cluster_deletion_keeps_directories_with_the_names_of_a_kubelet_that_had_content(tmp_path: Path) -> None:
+    root, cluster = tmp_path / "project", tmp_path / "a"
+    (root / "images").mkdir(parents=True)
+    (root / "images/photo.jpg").touch()
+    resolve_settings(cluster, wanted(nodes=1, extra_config={"kubelet.root-dir": str(root)}))
+    claim_custom_root_directory(cluster)
+    (root / "plugins/driver").mkdir(parents=True)
+    deletion.delete(cluster)
+    assert sorted(root.rglob("*")) == [root / "images", root / "images/photo.jpg"]
+
+
 def test_cluster_deletion_keeps_pod_directories_of_another_kubelet(tmp_path: Path) -> None:
     pod = tmp_path / "kubelet/pods/uid"
     pod.mkdir(parents=True)

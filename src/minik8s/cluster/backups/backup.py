@@ -128,10 +128,13 @@ def backup_file_name(cluster: str, now_s: float) -> str:
     return f"{cluster}-{datetime.fromtimestamp(now_s, UTC):%Y%m%dT%H%M%SZ}{SUFFIX}"
 
 
-def backups_to_delete(names: Iterable[str], cluster: str, keep: int) -> list[str]:
-    """Return the names of backups to delete, so that the newest `keep` remain. Ignores other files."""
+def backups_to_delete(names: Iterable[str], cluster: str, keep: int, newest: str = "") -> list[str]:
+    """Return the names of backups to delete, so that the newest `keep` remain. Ignores other files.
+
+    Names that sort after `newest` are from before the clock was set back, and count as the oldest.
+    """
     pattern = re.compile(re.escape(cluster) + r"-\d{8}T\d{6}Z" + re.escape(SUFFIX))
-    return sorted(name for name in names if pattern.fullmatch(name))[:-keep]
+    return sorted(filter(pattern.fullmatch, names), key=lambda name: (name <= newest, name))[:-keep]
 
 
 def _compare_with_claims(summary: BackupSummary, claims: set[BoundClaim]) -> BackupSummary:

@@ -12,9 +12,15 @@ def record_latest_start(directory: Path) -> None:
         (directory.parent / _FILE).write_text(f"{directory.name}\n")
 
 
+def forget_other_start(directory: Path) -> None:
+    """Call this before a start. If that fails, a deletion that follows it must not take another cluster."""
+    if latest_started_name(directory.parent) != directory.name:
+        forget_latest_start(directory.parent)
+
+
 def forget_latest_start(data_directory: Path, name: str | None = None) -> None:
     """Forget the cluster that was started last; with a `name`, only if it is that one."""
-    if name in (None, latest_started_name(data_directory)):
+    if (latest := latest_started_name(data_directory)) and name in (None, latest):
         with suppress(OSError):
             (data_directory / _FILE).unlink()
 

@@ -96,12 +96,24 @@ class SupervisorState(msgspec.Struct, frozen=True, kw_only=True):
 def read_state(directory: Path) -> SupervisorState | None:
     """Read the state of the cluster in a directory. Returns None if there is none or it cannot be read."""
     state, successor = _read_state_file(directory / STATE_FILE), _read_state_file(directory / SUCCESSOR_FILE)
+    if state and _is_copied(state, directory):
+        return None
     if state is None or successor is None or not successor.supervisor.is_alive():
         return state
     taken = {task.name: task for task in successor.tasks}
     tasks = [taken.pop(task.name, task) for task in state.tasks] + list(taken.values())
     names = [task.name for task in successor.tasks]
     return msgspec.structs.replace(state, tasks=tasks, successor=successor.supervisor, taken=names)
+
+
+def _is_copied(state: SupervisorState, directory: Path) -> bool:
+    """Whether the state was copied from the directory of another cluster, in which its supervisor still works."""
+    place = Path(f"/proc/{state.supervisor.pid}/cwd")
+    try:
+        original = None if place.samefile(directory) else _read_state_file(place / STATE_FILE)
+    except OSError:
+        return False
+    return original is not None and original.supervisor == state.supervisor
 
 
 def _read_state_file(file: Path) -> SupervisorState | None:
