@@ -29,8 +29,8 @@ class MemoryDriver:
         self.size_bytes = 0  # of new volumes; 0: as requested
         self.destroyed = []  # the requests that have deleted or detached something
 
-    def controllers(self):
-        config = Config(CsiDriverInfo(DRIVER, self, _ABILITIES), leader_elect=False)
+    def controllers(self, *abilities):
+        config = Config(CsiDriverInfo(DRIVER, self, (*_ABILITIES, *abilities)), leader_elect=False)
         return steered_component(
             lambda client: make_manager(config, client, clock=LoopClock(), rng=random.Random(1), identity="test")
         )

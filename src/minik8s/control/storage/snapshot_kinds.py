@@ -24,12 +24,20 @@ class SnapshotSpec(msgspec.Struct):
     volumeSnapshotClassName: str = ""
 
 
+class SnapshotFailure(msgspec.Struct):
+    """The last error of a VolumeSnapshot or VolumeSnapshotContent."""
+
+    message: str = ""
+    time: str = ""
+
+
 class SnapshotStatus(msgspec.Struct):
     """The status of a VolumeSnapshot: its content, and whether it is ready."""
 
     boundVolumeSnapshotContentName: str = ""
     readyToUse: bool = False
     restoreSize: str = "0"
+    error: SnapshotFailure | None = None
 
 
 class VolumeSnapshot(msgspec.Struct):
@@ -75,6 +83,7 @@ class ContentStatus(msgspec.Struct):
     readyToUse: bool = False
     restoreSize: int = 0
     creationTime: int = 0  # in nanoseconds
+    error: SnapshotFailure | None = None
 
 
 class VolumeSnapshotContent(msgspec.Struct):
@@ -83,6 +92,8 @@ class VolumeSnapshotContent(msgspec.Struct):
     metadata: StoredMeta
     spec: ContentSpec
     status: ContentStatus | None = None
+    apiVersion: str = f"{GROUP}/v1"
+    kind: str = "VolumeSnapshotContent"
 
 
 class VolumeSnapshotClass(msgspec.Struct):

@@ -10,9 +10,11 @@ its snapshot is ready.
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+import msgspec
+
 from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PersistentVolume, PersistentVolumeClaim
-from minik8s.api.errors import internal
+from minik8s.api.errors import StatusError, internal
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectWithMetadata, key_of
 from minik8s.api.syntax import quantity
@@ -31,6 +33,8 @@ from minik8s.control.storage.snapshot_kinds import (
     VOLUMESNAPSHOTCLASSES,
     VOLUMESNAPSHOTCONTENTS,
     VOLUMESNAPSHOTS,
+    ContentStatus,
+    SnapshotStatus,
     VolumeSnapshot,
     VolumeSnapshotClass,
     VolumeSnapshotContent,
@@ -46,6 +50,7 @@ CONTENT_FINALIZER = "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-
 _SECRET = "snapshot.storage.kubernetes.io/deletion-secret-"  # noqa: S105  (an annotation, which also has the Secret for creation)
 _DEFAULT = "snapshot.storage.kubernetes.io/is-default-class"
 _LOOK_AGAIN_S = 2.0  # interval between checks whether the driver has finished a snapshot
+_ERROR_KEPT_S = 30.0  # before another error replaces the one in a status
 _DEFINITIONS = metadata_kind(CUSTOMRESOURCEDEFINITIONS)
 _NAMES = {f"{kind.plural}.{kind.group}" for kind in KINDS}
 _BY_SOURCE = "being taken of"
@@ -228,50 +233,99 @@ class Snapshotter:
         }
 
     async def _update_snapshot(self, snapshot: VolumeSnapshot, content: VolumeSnapshotContent, writes: Writes) -> None:
-        content_status, snapshot_status = content.status, snapshot.status
-        if (
-            content_status is None
-            or not content_status.snapshotHandle
-            or (snapshot_status and snapshot_status.readyToUse == content_status.readyToUse)
-        ):
-            return
-        status = {
+        content_status = content.status or ContentStatus()
+        old = snapshot.status or SnapshotStatus()
+        failure = content_status.error
+        status: dict[str, Any] = {
             "boundVolumeSnapshotContentName": content.metadata.name,
             "readyToUse": content_status.readyToUse,
-            "restoreSize": quantity.format_quantity(content_status.restoreSize, "binary"),
-            "creationTime": rfc3339(content_status.creationTime / 1e9),
+            "error": msgspec.structs.asdict(failure) if failure else None,
         }
+        if content_status.restoreSize or content_status.readyToUse:
+            status["restoreSize"] = quantity.format_quantity(content_status.restoreSize, "binary")
+        if content_status.creationTime:
+            status["creationTime"] = rfc3339(content_status.creationTime / 1e9)
+        is_current = (old.readyToUse, old.error) == (content_status.readyToUse, failure)
+        if not (content_status.snapshotHandle or failure) or (old.boundVolumeSnapshotContentName and is_current):
+            return
         await _patch_object(writes, VOLUMESNAPSHOTS, snapshot, {"status": status}, subresource="status")
         if content_status.readyToUse:
             message = f"Snapshot {key_of(snapshot)} is ready to use."
             self._events.event(snapshot, NORMAL, "SnapshotReady", message, component=self.name)
+        elif failure:
+            self._emit_warning(snapshot, _failure_reason(content), failure.message)
 
     async def _sync_content(self, content: VolumeSnapshotContent, writes: Writes) -> float | None:
         """Has the driver create or delete the snapshot of a content. Raises StatusError."""
-        finalizers, status = content.metadata.finalizers or (), content.status
-        try:
-            if content.metadata.deletionTimestamp is not None:
-                if CONTENT_FINALIZER in finalizers and not await self._has_snapshot(content):
+        if content.metadata.deletionTimestamp is not None:
+            if CONTENT_FINALIZER in (content.metadata.finalizers or ()) and not await self._has_snapshot(content):
+                try:
                     await self._finalize_content(content, writes)
-                return None
-            if await _add_finalizer(VOLUMESNAPSHOTCONTENTS, content, CONTENT_FINALIZER, writes):
-                return None
-            if status and status.readyToUse:
-                return None
-            if handle := content.spec.source.snapshotHandle:  # An existing snapshot, which the driver need not create.
-                snapshot = csi.Snapshot(snapshot_id=handle, ready_to_use=True)
+                except CsiConnectionError as error:
+                    self._emit_warning(content, "SnapshotDeleteError", f"Failed to delete snapshot: {error}")
+                    raise internal(str(error)) from error
+            return None
+        if await _add_finalizer(VOLUMESNAPSHOTCONTENTS, content, CONTENT_FINALIZER, writes):
+            return None
+        if content.status and content.status.readyToUse:
+            return None
+        try:
+            if content.spec.source.snapshotHandle:
+                snapshot = await self._find_snapshot(content)
             else:
                 snapshot = (await self._driver.call(await self._create_snapshot_request(content))).snapshot
-        except CsiConnectionError as error:
+        except (CsiConnectionError, StatusError) as error:
+            await self._report_failure(content, error, writes)
             raise internal(str(error)) from error
+        created_at_ns = snapshot.creation_time.seconds * 10**9 + snapshot.creation_time.nanos
         new_status = {
             "snapshotHandle": snapshot.snapshot_id,
             "readyToUse": snapshot.ready_to_use,
             "restoreSize": snapshot.size_bytes,
-            "creationTime": snapshot.creation_time.seconds * 10**9 + snapshot.creation_time.nanos,
+            "creationTime": created_at_ns or int(self._context.clock.now_s()) * 10**9,
+            "error": None,
         }
         await _patch_object(writes, VOLUMESNAPSHOTCONTENTS, content, {"status": new_status}, subresource="status")
         return None if snapshot.ready_to_use else _LOOK_AGAIN_S
+
+    async def _find_snapshot(self, content: VolumeSnapshotContent) -> csi.Snapshot:
+        """Returns the existing snapshot that a content names. Raises CsiConnectionError, StatusError.
+
+        As upstream, it counts as ready if the driver cannot list snapshots.
+        """
+        handle = content.spec.source.snapshotHandle
+        if Can.LIST_SNAPSHOTS not in self._driver.abilities:
+            return csi.Snapshot(snapshot_id=handle, ready_to_use=True)
+        snapshot_class = self._classes.get(content.spec.volumeSnapshotClassName) if self._classes else None
+        reference = content.spec.volumeSnapshotRef
+        spaces = {"volumesnapshotcontent.name": content.metadata.name, "volumesnapshot.namespace": reference.namespace}
+        try:
+            secret = storage_class_parameters.secret_reference(
+                snapshot_class.parameters if snapshot_class else {},
+                "snapshotter-list-secret",
+                spaces,
+                {"volumesnapshot.name": reference.name},
+            )
+        except storage_class_parameters.ParameterError as error:
+            raise internal(str(error)) from error
+        request = csi.ListSnapshotsRequest(snapshot_id=handle, secrets=await read_secret(self._client, secret))
+        for entry in (await self._driver.call(request)).entries:
+            if entry.snapshot.snapshot_id == handle:
+                snapshot: csi.Snapshot = entry.snapshot
+                return snapshot
+        raise CsiConnectionError("NOT_FOUND", f"can not find snapshot for snapshotID {handle}")
+
+    async def _report_failure(self, content: VolumeSnapshotContent, error: Exception, writes: Writes) -> None:
+        """Writes an error to the status of a content, from where it reaches the snapshot."""
+        what = "check and update snapshot content" if content.spec.source.snapshotHandle else "create snapshot"
+        message = f"Failed to {what}: {error}"
+        self._emit_warning(content, _failure_reason(content), message)
+        # Each write wakes this controller at once, so a message that changes each time is not written each time.
+        old = content.status.error if content.status else None
+        now_s = self._context.clock.now_s()
+        if old is None or (old.message != message and old.time < rfc3339(now_s - _ERROR_KEPT_S)):
+            status = {"readyToUse": False, "error": {"message": message, "time": rfc3339(now_s)}}
+            await _patch_object(writes, VOLUMESNAPSHOTCONTENTS, content, {"status": status}, subresource="status")
 
     async def _finalize_content(self, cached: VolumeSnapshotContent, writes: Writes) -> None:
         """Deletes a snapshot if its policy says so, and lets the content go. Raises CsiConnectionError."""
@@ -301,7 +355,7 @@ class Snapshotter:
         try:  # A snapshot may exist whose ID was never recorded. Repeating the request returns the same snapshot.
             return str((await self._driver.call(await self._create_snapshot_request(content))).snapshot.snapshot_id)
         except CsiConnectionError as error:
-            if not error.is_final:
+            if not error.is_final and error.code != "RESOURCE_EXHAUSTED":  # Without room, the driver has made none.
                 raise
             return ""
 
@@ -336,12 +390,16 @@ class Snapshotter:
             None,
         )
 
-    def _emit_warning(self, snapshot: VolumeSnapshot, reason: str, message: str) -> None:
+    def _emit_warning(self, snapshot: VolumeSnapshot | VolumeSnapshotContent, reason: str, message: str) -> None:
         self._events.event(snapshot, WARNING, reason, message, component=self.name)
 
     def _belongs_to_driver(self, volume: PersistentVolume) -> bool:
         source = volume.spec.csi if volume.spec else None
         return source is not None and source.driver == self._driver.name
+
+
+def _failure_reason(content: VolumeSnapshotContent) -> str:
+    return "SnapshotContentCheckandUpdateFailed" if content.spec.source.snapshotHandle else "SnapshotCreationFailed"
 
 
 def _is_restoring_from(claim: PersistentVolumeClaim, snapshot: VolumeSnapshot) -> bool:
