@@ -18,18 +18,27 @@ from minik8s.kit.linux.system_calls import call_libc
 RECOVERED = "recovered"
 """The directory in the kubelet's root that has the files which were found below mount points."""
 
+_LINKS_MAX = 40
 _OPEN_TREE = 428  # the number of the system call
 _OPEN_TREE_CLONE = 1
 _AT_FDCWD = -100
 
 
 def is_mount_point(path: Path) -> bool:
-    """Returns whether a mount begins at `path`, or at the end of its links. That can be a bind mount, too."""
-    try:
-        place = path.resolve()
-        return _mount_id(place) != _mount_id(place.parent)
-    except (FileNotFoundError, NotADirectoryError):
-        return False
+    """Returns whether a mount begins at `path`, or at the end of its links. That can be a bind mount, too.
+
+    It does not touch the mounted file system, which would block while its server is down.
+    """
+    mounts = Path("/proc/self/mounts").read_bytes()
+    for _ in range(_LINKS_MAX):
+        path = path.parent.resolve() / path.name
+        escaped = re.sub(rb"[ \t\n\\]", lambda special: b"\\%03o" % special[0][0], os.fsencode(path))
+        if b" " + escaped + b" " in mounts:
+            return True
+        if not path.is_symlink():
+            break
+        path = path.parent / path.readlink()
+    return False
 
 
 def keep_covered_files(root: Path, mount_point: Path, name: str) -> Path | None:
@@ -38,11 +47,11 @@ def keep_covered_files(root: Path, mount_point: Path, name: str) -> Path | None:
     Returns the new directory below the kubelet's `root`, whose name begins with `name`; None if there are no files.
     Raises OSError.
     """
-    if mount_point.is_symlink():
-        return None
     with _without_mounts(root, mount_point) as plain_root:
-        covered = plain_root / mount_point.relative_to(root) if plain_root else None
-        if plain_root is None or covered is None or not covered.is_dir() or not any(covered.iterdir()):
+        if plain_root is None:
+            return None
+        covered = plain_root / mount_point.relative_to(root)
+        if covered.is_symlink() or not covered.is_dir() or not any(covered.iterdir()):
             return None
         (plain_root / RECOVERED).mkdir(exist_ok=True, mode=0o700)
         kept = Path(mkdtemp(prefix=f"{name}-", dir=plain_root / RECOVERED))
@@ -66,13 +75,5 @@ def _without_mounts(root: Path, mount_point: Path) -> Iterator[Path | None]:
         return
     try:
         yield Path(f"/proc/self/fd/{descriptor}")
-    finally:
-        os.close(descriptor)
-
-
-def _mount_id(path: Path) -> list[str]:
-    descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
-    try:
-        return re.findall(r"^mnt_id:.*", Path(f"/proc/self/fdinfo/{descriptor}").read_text(), re.MULTILINE)
     finally:
         os.close(descriptor)

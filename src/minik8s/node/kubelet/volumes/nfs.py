@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from minik8s.api.core_v1 import NFSVolumeSource
-from minik8s.kit.linux import kernel
 from minik8s.kit.process import subprocess_limits
+from minik8s.node.kubelet.volumes.mount_points import is_mount_point
 
 TIMEOUT_S = 300.0
 """The timeout of mount. mount.nfs itself gives up after two or three minutes, with a better message."""
@@ -29,13 +29,15 @@ def mount(
 
     The server is reached from the namespace `network`; None: from this process's.
     """
-    place.mkdir(parents=True, exist_ok=True, mode=0o750)
-    if kernel.is_mounted(place):
+    if is_mount_point(place):
         return
+    place.mkdir(parents=True, exist_ok=True, mode=0o750)
+    is_ipv6 = ":" in source.server and not source.server.startswith("[")
+    server = f"[{source.server}]" if is_ipv6 else source.server
     flags = [*options, *(["ro"] if source.readOnly else [])]
     command = ["nsenter", f"--net={network}", "--"] if network else []
     command += ["mount", "-t", "nfs", *(["-o", ",".join(flags)] if flags else [])]
-    command += ["--", f"{source.server}:{source.path}", str(place)]
+    command += ["--", f"{server}:{source.path}", str(place)]
     try:
         done = subprocess_limits.run(*command, timeout_s=timeout_s)
     except subprocess_limits.ProgramTimeout as error:

@@ -136,3 +136,14 @@ def test_invalid_iscsi_server_name_is_rejected_before_iscsiadm_runs(machine, lie
     with pytest.raises(CsiDriverError, match="is not the name of an iSCSI server"):
         asyncio.run(node.volumes.set_up(inline(**lie), {}))
     assert not Path(os.environ["NOTES"]).exists()
+
+
+def test_a_record_that_a_power_failure_has_emptied_does_not_keep_the_volume(machine):
+    async def main():
+        node, _ = machine
+        await node.volumes.set_up(inline(), {})
+        next((node.root / "plugins/kubernetes.io/iscsi").glob("*.json")).write_text("")
+        await node.volumes.release("u1")
+        assert node.files() == []
+
+    asyncio.run(main())

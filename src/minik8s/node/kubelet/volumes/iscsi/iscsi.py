@@ -21,7 +21,7 @@ import msgspec
 from google.protobuf.message import Message
 
 from minik8s.api.storage_v1 import CSIDriver
-from minik8s.kit.linux import kernel
+from minik8s.kit.linux import durable_files, kernel
 from minik8s.node.kubelet.volumes.iscsi import filesystem
 from minik8s.node.kubelet.volumes.iscsi.filesystem import run
 from minik8s.node.kubelet.volumes.iscsi.targets import NAME, IscsiTarget
@@ -67,7 +67,7 @@ class IscsiPlugin:
             raise OSError(why)
         note = self._record_path(request.volume_id)
         note.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
-        note.write_text(json.dumps(dict(request.volume_context)))
+        await asyncio.to_thread(durable_files.replace_file, note, json.dumps(dict(request.volume_context)).encode())
         if kernel.is_mounted(staging):
             return
         await asyncio.to_thread(self._connect_target, target, request.secrets)
@@ -101,9 +101,11 @@ class IscsiPlugin:
         # Waits until everything is written: the disk may be mounted on another machine next.
         kernel.unmount(Path(request.staging_target_path), is_patient=False)
         note = self._record_path(request.volume_id)
-        if not note.exists():
+        try:
+            target = IscsiTarget.from_volume_context(json.loads(note.read_text()))
+        except (FileNotFoundError, ValueError):  # A power failure has emptied it, and has also ended the session.
+            note.unlink(missing_ok=True)
             return
-        target = IscsiTarget.from_volume_context(json.loads(note.read_text()))
         with self._lock:
             if not any(map(_is_mounted, self._target_block_devices(target))):
                 self._disconnect_target(target)
@@ -219,7 +221,8 @@ def _is_mounted(disk: Path) -> bool:
         *(_read_text_or_empty(disk / "holders" / bundle / "dev") for bundle in _multipath_devices(disk)),
     }
     mounts = Path("/proc/self/mountinfo").read_text(errors="surrogateescape").splitlines()
-    return any(line.split(" ")[2] in numbers or line.split(" ")[3] == f"/{disk.name}" for line in mounts)
+    files = {f"/{name}" for name in (disk.name, *_multipath_devices(disk))}  # as block volumes are mounted
+    return any(line.split(" ")[2] in numbers or line.split(" ")[3] in files for line in mounts)
 
 
 def _read_text_or_empty(file: Path) -> str:
