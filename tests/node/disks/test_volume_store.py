@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.disks import loop_devices, volume_store
+from minik8s.node.disks import disk_copies, loop_devices, volume_store
 from minik8s.node.disks.volume_store import StoredVolume, VolumeStore
 
 MIB = 1 << 20
@@ -20,11 +20,11 @@ def shelf(tmp_path, monkeypatch):
 
 
 def test_volume_clone_that_runs_out_of_space_leaves_no_partial_files(shelf, tmp_path, monkeypatch):
-    def copy(disk, target):
-        target.write_bytes(b"some of it")
+    def copy(disk, target, locks):
+        target.write(b"some of it")
         raise OSError("No space left on device")
 
-    monkeypatch.setattr(loop_devices, "snapshot_disk", copy)
+    monkeypatch.setattr(disk_copies, "copy_disk", copy)
     with pytest.raises(OSError, match="No space"):
         shelf.create(StoredVolume("b", "b", MIB), shelf.disk_path("a"))
     assert [path.name for path in (tmp_path / "volumes").iterdir()] == ["a"]

@@ -4,7 +4,10 @@ Volumes need no attachment: they are files on one machine, which all its nodes c
 follow the CSI specification: a repeated call returns what the first one created.
 """
 
-from collections.abc import Iterable, Sequence
+import errno
+import threading
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -40,6 +43,8 @@ class ControllerService:
         self._volumes, self._snapshots = VolumeStore(root, "volumes"), VolumeStore(root, "snapshots")
         self._topology = {"segments": topology}
         self._clock = clock
+        self._busy_ids: set[str] = set()  # of the volumes and snapshots that are being created or deleted
+        self._busy_lock = threading.Lock()
 
     def ControllerGetCapabilities(
         self, request: csi.ControllerGetCapabilitiesRequest
@@ -52,24 +57,23 @@ class ControllerService:
         require_fields(name=request.name, volume_capabilities=request.volume_capabilities)
         if why := capabilities_error(request.volume_capabilities):
             raise CsiError("INVALID_ARGUMENT", why)
-        source, content, least_bytes = self._resolve_content_source(request.volume_content_source)
         id_ = self._volumes.id_for_name(request.name)
-        about = self._volumes.get(id_)
-        if about is None:
-            size_bytes = disk_size_bytes(request.capacity_range, least_bytes)
-            about = StoredVolume(id_, request.name, size_bytes, source)
-            self._volumes.create(about, content)
-        elif about.source != source or not is_within_capacity_range(about.size_bytes, request.capacity_range):
-            raise CsiError("ALREADY_EXISTS", f"volume {request.name} exists with a different size or source")
+        source = _source_name(request.volume_content_source)
+        with self._only_call_for(id_):
+            about = self._volumes.get(id_)
+            if about is None:
+                content, least_bytes = self._resolve_content_source(source)
+                size_bytes = disk_size_bytes(request.capacity_range, least_bytes)
+                about = self._volumes.create(StoredVolume(id_, request.name, size_bytes, source), content)
+            elif about.source != source or not is_within_capacity_range(about.size_bytes, request.capacity_range):
+                raise CsiError("ALREADY_EXISTS", f"volume {request.name} exists with a different size or source")
+            else:
+                self._volumes.sync_names()  # The first call may have been killed just before it did.
         return csi.CreateVolumeResponse(volume=self._to_csi_volume(about))
 
     def DeleteVolume(self, request: csi.DeleteVolumeRequest) -> csi.DeleteVolumeResponse:
         require_fields(volume_id=request.volume_id)
-        if self._volumes.get(request.volume_id) and loop_devices.find_device(
-            self._volumes.disk_path(request.volume_id)
-        ):
-            raise CsiError("FAILED_PRECONDITION", f"volume {request.volume_id} is in use on this machine")
-        self._volumes.delete(request.volume_id)
+        self._delete(self._volumes, request.volume_id)
         return csi.DeleteVolumeResponse()
 
     def ValidateVolumeCapabilities(
@@ -98,27 +102,30 @@ class ControllerService:
 
     def ControllerExpandVolume(self, request: csi.ControllerExpandVolumeRequest) -> csi.ControllerExpandVolumeResponse:
         require_fields(volume_id=request.volume_id, capacity_range=request.HasField("capacity_range"))
-        about = self._find_volume(request.volume_id)
-        size_bytes = disk_size_bytes(request.capacity_range, about.size_bytes)
-        if size_bytes > about.size_bytes:
-            self._volumes.grow(about, size_bytes)
+        with self._volumes.locked(request.volume_id) as about:
+            size_bytes = disk_size_bytes(request.capacity_range, about.size_bytes)
+            if size_bytes > about.size_bytes:
+                self._volumes.grow(about, size_bytes)
         return csi.ControllerExpandVolumeResponse(capacity_bytes=size_bytes, node_expansion_required=True)
 
     def CreateSnapshot(self, request: csi.CreateSnapshotRequest) -> csi.CreateSnapshotResponse:
         require_fields(name=request.name, source_volume_id=request.source_volume_id)
         id_, source = self._snapshots.id_for_name(request.name), f"volumes/{request.source_volume_id}"
-        about = self._snapshots.get(id_)
-        if about is None:
-            volume = self._find_volume(request.source_volume_id)
-            about = StoredVolume(id_, request.name, volume.size_bytes, source, int(self._clock.now_s()))
-            self._snapshots.create(about, self._volumes.disk_path(volume.id))
-        elif about.source != source:
-            raise CsiError("ALREADY_EXISTS", f"snapshot {request.name} exists with a different source volume")
+        with self._only_call_for(id_):
+            about = self._snapshots.get(id_)
+            if about is None:
+                volume = self._find_volume(request.source_volume_id)
+                about = StoredVolume(id_, request.name, volume.size_bytes, source, int(self._clock.now_s()))
+                about = self._snapshots.create(about, self._volumes.disk_path(volume.id))
+            elif about.source != source:
+                raise CsiError("ALREADY_EXISTS", f"snapshot {request.name} exists with a different source volume")
+            else:
+                self._snapshots.sync_names()  # The first call may have been killed just before it did.
         return csi.CreateSnapshotResponse(snapshot=_to_csi_snapshot(about))
 
     def DeleteSnapshot(self, request: csi.DeleteSnapshotRequest) -> csi.DeleteSnapshotResponse:
         require_fields(snapshot_id=request.snapshot_id)
-        self._snapshots.delete(request.snapshot_id)
+        self._delete(self._snapshots, request.snapshot_id)
         return csi.DeleteSnapshotResponse()
 
     def ListSnapshots(self, request: csi.ListSnapshotsRequest) -> csi.ListSnapshotsResponse:
@@ -138,16 +145,43 @@ class ControllerService:
             return volume
         raise CsiError("NOT_FOUND", f"there is no volume {id_}")
 
-    def _resolve_content_source(self, content_source: csi.VolumeContentSource) -> tuple[str, Path | None, int]:
-        """Returns the source of a new volume: its name, its disk, and the size of that."""
-        kind = content_source.WhichOneof("type")
-        if kind is None:
-            return "", None, 0
-        shelf = self._snapshots if kind == "snapshot" else self._volumes
-        id_ = content_source.snapshot.snapshot_id if kind == "snapshot" else content_source.volume.volume_id
-        if (original := shelf.get(id_)) is None:
-            raise CsiError("NOT_FOUND", f"there is no {kind} {id_} to copy from")
-        return f"{kind}s/{id_}", shelf.disk_path(id_), original.size_bytes
+    @contextmanager
+    def _only_call_for(self, id_: str) -> Iterator[None]:
+        """Refuses a second call that creates or deletes the same thing, and gives a full disk its CSI code."""
+        with self._busy_lock:
+            if id_ in self._busy_ids:
+                raise CsiError("ABORTED", f"an earlier call for {id_} has not ended yet")
+            self._busy_ids.add(id_)
+        try:
+            yield
+        except OSError as error:
+            if error.errno in (errno.ENOSPC, errno.EDQUOT):
+                raise CsiError("RESOURCE_EXHAUSTED", error.strerror or "") from error
+            if error.errno == errno.EFBIG:
+                raise CsiError("OUT_OF_RANGE", "the machine's file system allows no file of this size") from error
+            raise
+        finally:
+            self._busy_ids.discard(id_)
+
+    def _delete(self, store: VolumeStore, id_: str) -> None:
+        with self._only_call_for(id_):
+            if store.get(id_) is None:
+                store.delete(id_)
+                return
+            with store.locked(id_):
+                if not loop_devices.detach_if_unused(store.disk_path(id_)):
+                    raise CsiError("FAILED_PRECONDITION", f"volume {id_} is in use on this machine")
+                store.delete(id_)
+
+    def _resolve_content_source(self, source: str) -> tuple[Path | None, int]:
+        """Returns the disk of a new volume's source, and its size."""
+        if not source:
+            return None, 0
+        kind, _, id_ = source.partition("/")
+        store = self._snapshots if kind == "snapshots" else self._volumes
+        if (original := store.get(id_)) is None:
+            raise CsiError("NOT_FOUND", f"there is no {kind.removesuffix('s')} {id_} to copy from")
+        return store.disk_path(id_), original.size_bytes
 
     def _to_csi_volume(self, about: StoredVolume) -> csi.Volume:
         volume = csi.Volume(volume_id=about.id, capacity_bytes=about.size_bytes, accessible_topology=[self._topology])
@@ -201,6 +235,13 @@ def paginate_volumes(volumes: Sequence[StoredVolume], token: str, count: int) ->
     rest = [volume for volume in volumes if volume.id > token.removeprefix(_AFTER)]
     chosen = rest[: count or None]
     return chosen, f"{_AFTER}{chosen[-1].id}" if len(chosen) < len(rest) else ""
+
+
+def _source_name(source: csi.VolumeContentSource) -> str:
+    """Returns the source of a new volume as its metadata has it."""
+    if source.HasField("snapshot"):
+        return f"snapshots/{source.snapshot.snapshot_id}"
+    return f"volumes/{source.volume.volume_id}" if source.HasField("volume") else ""
 
 
 def _to_csi_snapshot(about: StoredVolume) -> csi.Snapshot:

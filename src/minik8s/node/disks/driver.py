@@ -8,6 +8,7 @@ import asyncio
 import contextlib
 import functools
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -22,13 +23,16 @@ from minik8s.node.disks.driver_socket import driver_socket_path
 from minik8s.node.disks.identity import NAME, IdentityService
 from minik8s.node.disks.node import NodeService
 from minik8s.node.disks.server import serving
-from minik8s.node.disks.volume_store import delete_leftover_temp_files
+from minik8s.node.disks.volume_store import delete_leftover_temp_files, thaw_abandoned_disks
 from minik8s.wire.csi import registration_pb2 as registration
 
 log = get_logger(__name__)
 
 MACHINE = "topology.disks.minik8s.io/machine"
 """The node label with the name of the machine, which determines the volumes that a node can access."""
+THAW_CHECK_S = 2.0
+"""The interval between checks for disks that a killed backup has left frozen."""
+_CALLS_MAX = 64  # at the same time; further ones wait
 
 
 class RegistrationService(msgspec.Struct, frozen=True):
@@ -73,6 +77,7 @@ class DisksDriver:
     async def run(self) -> None:
         """Serves until cancelled. Volumes stay mounted."""
         await asyncio.to_thread(delete_leftover_temp_files, self.root)
+        await asyncio.to_thread(thaw_abandoned_disks, self.root, are_marked=False)
         topology = {MACHINE: self.machine}
         shared = {
             "csi.v1.Identity": IdentityService(),
@@ -80,6 +85,8 @@ class DisksDriver:
         }
         loop = asyncio.get_running_loop()
         async with contextlib.AsyncExitStack() as stack:
+            threads = ThreadPoolExecutor(_CALLS_MAX, "disks")  # The copy of one disk must not delay the others.
+            stack.callback(threads.shutdown, wait=False, cancel_futures=True)
             for node, kubelet in self.kubelets.items():
                 on_registered = functools.partial(loop.call_soon_threadsafe, self._registered[node].set)
                 own = {
@@ -87,9 +94,11 @@ class DisksDriver:
                     "pluginregistration.Registration": RegistrationService(on_registered),
                 }
                 services = shared | own
-                await stack.enter_async_context(serving(driver_socket_path(kubelet), services))
+                await stack.enter_async_context(serving(driver_socket_path(kubelet), services, threads=threads))
             self._is_serving = True
-            await asyncio.Event().wait()
+            while True:
+                await asyncio.sleep(THAW_CHECK_S)
+                await asyncio.to_thread(thaw_abandoned_disks, self.root)
 
     async def wait_until_registered(self) -> None:
         """Waits until all kubelets have registered the driver, so that the API knows which nodes can access its

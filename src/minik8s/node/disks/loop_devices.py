@@ -1,8 +1,9 @@
-"""Manages disk files as loop devices with ext4: attaches, mounts, grows and copies them. All functions block.
+"""Manages disk files as loop devices: attaches, mounts and detaches them. All functions block.
 
-Needs root, losetup (util-linux), and mkfs.ext4 and resize2fs (e2fsprogs).
+Needs root, and the programs of util-linux and e2fsprogs.
 """
 
+import errno
 import fcntl
 import os
 import re
@@ -10,23 +11,27 @@ import shutil
 import stat
 import struct
 import tempfile
-from collections.abc import Container, Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
 from minik8s.kit.process import subprocess_limits
+from minik8s.node.disks import ext4
 
-_PROGRAMS = {"losetup": "util-linux", "mkfs.ext4": "e2fsprogs", "resize2fs": "e2fsprogs"}
+_PROGRAMS = dict.fromkeys(("losetup", "blkid", "flock", "fsfreeze"), "util-linux")
+_PROGRAMS |= dict.fromkeys(("mkfs.ext4", "resize2fs", "e2fsck", "debugfs"), "e2fsprogs")
 _CONTROL, _GET_FREE, _MAJOR = "/dev/loop-control", 0x4C82, 7  # of the kernel's loop devices
+_SET_STATUS = 0x4C04
+_GET_STATUS = 0x4C05
+_SET_CAPACITY = 0x4C07
+_STATUS_BYTES = 232  # of struct loop_info64
+_FLAGS_AT = 52
+_AUTOCLEAR = 4
 # Do not write inode tables in advance, and release the space of deleted files on the machine.
 _OPTIONS = "noinit_itable,discard"
+_ATTEMPTS = 3  # to open the device of a file
 _TRIAL_BYTES = 16 << 20
-# The kubelet reports a timeout after two minutes. This one frees the driver, which could not handle other calls while a
-# disk of the machine does not respond.
-_TIMEOUT_S = 3600.0
-# Unfreezes also if the driver is killed meanwhile: otherwise writers would be blocked forever.
-_FROZEN = 'at=$1; shift; fsfreeze --freeze "$at" || exit; "$@"; code=$?; fsfreeze --unfreeze "$at"; exit $code'
 
 
 def why_loop_mounts_unsupported(root: Path) -> str:
@@ -44,6 +49,7 @@ def why_loop_mounts_unsupported(root: Path) -> str:
         os.truncate(disk, _TRIAL_BYTES)
         place.mkdir()
         try:
+            ext4.make(disk)
             device = attach(disk)
             try:
                 mount(device, place)
@@ -70,6 +76,65 @@ def attach(disk: Path) -> str:
     return _run_program("losetup", "--find", "--show", str(disk)).strip()
 
 
+@contextmanager
+def held_device(disk: Path, *, attaches: bool = False) -> Iterator[str]:
+    """Yields the loop device of a file, and keeps it open; "" if it has none, unless this function `attaches` it.
+
+    A device that nobody has open may be detached at any time, and then be given to another file.
+    """
+    for _ in range(_ATTEMPTS):
+        if not (device := attach(disk) if attaches else find_device(disk)):
+            yield ""
+            return
+        with Path(device).open("rb", buffering=0) as opened:
+            if _is_device_of(opened.fileno(), disk):
+                yield device
+                return
+    raise OSError(f"{device} is no longer the loop device of {disk}")
+
+
+def _is_device_of(descriptor: int, disk: Path) -> bool:
+    try:
+        status = fcntl.ioctl(descriptor, _GET_STATUS, bytes(_STATUS_BYTES))
+    except OSError as error:
+        if error.errno != errno.ENXIO:
+            raise
+        return False
+    return bool(struct.unpack_from("QQ", status)[1] == disk.stat().st_ino)
+
+
+def set_auto_detach(device: str, *, is_on: bool) -> None:
+    """Sets whether the kernel detaches a held device when its last user has closed or unmounted it."""
+    with Path(device).open("rb", buffering=0) as opened:
+        status = bytearray(fcntl.ioctl(opened, _GET_STATUS, bytes(_STATUS_BYTES)))
+        (flags,) = struct.unpack_from("I", status, _FLAGS_AT)
+        if bool(flags & _AUTOCLEAR) != is_on:
+            struct.pack_into("I", status, _FLAGS_AT, flags ^ _AUTOCLEAR)
+            fcntl.ioctl(opened, _SET_STATUS, bytes(status))
+
+
+def refresh_size(device: str) -> None:
+    """Gives a device the size of its file."""
+    with Path(device).open("rb", buffering=0) as opened:
+        fcntl.ioctl(opened, _SET_CAPACITY)
+
+
+def is_claimed(device: str) -> bool:
+    """Returns whether a device is mounted in any namespace, or a program such as e2fsck has it for itself."""
+    try:
+        os.close(os.open(device, os.O_RDONLY | os.O_EXCL | os.O_CLOEXEC))
+    except OSError as error:
+        if error.errno != errno.EBUSY:
+            raise
+        return True
+    return False
+
+
+def is_published_as_block(device: str) -> bool:
+    """Returns whether the file of a device is mounted somewhere, as it is for a pod with a block volume."""
+    return any(place.is_block_device() for place in mount_points_of(device))
+
+
 def _ensure_free_device() -> None:
     """Creates the device file of the next loop device: in a container nothing else creates it."""
     with open(_CONTROL, "rb") as control:  # noqa: PTH123
@@ -84,6 +149,15 @@ def detach(disk: Path) -> None:
         _run_program("losetup", "--detach", device)
 
 
+def detach_if_unused(disk: Path) -> bool:
+    """Detaches a file, unless a node of this machine has its device mounted. Returns whether it is detached now."""
+    with held_device(disk) as device:
+        if not device or mount_points_of(device):
+            return not device
+        set_auto_detach(device, is_on=True)
+    return not find_device(disk)
+
+
 def detach_all(root: Path) -> None:
     """Detaches all files below `root`: block volumes, which are not detached by unmounting, and those left after
     errors.
@@ -96,43 +170,8 @@ def detach_all(root: Path) -> None:
 
 
 def mount(device: str, place: Path, options: Iterable[str] = ()) -> None:
-    """Mounts a device. Formats it if it is empty, and grows a file system that is smaller than the device.
-
-    A new file system is empty, and writable for all users: database servers refuse a directory with `lost+found`.
-    """
-    has_bytes, device_bytes, was_mounted = _inspect_device(device)
-    if not has_bytes:
-        _run_program("mkfs.ext4", "-q", "-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1,root_owner=0:0", device)
-    elif has_bytes < device_bytes:
-        # In containers a mounted file system cannot be resized, so it grows before it is mounted for the next pod.
-        _run_program("e2fsck", "-f", "-p", device, good=(0, 1))
-        _run_program("resize2fs", device, timeout_s=None)
+    """Mounts the ext4 file system of a device."""
     _run_program("mount", "-t", "ext4", "-o", ",".join([_OPTIONS, *options]), device, str(place))
-    # The kernel detaches it after the last unmount, whichever process does that.
-    _run_program("losetup", "--detach", device)
-    if not was_mounted:
-        place.chmod(0o777)
-    with suppress(OSError):  # e2fsck creates it again when needed.
-        (place / "lost+found").rmdir()
-
-
-def grow(disk: Path, place: Path) -> None:
-    """Grows a device, and the file system that is mounted at `place`, if there is one, to the size of the file."""
-    if device := find_device(disk):
-        _run_program("losetup", "--set-capacity", device)
-        if place.is_dir():
-            _run_program("resize2fs", device, timeout_s=None)
-
-
-def snapshot_disk(disk: Path, target: Path) -> None:
-    """Copies a disk as a consistent snapshot: pods that write to its file system wait until the copy is complete."""
-    command = ["cp", "--reflink=auto", "--sparse=always", str(disk), str(target)]
-    if device := find_device(disk):
-        if place := next((place for place in mount_points_of(device) if place.is_dir()), None):
-            command = ["sh", "-c", _FROZEN, "sh", str(place), *command]
-        else:
-            _run_program("sync", device)  # Data that pods wrote to the device may not be in the file yet.
-    _run_program(*command, timeout_s=None)
 
 
 def mount_points_of(device: str) -> set[Path]:
@@ -146,25 +185,6 @@ def mount_points_of(device: str) -> set[Path]:
     return places
 
 
-def _inspect_device(device: str) -> tuple[int, int, bool]:
-    """Returns the size of a device's ext4 file system (0: none), the size of the device, and whether it was ever
-    mounted.
-
-    mkfs.ext4 writes the superblock last, so an interrupted one leaves no file system.
-    """
-    with open(device, "rb") as file:  # noqa: PTH123
-        file.seek(1024)  # where its superblock is
-        head = file.read(64)
-        size_bytes = file.seek(0, os.SEEK_END)
-    (blocks,), (exponent,), magic = struct.unpack_from("<I", head, 4), struct.unpack_from("<I", head, 24), head[56:58]
-    if magic != b"\x53\xef":
-        return 0, size_bytes, False
-    return blocks << 10 + exponent, size_bytes, any(head[44:48])  # when it was last mounted
-
-
-def _run_program(*command: str, good: Container[int] = (0,), timeout_s: float | None = _TIMEOUT_S) -> str:
-    """Runs a program, and returns its output. Raises OSError.
-
-    `timeout_s` is None for commands that must not be interrupted, or may take any time.
-    """
-    return subprocess_limits.check_output(*command, good=good, timeout_s=timeout_s)
+def _run_program(*command: str) -> str:
+    """Runs a program, and returns its output. Raises OSError."""
+    return subprocess_limits.check_output(*command, timeout_s=ext4.TIMEOUT_S)

@@ -4,24 +4,23 @@
                                 └─ block volumes: the device itself ────── publish ─▶ bind mount of the device file
 
 Every call may be repeated, also after the driver was killed: each checks the current state, and does the rest.
+The nodes of this machine share a disk's lock and its device: two devices would have two inconsistent file systems.
 """
 
 import os
-import threading
+from contextlib import nullcontext
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
-from minik8s.node.disks import loop_devices
+from minik8s.node.disks import loop_devices, staging
 from minik8s.node.disks.controller import capabilities_error, require_fields
 from minik8s.node.disks.errors import CsiError
-from minik8s.node.disks.volume_store import VolumeStore
+from minik8s.node.disks.volume_store import StoredVolume, VolumeStore
 from minik8s.wire.csi import csi_pb2 as csi
 
 _ABILITIES = ("STAGE_UNSTAGE_VOLUME", "GET_VOLUME_STATS", "EXPAND_VOLUME", "SINGLE_NODE_MULTI_WRITER")
 _Mode = csi.VolumeCapability.AccessMode.Mode
 _READ_ONLY, _REMOUNT = 0x1, 0x20  # flags of mount(2)
-# for all nodes of this machine: a file with two loop devices would have two inconsistent file systems
-_STAGING = threading.Lock()
 
 
 class NodeService:
@@ -49,14 +48,17 @@ class NodeService:
             staging_target_path=request.staging_target_path,
             volume_capability=request.HasField("volume_capability"),
         )
-        disk = self._disk_path(request.volume_id)
-        if why := capabilities_error([request.volume_capability]):
-            raise CsiError("INVALID_ARGUMENT", why)
-        staging = Path(request.staging_target_path)
-        with _STAGING:
-            device = loop_devices.attach(disk)
-            if request.volume_capability.WhichOneof("access_type") != "block" and not kernel.is_mounted(staging):
-                loop_devices.mount(device, staging, request.volume_capability.mount.mount_flags)
+        capability = request.volume_capability
+        with self._volumes.locked(request.volume_id) as about:
+            if why := capabilities_error([capability]):
+                raise CsiError("INVALID_ARGUMENT", why)
+            disk = self._volumes.disk_path(about.id)
+            content = self._volumes.content(about)
+            if capability.WhichOneof("access_type") == "block":
+                staging.attach_block_device(disk, content)
+            else:
+                place = Path(request.staging_target_path)
+                staging.mount_file_system(disk, content, place, capability.mount.mount_flags)
         return csi.NodeStageVolumeResponse()
 
     def NodePublishVolume(self, request: csi.NodePublishVolumeRequest) -> csi.NodePublishVolumeResponse:
@@ -65,28 +67,32 @@ class NodeService:
             target_path=request.target_path,
             volume_capability=request.HasField("volume_capability"),
         )
-        disk, target = self._disk_path(request.volume_id), Path(request.target_path)
-        is_block = request.volume_capability.WhichOneof("access_type") == "block"
-        if not is_block and not (request.staging_target_path and kernel.is_mounted(Path(request.staging_target_path))):
-            raise CsiError("FAILED_PRECONDITION", "the volume is not staged")
-        if not kernel.is_mounted(target):
-            self._publish_volume(request, disk, target, is_block=is_block)
-        if request.readonly:
-            kernel.mount("none", target, flags=kernel.MS_BIND | _REMOUNT | _READ_ONLY)
+        target = Path(request.target_path)
+        with self._volumes.locked(request.volume_id) as about:
+            if not kernel.is_mounted(target):
+                self._publish_volume(request, about, target)
+            if request.readonly:
+                kernel.mount("none", target, flags=kernel.MS_BIND | _REMOUNT | _READ_ONLY)
         return csi.NodePublishVolumeResponse()
 
-    def _publish_volume(
-        self, request: csi.NodePublishVolumeRequest, disk: Path, target: Path, *, is_block: bool
-    ) -> None:
-        device = loop_devices.attach(disk)
-        is_alone = request.volume_capability.access_mode.mode == _Mode.SINGLE_NODE_SINGLE_WRITER
-        if is_alone and loop_devices.mount_points_of(device) - {Path(request.staging_target_path)}:
+    def _publish_volume(self, request: csi.NodePublishVolumeRequest, about: StoredVolume, target: Path) -> None:
+        disk = self._volumes.disk_path(about.id)
+        place = Path(request.staging_target_path).resolve()
+        is_block = request.volume_capability.WhichOneof("access_type") == "block"
+        if is_block:
+            device = staging.attach_block_device(disk, self._volumes.content(about))
+        else:
+            device = loop_devices.find_device(disk)
+        users = loop_devices.mount_points_of(device) if device else set()
+        if not is_block and place not in users:
+            raise CsiError("FAILED_PRECONDITION", "the volume is not staged")
+        if request.volume_capability.access_mode.mode == _Mode.SINGLE_NODE_SINGLE_WRITER and users - {place}:
             raise CsiError("FAILED_PRECONDITION", "the volume can be used by one pod only, and another pod uses it")
         if is_block:
             target.touch(0o600)
         else:
             target.mkdir(exist_ok=True, mode=0o750)
-        kernel.mount(device if is_block else request.staging_target_path, target, flags=kernel.MS_BIND)
+        kernel.mount(device if is_block else place, target, flags=kernel.MS_BIND)
 
     def NodeUnpublishVolume(self, request: csi.NodeUnpublishVolumeRequest) -> csi.NodeUnpublishVolumeResponse:
         require_fields(volume_id=request.volume_id, target_path=request.target_path)
@@ -100,21 +106,21 @@ class NodeService:
 
     def NodeUnstageVolume(self, request: csi.NodeUnstageVolumeRequest) -> csi.NodeUnstageVolumeResponse:
         require_fields(volume_id=request.volume_id, staging_target_path=request.staging_target_path)
-        # Waits until everything is written: the volume may be mounted on another node next.
-        kernel.unmount(Path(request.staging_target_path), is_patient=False)
-        if self._volumes.get(request.volume_id):
-            disk = self._volumes.disk_path(request.volume_id)
-            with _STAGING:
-                # Pods of another node of this machine may use it: after detaching, their device could become another
-                # disk.
-                if (device := loop_devices.find_device(disk)) and not loop_devices.mount_points_of(device):
-                    loop_devices.detach(disk)
+        is_known = self._volumes.get(request.volume_id) is not None
+        with self._volumes.locked(request.volume_id) if is_known else nullcontext():
+            # Waits until everything is written: the volume may be mounted on another node next.
+            kernel.unmount(Path(request.staging_target_path), is_patient=False)
+            if is_known:
+                loop_devices.detach_if_unused(self._volumes.disk_path(request.volume_id))
         return csi.NodeUnstageVolumeResponse()
 
     def NodeExpandVolume(self, request: csi.NodeExpandVolumeRequest) -> csi.NodeExpandVolumeResponse:
         require_fields(volume_id=request.volume_id, volume_path=request.volume_path)
-        disk = self._disk_path(request.volume_id)
-        loop_devices.grow(disk, Path(request.volume_path))
+        disk = self._volumes.disk_path(request.volume_id)
+        with self._volumes.locked(request.volume_id) as about:
+            if not kernel.is_mounted(place := Path(request.volume_path)):
+                raise CsiError("NOT_FOUND", f"volume {request.volume_id} is not mounted at {place}")
+            staging.grow(disk, self._volumes.content(about), has_file_system=place.is_dir())
         return csi.NodeExpandVolumeResponse(capacity_bytes=disk.stat().st_size)
 
     def NodeGetVolumeStats(self, request: csi.NodeGetVolumeStatsRequest) -> csi.NodeGetVolumeStatsResponse:

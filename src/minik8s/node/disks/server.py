@@ -1,12 +1,14 @@
 """Serves gRPC on a Unix socket for plugins: each method of a protocol is a method of a Python object.
 
 Drivers of volumes and devices in Python can use it: `serving(socket, {"csi.v1.Identity": Identity(), …})`. The methods
-may block. A service handles one call after another, even if a client has cancelled its call.
+may block. A service handles one call after another, even if a client has cancelled its call. One that
+locks for itself can ask for several at a time.
 """
 
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from concurrent.futures import Executor
 from pathlib import Path
 from typing import Any
 
@@ -24,10 +26,15 @@ log = get_logger(__name__)
 
 
 @contextlib.asynccontextmanager
-async def serving(socket: Path, services: Mapping[str, object]) -> AsyncIterator[None]:
-    """Serves at `socket`, which other users must not be able to open. Missing methods return UNIMPLEMENTED."""
+async def serving(
+    socket: Path, services: Mapping[str, object], *, threads: Executor | None = None
+) -> AsyncIterator[None]:
+    """Serves at `socket`, which other users must not be able to open. Missing methods return UNIMPLEMENTED.
+
+    With `threads`, calls run in these, at the same time.
+    """
     socket.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
-    methods = dict(entry for name, service in services.items() for entry in _service_methods(name, service))
+    methods = dict(entry for name, service in services.items() for entry in _service_methods(name, service, threads))
     server = RpcServer(method_resolver(methods))
     await server.listen_unix(socket)
     try:
@@ -36,7 +43,7 @@ async def serving(socket: Path, services: Mapping[str, object]) -> AsyncIterator
         await server.stop(0)
 
 
-def _service_methods(name: str, service: object) -> Iterator[tuple[str, Method]]:
+def _service_methods(name: str, service: object, threads: Executor | None) -> Iterator[tuple[str, Method]]:
     files = (csi_pb2.DESCRIPTOR, registration_pb2.DESCRIPTOR, dra_pb2.DESCRIPTOR)
     protocol = next(
         service_type
@@ -47,11 +54,18 @@ def _service_methods(name: str, service: object) -> Iterator[tuple[str, Method]]
     lock = asyncio.Lock()
     for method in protocol.methods:
         if hasattr(service, method.name):
-            yield method_path(method), unary_method(method, _wrap_blocking_method(getattr(service, method.name), lock))
+            yield (
+                method_path(method),
+                unary_method(method, _wrap_blocking_method(getattr(service, method.name), lock, threads)),
+            )
 
 
-def _wrap_blocking_method(method: Callable[[Any], Any], lock: asyncio.Lock) -> Callable[[Any], Any]:
+def _wrap_blocking_method(
+    method: Callable[[Any], Any], lock: asyncio.Lock, threads: Executor | None
+) -> Callable[[Any], Any]:
     async def run(request: Any) -> Any:
+        if threads:
+            return await asyncio.get_running_loop().run_in_executor(threads, method, request)
         async with lock:
             return await asyncio.to_thread(method, request)
 

@@ -1,27 +1,33 @@
 """Stores volumes and snapshots as files: a directory for each, with its disk and its metadata. Everything blocks.
 
-    ROOT/volumes/ID/disk, about.json      ROOT/snapshots/ID/disk, about.json
+    ROOT/volumes/ID/disk, about.json, content.json      ROOT/snapshots/ID/…
 
-A directory is created under a temporary name, which begins with a dot, so every visible one is complete. The id is a
-hash of the requested name: a repeated request gets the same one.
+A directory is created under a temporary name, which begins with a dot, and is synced before it gets its own. So every
+visible one is complete. The id is a hash of the requested name: a repeated request gets the same one.
 """
 
 import builtins
 import contextlib
-import json
 import os
-import shutil
 import tempfile
 from collections.abc import Iterator
 from hashlib import sha256
 from pathlib import Path
 
 import msgspec
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
-from minik8s.node.disks import loop_devices
+from minik8s.kit.linux import durable_files, file_trees
+from minik8s.kit.process.log import get_logger
+from minik8s.node.disks import disk_content, disk_copies, disk_locks
+from minik8s.node.disks.disk_content import DiskContent
+from minik8s.node.disks.errors import CsiError
+
+log = get_logger(__name__)
 
 _DISK = "disk"
+_ID_LENGTH_MAX = 128
+_BACKUP_WAIT_S = 3600.0  # for another copy to end
 
 
 class StoredVolume(msgspec.Struct, frozen=True):
@@ -47,53 +53,80 @@ class VolumeStore:
 
     def get(self, id_: str) -> StoredVolume | None:
         """Returns the volume with that id; None if there is none, even if the id is malformed."""
-        try:
-            return StoredVolume(**json.loads((self._volume_directory(id_) / "about.json").read_text()))
-        except (FileNotFoundError, NotADirectoryError):
-            return None
+        return _read_metadata(self._volume_directory(id_))
 
     def list(self) -> builtins.list[StoredVolume]:
-        """Returns all volumes, sorted by id."""
-        ids = sorted(path.name for path in self._root.iterdir()) if self._root.exists() else []
-        return [volume for id_ in ids if not id_.startswith(".") and (volume := self.get(id_))]
+        """Returns all volumes, sorted by id, except those whose metadata cannot be read."""
+        volumes = []
+        for place in sorted(self._root.glob("[!.]*")):
+            try:
+                volumes.append(self.get(place.name))
+            except OSError as error:
+                log.error("cannot read the metadata of a volume", error=str(error))
+        return [volume for volume in volumes if volume]
+
+    @contextlib.contextmanager
+    def locked(self, id_: str) -> Iterator[StoredVolume]:
+        """Yields a volume that no other operation works on meanwhile, and that is not frozen by one.
+
+        Raises CsiError if it is busy, or does not exist.
+        """
+        with contextlib.ExitStack() as stack:
+            if self.get(id_):
+                with contextlib.suppress(FileNotFoundError):  # It has just been deleted.
+                    stack.enter_context(disk_locks.locked(self._volume_directory(id_), id_))
+            if (about := self.get(id_)) is None:
+                raise CsiError("NOT_FOUND", f"there is no volume {id_}")
+            disk_copies.thaw_if_left_frozen(self.disk_path(id_))
+            yield about
+
+    def content(self, about: StoredVolume) -> DiskContent:
+        """Returns the record of what a disk has held."""
+        return disk_content.read(self.disk_path(about.id), is_copy=bool(about.source))
 
     def disk_path(self, id_: str) -> Path:
         """Returns the file that contains the disk."""
         return self._volume_directory(id_) / _DISK
 
-    def create(self, about: StoredVolume, content: Path | None = None) -> None:
-        """Creates a volume, with a copy of the disk `content` or empty. Its file uses space only as it is written."""
+    def create(self, about: StoredVolume, content: Path | None = None) -> StoredVolume:
+        """Creates a volume, with a copy of the disk `content` or empty. Its file uses space only as it is written.
+
+        Returns its metadata, with a larger size if `content` has grown meanwhile. Raises CsiError, too.
+        """
         place, scratch = self._volume_directory(about.id), self._root / f".{about.id}"
-        shutil.rmtree(scratch, ignore_errors=True)
+        file_trees.delete_tree_or_raise(scratch)
         scratch.mkdir(parents=True, mode=0o700)
-        disk = scratch / _DISK
         try:
-            if content:
-                loop_devices.snapshot_disk(content, disk)
+            disk = scratch / _DISK
             disk.touch(0o600)
-            os.truncate(disk, about.size_bytes)
+            disk_content.write(disk, _copy_with_record(content, disk) if content else DiskContent(is_new=True))
+            about = replace(about, size_bytes=_enlarge(disk, about.size_bytes))
             _write_metadata(scratch / "about.json", about)
             scratch.rename(place)
-        except OSError:
-            shutil.rmtree(scratch, ignore_errors=True)  # A partial copy would keep a full disk full.
-            raise
+        finally:
+            file_trees.delete_tree(scratch)  # A partial copy would keep a full disk full.
+        self.sync_names()
+        return about
+
+    def sync_names(self) -> None:
+        """Makes sure that the volumes which are visible now are also there after a power failure."""
+        for directory in (self._root, *self._root.parents[:2]):
+            durable_files.sync_path(directory)
 
     def grow(self, about: StoredVolume, size_bytes: int) -> None:
-        """Grows a disk to this size. The caller has to resize its device."""
-        disk = self.disk_path(about.id)
-        # An earlier attempt may have grown the file before it failed, and pods may have written there.
-        os.truncate(disk, max(size_bytes, disk.stat().st_size))
-        scratch = self._volume_directory(about.id) / ".about.json"
-        _write_metadata(scratch, replace(about, size_bytes=size_bytes))
-        scratch.replace(self._volume_directory(about.id) / "about.json")
+        """Grows a disk to this size. The caller has its lock, and has to resize its device."""
+        _enlarge(self.disk_path(about.id), size_bytes)
+        _write_metadata(self._volume_directory(about.id) / "about.json", replace(about, size_bytes=size_bytes))
 
     def delete(self, id_: str) -> None:
-        """Deletes a volume, if it exists."""
+        """Deletes a volume, if it exists, and what an interrupted deletion has left of it."""
         place = self._volume_directory(id_)
+        scratch = place.with_name(f".gone-{place.name}")
+        file_trees.delete_tree_or_raise(scratch)
         if place.exists():
-            scratch = self._root / f".gone-{id_}"
             place.rename(scratch)
-            shutil.rmtree(scratch)
+            durable_files.sync_path(self._root)
+            file_trees.delete_tree_or_raise(scratch)
 
     def free_bytes(self) -> int:
         """Returns the space that is available for more disks."""
@@ -103,44 +136,74 @@ class VolumeStore:
 
     def _volume_directory(self, id_: str) -> Path:
         # Ids come from PersistentVolumes, which users write: they must not lead to other directories.
-        return self._root / (id_ if id_.isascii() and id_.replace("-", "").isalnum() else "no-such-id")
+        is_valid = id_.isascii() and id_.replace("-", "").isalnum() and len(id_) <= _ID_LENGTH_MAX
+        return self._root / (id_ if is_valid else "no-such-id")
+
+
+def _read_metadata(directory: Path) -> StoredVolume | None:
+    file = directory / "about.json"
+    try:
+        return msgspec.json.decode(file.read_bytes(), type=StoredVolume)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    except msgspec.MsgspecError as error:
+        raise OSError(f"{file} is damaged: {error}") from error
 
 
 def _write_metadata(file: Path, about: StoredVolume) -> None:
-    """Writes the file and syncs it to disk: otherwise it could be empty after a power failure."""
-    with file.open("w") as target:
-        target.write(json.dumps(asdict(about)))
-        target.flush()
-        os.fsync(target.fileno())
+    durable_files.replace_file(file, msgspec.json.encode(about))
+
+
+def _enlarge(disk: Path, size_bytes: int) -> int:
+    """Returns the new size of a disk, which never shrinks: an attempt that failed may have grown it for its pods."""
+    size_bytes = max(size_bytes, disk.stat().st_size)
+    os.truncate(disk, size_bytes)
+    durable_files.sync_path(disk)
+    return size_bytes
+
+
+def _copy_with_record(disk: Path, target: Path) -> DiskContent:
+    """Copies a disk, and returns the record that belongs to the copy."""
+    with disk_copies.locked_for_copy(disk) as locks, target.open("r+b") as file:
+        disk_copies.copy_disk(disk, file, locks)
+        about = _read_metadata(disk.parent)
+        return disk_content.read(disk, is_copy=about is None or bool(about.source))
 
 
 def delete_leftover_temp_files(root: Path) -> None:
     """Deletes the temporary directories of a driver that was killed."""
     for place in root.glob("*/.*"):
-        if place.is_dir():
-            shutil.rmtree(place)
-        else:
-            place.unlink()
+        for leftover in file_trees.delete_tree(place):
+            log.warning("a temporary file of a disk stays", error=str(leftover))
+
+
+def thaw_abandoned_disks(root: Path, *, are_marked: bool = True) -> None:
+    """Thaws the disks whose copy was killed. Release 0.4.0 and earlier ones have not marked those."""
+    for file in root.glob(f"volumes/[!.]*/{disk_copies.FROZEN_MARK if are_marked else _DISK}"):
+        try:
+            with disk_locks.locked(file.parent, file.parent.name, wait_s=0):
+                if file.exists():
+                    disk_copies.thaw(file.with_name(_DISK))
+        except (CsiError, FileNotFoundError):
+            pass  # It is being copied, or was deleted.
+        except OSError as error:
+            log.warning("cannot thaw a disk", volume=file.parent.name, error=str(error))
 
 
 @contextlib.contextmanager
 def consistent_disk_copy(file: Path) -> Iterator[Path]:
     """Yields a consistent copy of a disk for backups, while pods may write to it. Other files are used as they are.
 
-    Raises OSError.
+    Raises OSError; FileNotFoundError if the volume was deleted meanwhile.
     """
-    if file.name != _DISK:
+    if not file.match(f"volumes/*/{_DISK}"):  # Snapshots never change.
         yield file
         return
     # The temporary file has no name, so that neither a starting driver deletes it nor another backup writes to it.
-    with tempfile.TemporaryFile(dir=file.parent.parent) as target:
-        copy = Path(f"/proc/{os.getpid()}/fd/{target.fileno()}")
-        is_used = None
-        # A pod may have started to write during the first copy.
-        while is_used != (is_used := bool(loop_devices.find_device(file))):
-            try:
-                loop_devices.snapshot_disk(file, copy)
-            except OSError:
-                file.stat()  # Raises FileNotFoundError if the volume was deleted meanwhile.
-                raise
-        yield copy
+    with tempfile.TemporaryFile(dir=file.parent) as target:
+        try:
+            with disk_copies.locked_for_copy(file, _BACKUP_WAIT_S) as locks:
+                disk_copies.copy_disk(file, target, locks, is_kept=False)
+        except CsiError as refusal:
+            raise OSError(refusal.message) from refusal
+        yield Path(f"/proc/self/fd/{target.fileno()}")

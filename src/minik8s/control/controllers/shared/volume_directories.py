@@ -1,10 +1,10 @@
 """The directories behind local volumes: one for each PersistentVolume, below a common root. Used by `local_volumes`."""
 
 import asyncio
-import os
-import shutil
 from pathlib import Path
 from typing import Protocol
+
+from minik8s.kit.linux import durable_files, file_trees
 
 
 class VolumeDirectories(Protocol):
@@ -35,21 +35,11 @@ class LocalVolumeDirectories:
         await asyncio.to_thread(self._create_directory, Path(self.path(name)))
 
     async def remove(self, name: str) -> None:
-        await asyncio.to_thread(_remove_directory, Path(self.path(name)))
+        await asyncio.to_thread(file_trees.delete_tree_or_raise, Path(self.path(name)))
 
     def _create_directory(self, path: Path) -> None:
         self._root.mkdir(mode=0o700, parents=True, exist_ok=True)
         path.mkdir(exist_ok=True)
         path.chmod(0o777)  # Containers may run as any user.
-
-
-def _remove_directory(path: Path) -> None:
-    if not path.exists():
-        return
-    try:
-        shutil.rmtree(path)  # rmtree fails on a symbolic link, and follows none.
-    except PermissionError:
-        # Only root can delete files in read-only directories, such as Go's module cache.
-        for directory, _, _ in os.walk(path):
-            Path(directory).chmod(0o700)
-        shutil.rmtree(path)
+        for directory in (path, self._root, self._root.parent):  # before a PersistentVolume promises it
+            durable_files.sync_path(directory)

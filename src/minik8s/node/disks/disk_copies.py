@@ -1,0 +1,194 @@
+"""Copies a disk as it is at one moment. Every snapshot, clone, restored snapshot and backup of a disk is made here.
+
+    lock ─▶ is there room? ─▶ freeze the file system ─▶ copy ─▶ thaw ─▶ sync
+
+A block volume cannot be frozen, nor can a file system with errors. Its copy counts only if nothing was written
+meanwhile. One copy is made at a time, so that two cannot count on the same room. All functions block.
+"""
+
+import errno
+import fcntl
+import os
+import struct
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import IO, NamedTuple
+
+from minik8s.kit.linux import durable_files
+from minik8s.kit.process.log import get_logger
+from minik8s.node.disks import disk_locks, loop_devices
+from minik8s.node.disks.errors import CsiError
+
+log = get_logger(__name__)
+
+FROZEN_MARK = ".frozen"
+"""The file beside a disk that exists while a copy may have frozen it."""
+
+_FITHAW = 0xC0045878
+_FICLONERANGE = 0x4020940D
+_ATTEMPTS = 2  # to copy a disk that cannot be frozen
+_NOT_FROZEN = 100
+# The shell outlives its caller and the signals of a service manager, and holds the disk's lock until it has thawed it.
+# Its last command fails if someone else has thawed the disk during the copy.
+_WHILE_FROZEN = f"""trap : HUP INT TERM; at=$1; shift
+fsfreeze --freeze "$at"; code=$?
+[ $code = 1 ] || [ $code = 127 ] && exit {_NOT_FROZEN}
+[ $code = 0 ] && {{ "$@"; code=$?; }}
+trap '' HUP INT TERM
+fsfreeze --unfreeze "$at" && exit $code"""
+
+
+class _WriteCounters(NamedTuple):
+    """Numbers of which one changes with each write to a disk."""
+
+    unfinished: int
+    sectors: Sequence[str]
+    modified_at_ns: int
+
+
+@contextmanager
+def locked_for_copy(disk: Path, wait_s: float = disk_locks.WAIT_S) -> Iterator[Sequence[int]]:
+    """Keeps other copies from starting, and a disk from being staged, grown or deleted. Raises CsiError, OSError."""
+    with (
+        disk_locks.locked(disk.parents[2], "the driver", wait_s) as copies,
+        disk_locks.locked(disk.parent, disk.parent.name, wait_s) as own,
+    ):
+        yield copies, own
+
+
+def copy_disk(disk: Path, target: IO[bytes], locks: Sequence[int], *, is_kept: bool = True) -> None:
+    """Copies a disk to a file of the same file system, and syncs that if it `is_kept`. Raises CsiError, OSError.
+
+    `locks` are those of `locked_for_copy`.
+    """
+    thaw_if_left_frozen(disk)
+    shares_blocks = _can_share_blocks(disk, target)
+    how = "--reflink=always" if shares_blocks else "--sparse=always"
+    command = ["cp", how, str(disk), f"/proc/self/fd/{target.fileno()}"]
+    descriptors = [*locks, target.fileno()]
+    with loop_devices.held_device(disk) as device, _mounted_directory(device) as directory:
+        # Data that pods have written may not be in the file yet.
+        if directory is not None:
+            with suppress(OSError):  # The file system has errors.
+                durable_files.sync_file_system(Path(f"/proc/self/fd/{directory}"))
+        elif device:
+            durable_files.sync_path(Path(device))
+        durable_files.require_room(disk.parent, 0 if shares_blocks else disk.stat().st_blocks * 512)
+        if not device or (shares_blocks and directory is None):  # Blocks are shared in one step.
+            _check(_run(command, descriptors))
+        elif directory is None or not _copy_frozen(disk, directory, command, descriptors):
+            _copy_between_writes(disk, device, command, descriptors)
+    if is_kept:
+        os.fsync(target.fileno())
+
+
+def thaw_if_left_frozen(disk: Path) -> None:
+    """Thaws a disk whose copy was killed. The caller has its lock. Raises OSError."""
+    if disk.with_name(FROZEN_MARK).exists():
+        thaw(disk)
+
+
+def thaw(disk: Path) -> None:
+    """Thaws the file system of a disk, if it is mounted and frozen. The caller has its lock. Raises OSError."""
+    with loop_devices.held_device(disk) as device, _mounted_directory(device) as directory:
+        if directory is not None and _thaw_directory(directory):
+            log.warning("thawed a disk that an interrupted copy had left frozen", volume=disk.parent.name)
+    disk.with_name(FROZEN_MARK).unlink(missing_ok=True)
+
+
+def _copy_frozen(disk: Path, directory: int, command: Sequence[str], descriptors: Sequence[int]) -> bool:
+    """Runs the command while the file system is frozen. Returns False if that cannot be frozen."""
+    mark = disk.with_name(FROZEN_MARK)
+    mark.touch()
+    result = None
+    try:
+        line = ["sh", "-c", _WHILE_FROZEN, "sh", f"/proc/self/fd/{directory}", *command]
+        result = _run(line, [*descriptors, directory])
+    finally:
+        if result is None or result.returncode not in (0, _NOT_FROZEN):  # The shell may have been killed.
+            _thaw_directory(directory)
+        mark.unlink()
+    if result.returncode == _NOT_FROZEN:
+        return False
+    _check(result)
+    return True
+
+
+def _copy_between_writes(disk: Path, device: str, command: Sequence[str], descriptors: Sequence[int]) -> None:
+    for _ in range(_ATTEMPTS):
+        before = _write_counters(disk, device)._replace(unfinished=0)
+        _check(_run(command, descriptors))
+        if _write_counters(disk, device) == before:
+            return
+    raise CsiError(
+        "FAILED_PRECONDITION",
+        f"a pod is writing to {disk.parent.name}, and its writes cannot be held, so a copy would be inconsistent: "
+        "pause the application, or stop the pod",
+    )
+
+
+def _write_counters(disk: Path, device: str) -> _WriteCounters:
+    place = Path("/sys/block", Path(device).name)
+    unfinished = int((place / "inflight").read_text().split()[1])  # first: a write is in this number, or in the next
+    fields = (place / "stat").read_text().split()
+    return _WriteCounters(unfinished, [fields[6], *fields[13:14]], disk.stat().st_mtime_ns)
+
+
+@contextmanager
+def _mounted_directory(device: str) -> Iterator[int | None]:
+    """Yields an open directory of the device's file system; None if it is not mounted.
+
+    A path could be unmounted at any time, and would then lead to the file system of the machine.
+    """
+    for place in sorted(loop_devices.mount_points_of(device)) if device else ():
+        try:
+            descriptor = os.open(place, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        except OSError:
+            continue
+        try:
+            if os.fstat(descriptor).st_dev == Path(device).stat().st_rdev:
+                yield descriptor
+                return
+        finally:
+            os.close(descriptor)
+    yield None
+
+
+def _thaw_directory(directory: int) -> bool:
+    """Returns whether the file system was frozen."""
+    try:
+        fcntl.ioctl(directory, _FITHAW)
+    except OSError as error:
+        if error.errno != errno.EINVAL:
+            raise
+        return False
+    return True
+
+
+def _can_share_blocks(disk: Path, target: IO[bytes]) -> bool:
+    with disk.open("rb") as source:
+        try:
+            fcntl.ioctl(target, _FICLONERANGE, struct.pack("qQQQ", source.fileno(), 0, 1 << 16, 0))
+        except OSError:
+            return False
+    return True
+
+
+def _run(command: Sequence[str], descriptors: Sequence[int]) -> "subprocess.CompletedProcess[str]":
+    return subprocess.run(
+        command,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        errors="replace",
+        pass_fds=descriptors,
+        start_new_session=True,
+        check=False,
+    )
+
+
+def _check(result: "subprocess.CompletedProcess[str]") -> None:
+    if result.returncode:
+        raise OSError(f"the copy failed: exit status {result.returncode}: {result.stderr.strip()}")

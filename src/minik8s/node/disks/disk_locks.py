@@ -1,0 +1,43 @@
+"""Lets one operation at a time work on a disk, among the driver's threads and the processes of backups.
+
+A lock is an open directory. It ends with the last process that has it, however that ends.
+"""
+
+import fcntl
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from minik8s.node.disks.errors import CsiError
+
+WAIT_S = 10.0
+"""How long a call waits for a lock. Its caller repeats it after ABORTED."""
+
+
+@contextmanager
+def locked(directory: Path, what: str, wait_s: float = WAIT_S) -> Iterator[int]:
+    """Holds the lock of a directory, and yields its descriptor. Raises CsiError, which names `what`, and OSError."""
+    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        if not _try_to_lock(descriptor) and not (wait_s and _wait_for_lock(descriptor, wait_s)):
+            raise CsiError("ABORTED", f"{what} is busy with a copy or another operation")
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def _try_to_lock(descriptor: int) -> bool:
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+def _wait_for_lock(descriptor: int, wait_s: float) -> bool:
+    """Only a signal can limit the wait for a lock, and threads get none. So a program waits in our place."""
+    command = ["flock", "--timeout", str(wait_s), str(descriptor)]
+    subprocess.run(command, pass_fds=[descriptor], stdin=subprocess.DEVNULL, capture_output=True, check=False)
+    return _try_to_lock(descriptor)

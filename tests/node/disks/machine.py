@@ -1,0 +1,143 @@
+"""A machine for disks: a small file system of its own, which can be full, and can lose what was not synced."""
+
+import contextlib
+import fcntl
+import os
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+from minik8s.kit.linux import kernel
+from minik8s.node.disks import ext4, loop_devices, volume_store
+from tests.node.disks.test_sanity import MIB, USE, Driver
+from tests.waiting import wait_until
+
+_SHUTDOWN = 0x8004587D
+_WITHOUT_FLUSH = 2
+_FITHAW = 0xC0045878
+
+
+class DiskMachine:
+    """Its file system is at `root`. Mounts of volumes belong below `home`, which contains it."""
+
+    def __init__(self, home: Path, size_bytes: int) -> None:
+        self.home = home
+        self.root = home / "machine"
+        self.disks = self.root / "disks"
+        self.driver = Driver(self.disks)
+        self._image = home / "machine.img"
+        self._image.touch()
+        os.truncate(self._image, size_bytes)
+        ext4.make(self._image)
+        self.root.mkdir()
+
+    def power_on(self) -> None:
+        # The journal is only written when something asks for it, so that no test depends on its timer.
+        loop_devices.mount(device := loop_devices.attach(self._image), self.root, ["commit=600"])
+        loop_devices.set_auto_detach(device, is_on=True)
+
+    def cut_power(self) -> None:
+        """From now on nothing reaches the machine's disk. Processes and mounts stay until `power_off`."""
+        assert kernel.is_mounted(self.root)
+        descriptor = os.open(self.root, os.O_RDONLY)
+        try:
+            fcntl.ioctl(descriptor, _SHUTDOWN, _WITHOUT_FLUSH.to_bytes(4, "little"))
+        finally:
+            os.close(descriptor)
+
+    def power_off(self) -> None:
+        """Ends all mounts and loop devices."""
+        for place in self._volume_mounts():
+            with contextlib.suppress(OSError):
+                is_frozen(place)
+        for place in reversed(self._volume_mounts()):
+            kernel.unmount_topmost_mount(place)
+        with contextlib.suppress(OSError):  # A device may detach itself meanwhile.
+            loop_devices.detach_all(self.root)
+        kernel.unmount_below(self.home)
+        # A mount namespace that another test has created meanwhile holds the mounts until it ends.
+        wait_until(lambda: not loop_devices.find_device(self._image), "the machine's disk to be detached")
+
+    def disk(self, id_: str) -> Path:
+        return volume_store.VolumeStore(self.disks, "volumes").disk_path(id_)
+
+    def stage(self, id_: str, use: dict = USE, *, node: str = "a") -> Path:
+        """Stages a volume, and returns the staging path."""
+        place = self.staging_path(id_, node)
+        self.driver.NodeStageVolume(volume_id=id_, staging_target_path=str(place), volume_capability=use)
+        return place
+
+    def unstage(self, id_: str, *, node: str = "a") -> None:
+        self.driver.NodeUnstageVolume(volume_id=id_, staging_target_path=str(self.staging_path(id_, node)))
+
+    def publish(self, id_: str, use: dict = USE) -> Path:
+        """Publishes a staged volume, and returns the target path."""
+        paths = {"staging_target_path": str(self.staging_path(id_)), "target_path": str(self.target_path(id_))}
+        self.driver.NodePublishVolume(volume_id=id_, volume_capability=use, **paths)
+        return self.target_path(id_)
+
+    def unpublish(self, id_: str) -> None:
+        self.driver.NodeUnpublishVolume(volume_id=id_, target_path=str(self.target_path(id_)))
+
+    def staging_path(self, id_: str, node: str = "a") -> Path:
+        place = self.home / f"staging-{node}-{id_}"
+        place.mkdir(exist_ok=True)
+        return place
+
+    def target_path(self, id_: str) -> Path:
+        return self.home / f"target-{id_}"
+
+    def _volume_mounts(self) -> list[Path]:
+        places = [Path(line.split(" ")[4]) for line in Path("/proc/self/mountinfo").read_text().splitlines()]
+        return [place for place in places if place.is_relative_to(self.home) and place != self.root]
+
+
+@contextlib.contextmanager
+def disk_machine(home: Path, size_bytes: int = 256 * MIB) -> Iterator[DiskMachine]:
+    machine = DiskMachine(home, size_bytes)
+    machine.power_on()
+    try:
+        yield machine
+    finally:
+        machine.power_off()
+
+
+def is_frozen(place: Path) -> bool:
+    """Returns whether a file system was frozen, and thaws it: a test must not wait for it."""
+    if not place.is_dir():
+        return False
+    descriptor = os.open(place, os.O_RDONLY)
+    try:
+        fcntl.ioctl(descriptor, _FITHAW)
+    except OSError:
+        return False
+    finally:
+        os.close(descriptor)
+    return True
+
+
+def write_synced(file: Path, content: bytes, offset: int = 0) -> None:
+    """Writes to a file or device as a database does."""
+    descriptor = os.open(file, os.O_WRONLY | os.O_CREAT, 0o666)
+    try:
+        os.pwrite(descriptor, content, offset)
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+@contextlib.contextmanager
+def replaced_program(directory: Path, name: str, script: str) -> Iterator[None]:
+    """Puts a shell script in the place of a program, which it finds as `$real`."""
+    real = subprocess.run(["sh", "-c", 'command -v "$0"', name], capture_output=True, text=True, check=True).stdout
+    (directory / "bin").mkdir(exist_ok=True)
+    program = directory / "bin" / name
+    program.write_text(f"#!/bin/sh\nreal={real.strip()}\n{script}\n")
+    program.chmod(0o755)
+    path = os.environ["PATH"]
+    os.environ["PATH"] = f"{program.parent}:{path}"
+    try:
+        yield
+    finally:
+        os.environ["PATH"] = path
+        program.unlink()
