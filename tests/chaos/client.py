@@ -1,22 +1,23 @@
-"""The calls and watches of `scripts/chaos store --client`, which go through `minik8s.store.client`.
+"""The calls, watches and counters of `scripts/chaos store` that go through `minik8s.store.client`.
 
 The history has what the client's caller saw: one call however often it was sent, and one watch across all members.
 """
 
 import asyncio
 import time
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
 import msgspec
 
 from minik8s.store import client as api
-from minik8s.store.client.writer import FENCE_KEY
 from minik8s.store.verify import history as h
 from tests.chaos.cluster import Cluster
 from tests.chaos.recorder import Recorder
+from tests.chaos.traffic import KEYS
 
+GUARD = "guard"
+_COUNTER = "cas"
 _OPERATORS = {"equal": "==", "not_equal": "!=", "less": "<", "greater": ">"}
 _TARGETS = {"mod": api.Compare.mod_revision, "version": api.Compare.version}
 
@@ -37,6 +38,12 @@ def is_for_client(request: h.Request) -> bool:
 async def record_call(
     recorder: Recorder, number: int, client: api.AsyncStoreClient, request: h.Request
 ) -> h.CallResponse | None:
+    call = await _make_call(number, client, request)
+    recorder.add_call(call)
+    return call.answer
+
+
+async def _make_call(number: int, client: api.AsyncStoreClient, request: h.Request) -> h.RecordedCall:
     if isinstance(request, h.Delete):  # Only a transaction returns its revision.
         request = h.Txn(success=(request,))
     begin_s, answer, refused = time.monotonic(), None, ""
@@ -48,8 +55,7 @@ async def record_call(
         refused = str(error)
     except api.LeaseExpired as error:
         answer = h.CallResponse(error=str(error))
-    recorder.add_call(h.RecordedCall(number, "any", begin_s, time.monotonic(), request, answer, refused))
-    return answer
+    return h.RecordedCall(number, "any", begin_s, time.monotonic(), request, answer, refused)
 
 
 async def record_watch(recorder: Recorder, client: api.AsyncStoreClient, watch: h.RecordedWatch) -> None:
@@ -68,21 +74,40 @@ async def record_watch(recorder: Recorder, client: api.AsyncStoreClient, watch: 
         recorder.write(msgspec.structs.replace(watch, has_previous=True, replies=tuple(replies)))
 
 
-def with_fence_writes(records: list[h.Record]) -> Iterator[h.Record]:
-    """Add the client's own writes of its fence, as the watches show them, each to the episode of its revision."""
-    replies = [reply for record in records if isinstance(record, h.RecordedWatch) for reply in record.replies]
-    fences = {
-        event.kv.mod_revision: event.kv for reply in replies for event in reply.events if event.kv.key == FENCE_KEY
-    }
-    guard = None
-    for record in records:
-        if isinstance(record, h.RecordedCall):
-            guard = record
-        elif isinstance(record, h.QuiescentPoint):
-            for revision in [revision for revision in fences if revision < guard.answer.revision]:
-                put, answer = h.Put(FENCE_KEY, fences.pop(revision).value), h.CallResponse(revision, (h.PutResult(),))
-                yield h.RecordedCall(-2, "any", 0.0, guard.end_s, put, answer)
-        yield record
+@dataclass
+class CompareAndSetCounter:
+    """A number that clients increment by compare-and-set, without a lock. Their calls are part of the history."""
+
+    recorder: Recorder
+    acked: int = 0
+    unknown: int = 0
+    value: int = 0
+    foreign_keys: list[str] = field(default_factory=list)
+
+    async def increment(self, number: int, client: api.AsyncStoreClient) -> None:
+        read = await record_call(self.recorder, number, client, h.Range(_COUNTER))
+        if read is None:
+            return
+        kv = next(iter(read.results[0].kvs), None)
+        is_unchanged = h.Compare(_COUNTER, "mod", kv.mod_revision if kv else 0)
+        request = h.Txn((is_unchanged,), (h.Put(_COUNTER, str(int(kv.value) + 1 if kv else 1)),))
+        call = await _make_call(number, client, request)
+        self.recorder.add_call(call)
+        self.unknown += call.has_unknown_outcome
+        self.acked += bool(call.answer and call.answer.succeeded)
+
+    async def read_result(self, cluster: Cluster) -> None:
+        async with api.AsyncStoreClient(**client_arguments(cluster, 0)) as client:
+            values = {kv.key.decode(): kv.value for kv in await client.range(prefix="")}
+        self.value = int(values.get(_COUNTER, 0))
+        self.foreign_keys = sorted(values.keys() - {*KEYS, GUARD, _COUNTER})
+
+    def is_right(self, *, allows_unknown: bool) -> bool:
+        is_exact = 0 < self.acked <= self.value <= self.acked + self.unknown
+        return is_exact and not self.foreign_keys and (allows_unknown or not self.unknown)
+
+    def as_json(self) -> dict[str, object]:
+        return {"value": self.value, "acked": self.acked, "unknown": self.unknown, "foreign_keys": self.foreign_keys}
 
 
 @dataclass

@@ -2,7 +2,8 @@
 
 Clients on all replicas read and write ten keys; watchers on all replicas follow; leaders are killed, replicas stopped
 and cut off, the whole cluster restarted. Every episode of at most ten seconds ends with a guard write that all earlier
-calls precede. Then `minik8s.store.verify` decides.
+calls precede. Then `minik8s.store.verify` decides. Meanwhile, four Python clients increment a counter by
+compare-and-set. It must be exact, and none of its writes may have an unknown outcome, except with etcd.
 
     scripts/chaos store --seconds 600
     scripts/chaos store --seconds 3600 --faults all    # also delays, slow disks, and members that lose only the leader
@@ -34,12 +35,13 @@ from minik8s.store.verify import history as h
 from minik8s.store.verify.report import VerificationReport, verify
 from minik8s.wire.etcd import rpc_pb2
 from tests.chaos.client import (
+    GUARD,
+    CompareAndSetCounter,
     LockedCounter,
     client_arguments,
     is_for_client,
     record_call,
     record_watch,
-    with_fence_writes,
 )
 from tests.chaos.cluster import Cluster
 from tests.chaos.faults import ALL_KINDS, KINDS, Faults
@@ -48,9 +50,10 @@ from tests.chaos.recorder import Recorder
 from tests.chaos.traffic import Traffic
 from tests.waiting import until
 
-GUARD = "guard"
 _ALL = ("\0", "\0")
 _TIMEOUT_S = 2.0
+_COUNTERS = 4
+_COUNTER_PAUSE_S = 0.02
 _ONLY_FOR_OURS = ("delay", "slow-disk")
 _KEPT_REVISIONS = 1500  # more, so that a watch that leaves a frozen member is seldom overtaken by a compaction
 
@@ -64,6 +67,7 @@ class Load:
     rng: random.Random
     clients: int = 12
     calls_per_s: float = 300.0
+    counter: CompareAndSetCounter | None = None
     _is_open: asyncio.Event = field(default_factory=asyncio.Event)
     _busy: int = 0
     _guards: int = 0
@@ -81,7 +85,8 @@ class Load:
         if not self._tasks:
             watchers = (self._watch(number) for number in range(2 * len(self.cluster.names)))
             clients = (self._client(number) for number in range(self.clients))
-            self._tasks = [asyncio.ensure_future(task) for task in (*watchers, *clients)]
+            counters = [self._count(self.counter, self.clients + n) for n in range(_COUNTERS)] if self.counter else []
+            self._tasks = [asyncio.ensure_future(task) for task in (*watchers, *clients, *counters)]
         while (rest_s := end_s - loop.time()) > 0:
             self._is_open.set()
             await asyncio.sleep(min(episode_s, rest_s))
@@ -125,6 +130,17 @@ class Load:
             else:
                 turn += 1
             await asyncio.sleep(rng.expovariate(self.calls_per_s / self.clients) if answer else 0.02)
+
+    async def _count(self, counter: CompareAndSetCounter, number: int) -> None:
+        async with AsyncStoreClient(**client_arguments(self.cluster, number)) as client:
+            while True:
+                await self._is_open.wait()
+                self._busy += 1
+                try:
+                    await counter.increment(number, client)
+                finally:
+                    self._busy -= 1
+                await asyncio.sleep(_COUNTER_PAUSE_S)
 
     async def _call(self, number: int, member: str, request: h.Request) -> h.CallResponse | None:
         return await self.recorder.call(number, member, self.cluster.channel(member), request, _TIMEOUT_S)
@@ -209,6 +225,7 @@ class Outcome:
     report: VerificationReport
     faults: Faults
     seed: int
+    cas_counter: CompareAndSetCounter
     counter: LockedCounter | None = None
 
     def as_json(self) -> dict[str, object]:
@@ -225,6 +242,7 @@ class Outcome:
                 "max": round(max(gaps), 3) if gaps else None,
             },
             "seed": self.seed,
+            "cas_counter": self.cas_counter.as_json(),
             **({"counter": self.counter.as_json()} if self.counter else {}),
         }
 
@@ -268,25 +286,26 @@ async def run(
             # Each with chance of its own, so that faults come in the same order however many calls there are.
             faults = Faults(cluster, links, recorder, random.Random(seed), kinds)
             load_type = ClientLoad if through_client else Load
-            load = load_type(cluster, recorder, random.Random(seed), calls_per_s=calls_per_s)
+            cas_counter = CompareAndSetCounter(recorder)
+            load = load_type(cluster, recorder, random.Random(seed), calls_per_s=calls_per_s, counter=cas_counter)
             async with hurt(faults):
                 await load.run(seconds, episode_s)
             is_complete = await load.end()
+            await cas_counter.read_result(cluster)
             if through_client:
                 counter = LockedCounter(cluster, recorder)
                 async with hurt(faults):
                     await counter.run(seconds)
                 await counter.read_result()
-    if through_client:
-        records = list(h.read_history(file.read_bytes().splitlines()))
-        file.write_bytes(b"".join(map(h.encode_line, with_fence_writes(records))))
     with file.open("rb") as lines:
         report = verify(h.read_history(lines))
     if not is_complete:
         report.violations.append("a watch of everything did not come to the last revision within a minute")
+    if not cas_counter.is_right(allows_unknown=bool(etcd_program)):
+        report.violations.append(f"the counter by compare-and-set is wrong: {cas_counter.as_json()}")
     if counter and not counter.is_exact:
         report.violations.append(f"the counter under the lock is wrong after {counter.puts} puts: {counter.as_json()}")
-    return Outcome(report, faults, seed, counter)
+    return Outcome(report, faults, seed, cas_counter, counter)
 
 
 def main() -> int:

@@ -13,7 +13,8 @@ def test_store_keeps_its_guarantees_under_kills_pauses_and_partitions(tmp_path):
     outcome = asyncio.run(run(tmp_path, tmp_path / "history.jsonl", seconds=12, seed=92, episode_s=4))
     assert outcome.report.has_passed, outcome.report.violations
     assert outcome.report.acked and outcome.faults.kills
-    assert set(outcome.as_json()) == {"acked", "lost", "violations", "linearizable", "kills", "failover_s", "seed"}
+    fields = {"acked", "lost", "violations", "linearizable", "kills", "failover_s", "seed", "cas_counter"}
+    assert set(outcome.as_json()) == fields
 
 
 @pytest.mark.slow

@@ -14,6 +14,7 @@ from minik8s.store.servers import http_endpoints, json_gateway
 from minik8s.store.servers.grpc_server import Server, ServerConfig
 from minik8s.store.services.periodic_tasks import PeriodicTasks, PeriodicTasksConfig
 from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
+from minik8s.store.state import snapshot
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
 from tests.ports import free_port
@@ -38,6 +39,7 @@ async def serving(
     published = rpc_pb2.Member(
         ID=0xA1, name="local", peerURLs=members["local"].peerURLs, clientURLs=[f"http://127.0.0.1:{port}"]
     )
+    published.stateFormat = snapshot.FORMAT  # Otherwise it would count as a member of an older release.
     upkeep = PeriodicTasks(
         PeriodicTasksConfig(beat_s=0.1, progress_interval_s=progress_interval_s, published=published),
         service,

@@ -2,6 +2,8 @@
 
 import asyncio
 import inspect
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -57,6 +59,47 @@ async def test_blocking_client_passes_a_dead_member_and_serves_many_threads():
     async with serving() as (service, server):
         await asyncio.to_thread(use, StoreClient([f"127.0.0.1:{free_port()}", server]))
         assert not service.mvcc.key_count
+
+
+FORKING_PROGRAM = """
+import os, sys
+from minik8s.testing import StoreCluster
+
+with StoreCluster(1) as store, store.client() as client, client.lock("lock") as lock, client.watch("key") as watch:
+    client.put("key", "parent", lease=client.lease(60))
+    if not (child := os.fork()):
+        sys.exit()
+    assert os.waitpid(child, 0)[1] == 0
+    with store.killed("leader"):
+        pass
+    assert client.get("key")
+    client.put("key", "again", lock=lock)
+    assert [next(watch).kv.value for _ in range(2)] == [b"parent", b"again"]
+"""
+
+
+@pytest.mark.slow
+def test_forked_child_that_exits_takes_nothing_from_its_parent():
+    program = subprocess.run([sys.executable, "-c", FORKING_PROGRAM], capture_output=True, text=True, timeout=60)
+    assert program.returncode == 0, program.stderr
+
+
+@pytest.mark.slow
+@scenario
+async def test_forked_child_writes_in_a_session_of_its_own():
+    program = """
+import os, sys
+from minik8s.store.client import StoreClient
+
+client = StoreClient(sys.argv[1])
+client.put("key", "first")
+if child := os.fork():
+    os.waitpid(child, 0)
+client.put("key", str(child))
+"""
+    async with serving() as (_, server), api.AsyncStoreClient(server) as client:
+        await asyncio.to_thread(subprocess.run, [sys.executable, "-c", program, server], check=True, timeout=60)
+        assert (await client.get("key")).version == 3
 
 
 @scenario

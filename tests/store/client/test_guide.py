@@ -1,11 +1,15 @@
 """The examples of docs/store-programming.md run as they are printed."""
 
+import asyncio
 import re
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+
+from tests.factories import scenario
+from tests.store.client.relay import relayed
 
 DOCS = Path(__file__).parents[3] / "docs"
 
@@ -21,6 +25,19 @@ def test_examples_of_the_guide_run(minik8s_store, tmp_path):
     definitions = {}
     exec(test, definitions)
     definitions["test_a_watch_outlasts_a_frozen_leader"](minik8s_store)
+
+
+@pytest.mark.slow
+@scenario
+async def test_program_with_plain_grpc_has_at_most_30_lines_and_applies_each_write_once():
+    program = DOCS / "examples/write_once.py"
+    assert len(program.read_text().splitlines()) <= 30
+    async with relayed(2) as (_, [first, second], client):
+        first.lose_response(b"write 42")
+        command = [sys.executable, program, first.address, second.address]
+        output = await asyncio.to_thread(subprocess.check_output, command, text=True)
+        assert first.has_struck
+        assert ((await client.get("example/once")).version, output) == (100, "last revision: 101\n")
 
 
 def test_program_of_the_readme_has_at_most_25_lines():

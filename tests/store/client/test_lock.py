@@ -4,14 +4,13 @@ import asyncio
 
 import pytest
 
-from minik8s.store.client import LeaseExpired, LockLost, LockTimeout
-from minik8s.store.client.transport import CallFailure
+from minik8s.store.client import LeaseExpired, LockLost, LockTimeout, StoreUnavailable
+from minik8s.store.errors import REQUEST_TIMED_OUT, EtcdError
 from minik8s.store.services.concurrency import LockService
 from minik8s.wire.etcd import lock_pb2, rpc_pb2
 from tests.clocks import HandClock
 from tests.factories import scenario
-from tests.store.client.faulty import FaultyClient
-from tests.store.serving import serving
+from tests.store.client.relay import relay_in_use, relayed
 from tests.waiting import until
 
 
@@ -24,9 +23,10 @@ def clock(monkeypatch):
 
 
 @scenario
-async def test_lease_is_renewed_at_another_member_and_learns_of_its_revocation(clock):
-    async with serving() as (service, server), FaultyClient(server) as client, client.lease(60) as lease:
-        client.transport.frozen.add("a:1")
+async def test_lease_is_renewed_at_another_member_and_learns_of_its_revocation(clock, caplog):
+    async with relayed(2, attempt_timeout_s=0.4) as (service, relays, client):
+        used, lease = await relay_in_use(client, relays), await client.lease(60)
+        used.freeze()
         clock.at_s += 50
         await until(lambda: service.machine.space.leases.get(lease.id).renewals)
         await client.put("key", "", lease=lease)
@@ -37,13 +37,14 @@ async def test_lease_is_renewed_at_another_member_and_learns_of_its_revocation(c
         service.machine.space.leases.remove(revoked.id)
         clock.at_s += 20
         assert await revoked.wait_until_lost()
+        assert f"the lease {revoked.id:x} has expired, or was revoked" in caplog.text
         with pytest.raises(LeaseExpired):
             await client.put("key", "", lease=revoked)
 
 
 @scenario
 async def test_holder_that_could_not_renew_gives_the_lock_up_before_the_store_does(clock):
-    async with serving() as (service, server), FaultyClient(server) as client:
+    async with relayed() as (service, _, client):
         async with client.lock("lock", ttl_s=60) as lock:
             clock.at_s += 60
             assert not lock.is_held
@@ -53,13 +54,13 @@ async def test_holder_that_could_not_renew_gives_the_lock_up_before_the_store_do
 
 @scenario
 async def test_lock_has_one_holder_and_shares_its_queue_with_the_lock_service():
-    async with serving() as (service, server), FaultyClient(server) as client:
+    async with relayed() as (service, [relay], client):
         theirs = await LockService(service).lock(lock_pb2.LockRequest(name=b"lock"))
         with pytest.raises(LockTimeout):
             await client.lock("lock", wait_s=0)
         cancelled = asyncio.ensure_future(client.lock("lock"))
         await until(lambda: service.mvcc.key_count == 2)
-        client.lose_response(b"lock/")
+        relay.lose_response(b"lock/")
         waiting = asyncio.ensure_future(client.lock("lock"))
         await until(lambda: service.mvcc.key_count == 3)
         cancelled.cancel()
@@ -74,7 +75,7 @@ async def test_lock_has_one_holder_and_shares_its_queue_with_the_lock_service():
 
 @scenario
 async def test_holder_learns_that_its_key_is_deleted_and_cannot_write():
-    async with serving() as (_, server), FaultyClient(server) as client, client.lock("lock", ttl_s=3600) as lock:
+    async with relayed() as (_, _, client), client.lock("lock", ttl_s=3600) as lock:
         await client.delete(lock.key)
         with pytest.raises(LockLost):
             await client.put("key", "", lock=lock)
@@ -83,7 +84,7 @@ async def test_holder_learns_that_its_key_is_deleted_and_cannot_write():
 
 @scenario
 async def test_waiter_whose_lease_has_ended_does_not_get_the_lock():
-    async with serving() as (service, server), FaultyClient(server) as client:
+    async with relayed() as (service, _, client):
         first = await client.lock("lock")
         waiting = asyncio.ensure_future(client.lock("lock", ttl_s=3600))
         await until(lambda: service.mvcc.key_count == 2)
@@ -96,7 +97,7 @@ async def test_waiter_whose_lease_has_ended_does_not_get_the_lock():
 
 @scenario
 async def test_observer_sees_each_leader_and_value():
-    async with serving() as (service, server), FaultyClient(server) as client:
+    async with relayed() as (service, _, client):
         assert await client.leader("e") is None
         first = await client.campaign("e", "a1")
         leaders = client.observe("e")
@@ -115,7 +116,7 @@ async def test_observer_sees_each_leader_and_value():
 
 @scenario
 async def test_lock_is_not_held_after_a_write_has_found_it_lost(clock):
-    async with serving() as (_, server), FaultyClient(server) as client, client.lock("lock") as lock:
+    async with relayed() as (_, _, client), client.lock("lock") as lock:
         await client.delete(lock.key)
         with pytest.raises(LockLost):
             await client.put("key", "", lock=lock)
@@ -124,14 +125,47 @@ async def test_lock_is_not_held_after_a_write_has_found_it_lost(clock):
 
 @scenario
 async def test_closing_waits_for_a_silent_store_once_and_not_for_each_lease(clock):
-    async def stay_silent(send):
+    async def stay_silent(*arguments):
         clock.at_s += 10
-        raise CallFailure("DEADLINE_EXCEEDED", "Deadline Exceeded")
+        raise EtcdError(REQUEST_TIMED_OUT)
 
-    async with serving() as (_, server), FaultyClient(server, timeout_s=30) as client:
+    async with relayed(timeout_s=30) as (service, _, client):
         leases = [await client.lease(3600) for _ in range(5)]
-        client.transport.faults = [(b"LeaseRevoke", stay_silent)] * 15
+        service.propose = stay_silent
         start_s = clock.at_s
         await client.close()
         assert clock.at_s - start_s == 30
         assert not any(lease.is_alive for lease in leases)
+
+
+@pytest.mark.parametrize("again", ["release", "close"])
+@scenario
+async def test_release_that_fails_says_so_and_can_be_repeated(again, clock):
+    async def time_out(*arguments):
+        service.propose = propose
+        clock.at_s += 30
+        raise EtcdError(REQUEST_TIMED_OUT)
+
+    async with relayed() as (service, _, client):
+        lock, propose = await client.lock("lock", ttl_s=600), service.propose
+        service.propose = time_out
+        is_released = await lock.release()
+        assert service.mvcc.get(lock.key)
+        await (lock.release() if again == "release" else client.close())
+        assert not service.mvcc.get(lock.key)
+        assert (is_released, await lock.release()) == (False, True)
+
+
+@scenario
+async def test_waiter_is_not_held_up_by_a_store_that_is_down():
+    async with relayed(timeout_s=3600, attempt_timeout_s=0.2) as (service, [relay], client):
+        await client.lock("lock", ttl_s=3600)
+        waiting = asyncio.ensure_future(client.lock("lock", ttl_s=3600))
+        await until(lambda: service.mvcc.key_count == 2)
+        relay.freeze()
+        waiting.cancel()
+        await until(waiting.done, within_s=10)
+        with pytest.raises(StoreUnavailable):
+            await client.lock("lock", wait_s=0)
+        relay.thaw()
+        await until(lambda: service.mvcc.key_count == 1)

@@ -1,162 +1,198 @@
-"""A write is applied at most once, and the client tells its outcome only where it can know it."""
+"""A write is applied once, and the client tells its outcome wherever it can know it."""
+
+import asyncio
 
 import pytest
 
-from minik8s.store.client import Compare, Delete, LockLost, OutcomeUnknown, Put, StoreUnavailable
-from minik8s.store.client.transport import CallFailure
+from minik8s.store.client import (
+    AsyncStoreClient,
+    Compare,
+    Delete,
+    Get,
+    LeaseExpired,
+    LockLost,
+    OutcomeUnknown,
+    Put,
+    StoreUnavailable,
+)
+from minik8s.store.errors import NO_LEADER, EtcdError
+from minik8s.store.state import commands
+from minik8s.wire.etcd import rpc_pb2
 from tests.factories import scenario
-from tests.store.client.faulty import FaultyClient
+from tests.store.client.relay import relayed
 from tests.store.serving import serving
 from tests.store.users import enable_auth
 
+IS_FREE = Compare.version("claim", "==", 0)
+
 
 @scenario
-async def test_put_whose_response_is_lost_returns_its_revision_and_is_not_repeated():
-    async with serving() as (_, server), FaultyClient(server) as client, FaultyClient(server) as other:
-
-        async def write_other_keys():
-            for _ in range(130):  # more revisions than one transaction can read
-                await other.put("other", "")
-
-        await client.put("key", "old")
-        await write_other_keys()
-        client.lose_response(b"mine", write_other_keys)
+async def test_writes_whose_responses_are_lost_return_their_results_and_leave_no_other_key():
+    async with relayed() as (_, [relay], client), AsyncStoreClient(relay.target) as other:
+        relay.lose_response(b"mine", lambda: other.put("key", "theirs"))
         revision = await client.put("key", "mine")
-        kv = await client.get("key")
-        assert (kv.mod_revision, kv.version) == (revision, 2)
+        assert (await client.get("key", revision=revision)).version == 1
+        assert (await client.get("key")).value == b"theirs"
 
+        relay.lose_response(b"mine")
+        assert (await client.txn([IS_FREE], [Put("claim", "mine")])).succeeded
+        assert relay.has_struck
 
-@scenario
-async def test_copy_that_waited_in_a_frozen_member_has_no_effect():
-    async with serving() as (_, server), FaultyClient(server) as client:
-        for _ in range(2):  # without the fence key, and with it
-            held = client.hold_request(b"mine")
-            await client.put("key", "mine")
-            assert await client.delete("key") == 1
-            await held[0]()
-            assert await client.get("key") is None
-
-
-@scenario
-async def test_writes_of_another_client_continue_behind_a_new_fence():
-    async with serving() as (_, server), FaultyClient(server) as client, FaultyClient(server) as other:
-        await other.put("other", "1")
-        client.lose_response(b"mine")
-        await client.put("key", "mine")
-        await other.put("other", "2")
-        assert (await other.get("other")).version == 2
-
-
-@scenario
-async def test_put_that_was_consumed_at_once_is_not_repeated():
-    async with serving() as (_, server), FaultyClient(server) as client, FaultyClient(server) as other:
-        client.lose_response(b"mine", lambda: other.delete("job"))
-        with pytest.raises(OutcomeUnknown, match="revision 2 has such a change"):
-            await client.put("job", "mine")
-        assert await client.get("job") is None
-
-
-@scenario
-async def test_equal_change_of_another_client_is_not_taken_for_ours():
-    async with serving() as (_, server), FaultyClient(server) as client, FaultyClient(server) as other:
-        claim = [Compare.version("claim", "==", 0)], [Put("claim", "taken")]
-        client.hold_request(b"taken", lambda: other.txn(*claim))
-        with pytest.raises(OutcomeUnknown):
-            await client.txn(*claim)
-        client.hold_request(b"claim", lambda: other.delete("claim"))
-        with pytest.raises(OutcomeUnknown):
-            await client.delete("claim")
-
-
-@scenario
-async def test_transaction_that_left_no_trace_is_sent_again():
-    async with serving() as (_, server), FaultyClient(server) as client, FaultyClient(server) as other:
-        client.hold_request(b"mine", lambda: other.put("claim", "theirs"))
-        assert not (await client.txn([Compare.version("claim", "==", 0)], [Put("claim", "mine")])).succeeded
-        client.hold_request(b"claim")
+        relay.lose_response(b"claim")
         assert await client.delete("claim") == 1
+        assert relay.has_struck
+        assert [kv.key for kv in await client.range(prefix="")] == [b"key"]
 
 
 @scenario
-async def test_trace_of_the_failure_branch_prevents_a_repetition():
-    async with serving() as (_, server), FaultyClient(server) as client:
-        client.lose_response(b"mine")
-        with pytest.raises(OutcomeUnknown):
-            await client.txn([Compare.version("missing", ">", 0)], [Put("a", "mine")], [Put("b", "mine")])
-        assert (await client.get("b")).version == 1
+async def test_late_copy_of_a_deletion_of_all_keys_deletes_no_later_ones():
+    async with relayed() as (_, [relay], client):
+        await client.put("old", "")
+        deliver = relay.hold_request(b"\x0a\x01\x00\x12\x01\x00")
+        deleted = await client.delete(prefix="")
+        await client.put("new", "")
+        await deliver()
+        assert await client.get("new")
+        assert deleted == 1
 
 
 @scenario
-async def test_under_a_lock_the_outcome_of_deletions_is_known_too():
-    async with serving() as (_, server), FaultyClient(server) as client, client.lock("lock") as lock:
-        await client.txn(success=[Put("jobs/1", ""), Put("jobs/2", ""), Put("last", "")])
-        client.lose_response(b"jobs/")
-        result = await client.txn(success=[Delete(prefix="jobs/"), Put("done", "2")], lock=lock)
-        assert (result.deleted, result.revision) == (2, (await client.get("done")).mod_revision)
-        client.lose_response(b"last")
-        assert await client.delete("last", lock=lock) == 1
+async def test_operations_from_a_generator_are_applied_once():
+    async with relayed() as (_, [relay], client):
+        relay.lose_response(b"mine")
+        await client.txn(success=(Put(key, "mine") for key in "ab"))
+        assert relay.has_struck
+        assert [kv.version for kv in await client.range("a", "c")] == [1, 1]
 
 
 @scenario
-async def test_write_is_not_sent_again_after_its_lock_is_lost():
-    async with serving() as (_, server), FaultyClient(server) as client, FaultyClient(server) as other:
-        lock = await client.lock("lock")
-        client.hold_request(b"mine", lambda: other.delete(lock.key))
-        with pytest.raises(LockLost):
-            await client.put("key", "mine", lock=lock)
+async def test_equal_put_of_another_client_is_not_taken_for_ours():
+    async with relayed() as (_, [relay], client), AsyncStoreClient(relay.target) as other:
+        await client.put("other", "")
+        theirs = await other.put("signal", "reload")
+        relay.hold_request(b"reload")
+        assert await client.put("signal", "reload") > theirs
+
+
+@scenario
+async def test_concurrent_updates_count_exactly_although_responses_are_lost():
+    async def increment(_):
+        relay.lose_response(b"counter")
+        return await client.update("counter", lambda kv: str(int(kv.value) + 1 if kv else 1))
+
+    async with relayed() as (_, [relay], client):
+        results = await asyncio.gather(*map(increment, range(8)))
+        assert sorted(int(kv.value) for kv in results) == list(range(1, 9))
+        assert max(results, key=lambda kv: kv.version) == await client.get("counter")
+
+
+@scenario
+async def test_error_is_the_outcome_of_a_write_whose_response_is_lost():
+    async with relayed() as (service, [relay], client):
+        relay.lose_response(b"mine", lambda: service.lease_grant(rpc_pb2.LeaseGrantRequest(ID=7, TTL=60)))
+        with pytest.raises(LeaseExpired):
+            await client.put("key", "mine", lease=7)
         assert await client.get("key") is None
 
 
 @scenario
-async def test_outcome_is_unknown_if_the_history_is_compacted():
-    async with serving() as (_, server), FaultyClient(server) as client, FaultyClient(server) as other:
+async def test_ended_session_is_replaced_unless_the_write_may_have_been_applied_in_it():
+    async def replace_session():
+        async with AsyncStoreClient(relay.target) as other:
+            await other.put("other", "")
 
-        async def compact():
-            await other.compact(await other.put("other", ""))
+    async with serving(sessions_max=1) as (_, server), relayed() as (_, [relay], client):
+        relay.target = server
+        await client.put("key", "first")
+        await replace_session()
+        await client.put("key", "second")
+        relay.lose_response(b"third", replace_session)
+        with pytest.raises(OutcomeUnknown, match="session has expired"):
+            await client.put("key", "third")
+        assert (await client.get("key")).version == 3
 
-        client.lose_response(b"mine", compact)
-        with pytest.raises(OutcomeUnknown, match="compacted"):
-            await client.put("key", "mine")
 
-
-@pytest.mark.parametrize("options", [{"user": "alice"}, {"user": "root", "fence_key": None}])
 @scenario
-async def test_without_a_fence_a_refused_write_is_repeated_and_an_unanswered_one_is_not(options):
-    async def refuse(send):
-        raise CallFailure("UNAVAILABLE", "etcdserver: no leader")
-
-    async with serving() as (service, server), FaultyClient(server, password="secret", **options) as client:
+async def test_writes_go_on_in_a_new_session_when_authentication_is_enabled():
+    async with relayed(user="alice", password="secret") as (service, [relay], client):
+        await client.put("team/key", "without authentication")
         await enable_auth(service)
-        client.transport.faults.append((b"mine", refuse))
-        await client.put("team/key", "mine")
-        client.lose_response(b"mine")
-        with pytest.raises(OutcomeUnknown, match="no fence key"):
-            await client.put("team/key", "mine")
-        assert (await client.get("team/key")).version == 2
+        await client.put("team/key", "with it")
+        relay.lose_response(b"again")
+        await client.put("team/key", "again")
+        assert (await client.get("team/key")).version == 3
 
 
 @scenario
-async def test_write_that_reached_no_member_is_not_unknown():
-    async with serving() as (_, server), FaultyClient(server, timeout_s=0.05) as client:
-        client.transport.frozen = {"a:1", "b:1", "c:1"}
-        with pytest.raises(StoreUnavailable, match="a:1: Deadline Exceeded"):
+async def test_outcome_is_unknown_if_no_member_answers_in_time():
+    async def freeze():
+        relay.freeze()
+
+    async with relayed() as (_, [relay], client):
+        await client.put("key", "")
+        relay.lose_response(b"mine", freeze)
+        with pytest.raises(OutcomeUnknown):
+            await client.put("key", "mine", timeout_s=0.5)
+
+
+@pytest.mark.parametrize("has_sessions", [True, False])
+@scenario
+async def test_write_that_reached_no_member_is_not_unknown(has_sessions):
+    async with relayed(has_sessions=has_sessions, timeout_s=0.2) as (_, [relay], client):
+        relay.freeze()
+        with pytest.raises(StoreUnavailable, match=f"{relay.address}: it does not answer pings"):
             await client.put("key", "mine")
 
 
 @scenario
-async def test_equal_put_that_the_client_has_already_read_is_not_taken_for_ours():
-    async with serving() as (_, server), FaultyClient(server) as client, FaultyClient(server) as other:
-        await client.put("other", "")
-        await other.put("signal", "reload")
-        before = await client.get("signal")
-        client.hold_request(b"reload")
-        assert await client.put("signal", "reload") > before.mod_revision
-        assert (await client.get("signal")).version == 2
+async def test_without_sessions_a_refused_write_is_repeated_and_an_unanswered_one_is_not():
+    async def refuse_once(*arguments):
+        service.propose = propose
+        raise EtcdError(NO_LEADER)
+
+    async with relayed(has_sessions=False) as (service, [relay], client):
+        propose = service.propose
+        service.propose = refuse_once
+        await client.put("key", "mine")
+        relay.lose_response(b"mine")
+        with pytest.raises(OutcomeUnknown, match="recognizes no repeated write"):
+            await client.put("key", "mine")
+        assert [(kv.key, kv.version) for kv in await client.range(prefix="")] == [(b"key", 2)]
+
+
+@scenario
+async def test_writes_are_not_nested_as_etcd_would_not_count_them_against_its_quota():
+    async def record(command, *arguments):
+        proposed.append(command)
+        return await propose(command, *arguments)
+
+    proposed = []
+    async with relayed(has_sessions=False) as (service, _, client), client.lock("lock") as lock:
+        propose = service.propose
+        service.propose = record
+        await client.txn([IS_FREE], [Put("claim", "")])
+        await client.txn([IS_FREE], [Put("claim", "")], [Get("claim")], lock=lock)
+        await client.delete("claim")
+        assert [command[:1] for command in proposed] == [commands.TXN, commands.TXN, commands.DELETE_RANGE]
+        assert all(rpc_pb2.TxnRequest.FromString(txn[1:]).success[0].HasField("request_put") for txn in proposed[:2])
+
+
+@pytest.mark.parametrize("failure", [[Get("claim")], [Get("claim"), Put("other", "")]], ids=["reads", "writes"])
+@scenario
+async def test_transaction_under_a_lock_tells_a_false_condition_from_a_lost_lock(failure):
+    async with relayed() as (_, _, client), client.lock("lock") as lock:
+        assert await client.txn([IS_FREE], [Put("claim", "mine")], failure, lock=lock)
+        result = await client.txn([IS_FREE], [Put("claim", "again")], failure, lock=lock)
+        assert (bool(result), [found.kvs[0].value for found in result.ranges]) == (False, [b"mine"])
+        revision = (await client.txn(success=[Delete(lock.key), Delete("claim")])).revision
+        with pytest.raises(LockLost):
+            await client.txn([IS_FREE], [Put("claim", "late")], failure, lock=lock)
+        assert (await client.range("claim")).revision == revision
 
 
 @scenario
 async def test_lease_or_lock_of_a_wrong_type_is_refused_and_nothing_is_written():
-    async with serving() as (_, server), FaultyClient(server) as client:
+    async with relayed() as (_, _, client):
         with pytest.raises(TypeError, match=r"from client\.lease\(\), or its id as int, not str"):
             await client.put("key", "", lease="7")
         with pytest.raises(TypeError, match=r"from client\.lock\(\) or client\.campaign\(\), not str"):

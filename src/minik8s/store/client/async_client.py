@@ -1,15 +1,17 @@
 """The calls of the client, for asyncio. `blocking_client` runs the same coroutines without an event loop."""
 
-from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Sequence
+import math
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
 from typing import Generic, Self, TypeVar
+from weakref import WeakSet
 
 from minik8s.kit.time.clock import MachineClock
-from minik8s.store.client.connection import FailoverConnection
-from minik8s.store.client.errors import Compacted
+from minik8s.store.client.connection import Attempts, FailoverConnection
+from minik8s.store.client.errors import Compacted, LeaseExpired
 from minik8s.store.client.grpc_transports import AsyncioTransport
-from minik8s.store.client.lease import AsyncLease
-from minik8s.store.client.lock import AsyncLeadership, AsyncLock, observe_leaders, read_leader
+from minik8s.store.client.lease import AsyncLease, grant_lease, renew_lease, revoke_lease
+from minik8s.store.client.lock import AsyncLeadership, AsyncLock, attempts_within_wait, observe_leaders, read_leader
 from minik8s.store.client.operations import (
     Compare,
     Delete,
@@ -17,9 +19,13 @@ from minik8s.store.client.operations import (
     LeaseReference,
     LockReference,
     Operation,
+    Put,
+    SortField,
     Text,
     fill_put,
+    has_writes,
     key_range,
+    set_order,
     to_bytes,
 )
 from minik8s.store.client.results import (
@@ -30,11 +36,12 @@ from minik8s.store.client.results import (
     decode_range,
     decode_status,
     decode_txn,
+    next_version,
 )
-from minik8s.store.client.settings import File, TlsFiles, load_settings
+from minik8s.store.client.settings import File, StoreTarget, TlsFiles, load_settings
 from minik8s.store.client.transport import ClientTransport
 from minik8s.store.client.watch import AsyncWatch
-from minik8s.store.client.writer import FENCE_KEY, FencedWriter
+from minik8s.store.client.writer import StoreWriter
 from minik8s.wire.etcd import rpc_pb2
 
 _Resource = TypeVar("_Resource", bound=AbstractAsyncContextManager[object])
@@ -47,8 +54,8 @@ class AsyncStoreClient:
     `endpoints` are the members, as HOST:PORT or URLs, in a list or separated by commas. Without them, the client uses
     the variables of `minik8s env` and etcdctl, or else 127.0.0.1:2379. `cacert`, `cert` and `key` are PEM files.
 
-    A call fails after `timeout_s`, and leaves a silent member after `attempt_timeout_s`. The client writes `fence_key`
-    when it has lost the response to a write, to find out the outcome. With None, it raises OutcomeUnknown instead.
+    A call fails after `timeout_s`, which most calls also take as an argument. The client leaves a member that has not
+    answered its pings for `attempt_timeout_s`. `fence_key` has no effect.
     """
 
     def __init__(
@@ -62,23 +69,27 @@ class AsyncStoreClient:
         password: str = "",
         timeout_s: float = 30.0,
         attempt_timeout_s: float = 2.0,
-        fence_key: Text | None = FENCE_KEY,
+        fence_key: Text | None = None,
     ) -> None:
-        settings = load_settings(endpoints, cacert=cacert, cert=cert, key=key, user=user, password=password)
+        settings = load_settings(StoreTarget(endpoints, cacert, cert, key, user, password))
         transport = self._new_transport(settings.tls)
         self._connection = FailoverConnection(
             settings, transport, MachineClock(), timeout_s=timeout_s, attempt_timeout_s=attempt_timeout_s
         )
-        self._writer = FencedWriter(self._connection, to_bytes(fence_key or b""))
+        self._writer = StoreWriter(self._connection)
         self._leases: set[AsyncLease] = set()
-        self._watches: set[AsyncWatch] = set()
+        self._watches: WeakSet[AsyncWatch] = WeakSet()  # A watch that nobody can read ends by itself.
 
-    async def get(self, key: Text, *, revision: int = 0, serializable: bool = False) -> KeyValue | None:
+    async def get(
+        self, key: Text, *, revision: int = 0, serializable: bool = False, timeout_s: float | None = None
+    ) -> KeyValue | None:
         """Return a key, now or at a past revision; None if it does not exist.
 
         A serializable read needs no leader, and may be out of date.
         """
-        return next(iter(await self.range(key, revision=revision, serializable=serializable)), None)
+        return next(
+            iter(await self.range(key, revision=revision, serializable=serializable, timeout_s=timeout_s)), None
+        )
 
     async def range(
         self,
@@ -90,22 +101,47 @@ class AsyncStoreClient:
         revision: int = 0,
         serializable: bool = False,
         keys_only: bool = False,
+        count_only: bool = False,
+        sort_by: SortField = "key",
+        descending: bool = False,
+        after: Text | None = None,
+        timeout_s: float | None = None,
     ) -> RangeResult:
-        """Return the keys from `key` up to but excluding `end`, or those with a prefix. A limit of 0 means all."""
+        """Return the keys from `key` up to but excluding `end`, or those with a prefix. A limit of 0 means all.
+
+        For the next page, pass the last key as `after`, and the `revision` of the first page.
+        """
         request = Get(key, end, prefix=prefix, limit=limit).message.request_range
         request.revision, request.serializable, request.keys_only = revision, serializable, keys_only
-        response = await self._connection.range(request)
-        if not serializable:
-            self._writer.note_revision(response.header.revision)
+        request.count_only = count_only
+        set_order(request, sort_by, descending=descending, after=after)
+        response = await self._connection.range(request, self._connection.new_attempts(timeout_s))
         return decode_range(response, revision if revision > 0 else response.header.revision)
 
     async def put(
-        self, key: Text, value: Text, *, lease: LeaseReference | int = 0, lock: LockReference | None = None
+        self,
+        key: Text,
+        value: Text,
+        *,
+        lease: LeaseReference | int = 0,
+        lock: LockReference | None = None,
+        ttl_s: int | None = None,
+        timeout_s: float | None = None,
     ) -> int:
-        """Write a key, and return the revision. Raises LeaseExpired, and LockLost unless the `lock` is held."""
-        txn = rpc_pb2.TxnRequest()
-        fill_put(txn.success.add().request_put, key, value, lease)
-        return (await self._writer.commit(txn, lock)).revision
+        """Write a key, and return the revision. Raises LeaseExpired, and LockLost unless the `lock` is held.
+
+        With `ttl_s`, the key gets a lease of its own that nobody renews, so it expires.
+        """
+        attempts, request = self._connection.new_attempts(timeout_s), rpc_pb2.PutRequest()
+        fill_put(request, key, value, lease)
+        if ttl_s is None:
+            return await self._put(request, lock, attempts)
+        if lease:
+            raise ValueError("give either a lease or ttl_s")
+        while True:
+            request.lease = (await grant_lease(self._connection, ttl_s, attempts)).ID
+            with suppress(LeaseExpired):  # A failover has taken longer than the TTL.
+                return await self._put(request, lock, Attempts(attempts.deadline_s))
 
     async def delete(
         self,
@@ -114,34 +150,51 @@ class AsyncStoreClient:
         *,
         prefix: Text | None = None,
         lock: LockReference | None = None,
+        timeout_s: float | None = None,
     ) -> int:
         """Delete a key, a range or a prefix, and return the number of keys. Raises LockLost as `put` does."""
-        return (await self.txn(success=[Delete(key, end, prefix=prefix)], lock=lock)).deleted
+        deletion = Delete(key, end, prefix=prefix)
+        if lock:
+            return (await self.txn(success=[deletion], lock=lock, timeout_s=timeout_s)).deleted
+        request, attempts = deletion.message.request_delete_range, self._connection.new_attempts(timeout_s)
+        return (await self._writer.write("KV/DeleteRange", request, rpc_pb2.DeleteRangeResponse, attempts)).deleted
 
     async def txn(
         self,
-        compare: Sequence[Compare] = (),
-        success: Sequence[Operation] = (),
-        failure: Sequence[Operation] = (),
+        compare: Iterable[Compare] = (),
+        success: Iterable[Operation] = (),
+        failure: Iterable[Operation] = (),
         *,
         lock: LockReference | None = None,
+        timeout_s: float | None = None,
     ) -> TxnResult:
         """Run `success` if all of `compare` hold, else `failure`, as one step. Raises LockLost as `put` does."""
-        txn = rpc_pb2.TxnRequest(
-            compare=[condition.message for condition in compare],
-            success=[operation.message for operation in success],
-            failure=[operation.message for operation in failure],
-        )
-        if lock or not all(isinstance(operation, Get) for operation in (*success, *failure)):
-            return await self._writer.commit(txn, lock)
-        response = await self._connection.repeatable_txn(txn)
-        return decode_txn(response, response.header.revision)
+        return await self._txn(compare, success, failure, lock, self._connection.new_attempts(timeout_s))
 
-    async def compact(self, revision: int) -> None:
+    async def update(
+        self, key: Text, decide: Callable[[KeyValue | None], Text | None], *, timeout_s: float | None = None
+    ) -> KeyValue | None:
+        """Write the value that `decide` returns for a key's present version, and return the key as it is then.
+
+        If another client changes the key in between, `decide` is called again. It gets None for a missing key, and
+        returns None to write nothing. The key keeps its lease.
+        """
+        deadline_s = self._connection.new_attempts(timeout_s).deadline_s
+        kv = await self.get(key, timeout_s=timeout_s)
+        while (value := decide(kv)) is not None:
+            is_unchanged = Compare.mod_revision(key, "==", kv.mod_revision if kv else 0)
+            put, read = Put(key, value, lease=kv.lease if kv else 0), Get(key)
+            result = await self._txn([is_unchanged], [put], [read], None, Attempts(deadline_s))
+            if result.succeeded:
+                return next_version(kv, put.message.request_put, result.revision)
+            kv = next(iter(result.ranges[0]), None)
+        return kv
+
+    async def compact(self, revision: int, *, timeout_s: float | None = None) -> None:
         """Discard the history before a revision, unless that is already done."""
         with suppress(Compacted):
-            request = rpc_pb2.CompactionRequest(revision=revision)
-            await self._connection.call("KV/Compact", request, rpc_pb2.CompactionResponse)
+            request, attempts = rpc_pb2.CompactionRequest(revision=revision), self._connection.new_attempts(timeout_s)
+            await self._connection.call("KV/Compact", request, rpc_pb2.CompactionResponse, attempts)
 
     def watch(
         self,
@@ -159,7 +212,25 @@ class AsyncStoreClient:
 
     def lease(self, ttl_s: int) -> "Opening[AsyncLease]":
         """Get a lease that is kept alive in the background. The store may grant a longer TTL."""
-        return Opening(lambda: self._grant(ttl_s))
+        return Opening(lambda: self._grant(ttl_s, self._connection.new_attempts()))
+
+    async def grant_lease(self, ttl_s: int, *, timeout_s: float | None = None) -> int:
+        """Return the id of a new lease, which the client neither renews nor revokes."""
+        return (await grant_lease(self._connection, ttl_s, self._connection.new_attempts(timeout_s))).ID
+
+    async def renew_lease(self, lease_id: int, *, timeout_s: float | None = None) -> int:
+        """Renew any lease once, and return its TTL in seconds. Raises LeaseExpired."""
+        return await renew_lease(self._connection, lease_id, self._connection.new_attempts(timeout_s))
+
+    async def revoke_lease(self, lease_id: int, *, timeout_s: float | None = None) -> None:
+        """End any lease and delete its keys, unless it has already ended."""
+        await revoke_lease(self._connection, lease_id, self._connection.new_attempts(timeout_s))
+
+    async def time_to_live(self, lease_id: int, *, timeout_s: float | None = None) -> int | None:
+        """Return the seconds that are left of any lease; None if it has ended."""
+        request, attempts = rpc_pb2.LeaseTimeToLiveRequest(ID=lease_id), self._connection.new_attempts(timeout_s)
+        lease = await self._connection.call("Lease/LeaseTimeToLive", request, rpc_pb2.LeaseTimeToLiveResponse, attempts)
+        return lease.TTL if lease.TTL >= 0 else None
 
     def lock(self, name: Text, *, ttl_s: int = 10, wait_s: float | None = None) -> "Opening[AsyncLock]":
         """Wait for a lock, in the order of arrival. If its holder fails, the lock is free again after `ttl_s`.
@@ -174,28 +245,31 @@ class AsyncStoreClient:
         """Wait until this client leads an election, and publish `value`. The rest is as with `lock`."""
         return Opening(lambda: self._acquire(AsyncLeadership, name, value, ttl_s, wait_s))
 
-    async def leader(self, name: Text) -> KeyValue | None:
+    async def leader(self, name: Text, *, timeout_s: float | None = None) -> KeyValue | None:
         """Return the key and the value of an election's leader; None if there is none."""
-        return await read_leader(self._connection, to_bytes(name))
+        return await read_leader(self._connection, to_bytes(name), self._connection.new_attempts(timeout_s))
 
     def observe(self, name: Text) -> AsyncGenerator[KeyValue, None]:
         """Yield the leader of an election, each later one, and each value that they proclaim."""
         return observe_leaders(self._connection, to_bytes(name))
 
-    async def status(self) -> EndpointStatus:
+    async def status(self, *, timeout_s: float | None = None) -> EndpointStatus:
         """Return the status of the member that the client uses."""
-        attempts = self._connection.new_attempts()
-        status = await self._connection.status(attempts)
+        attempts, request = self._connection.new_attempts(timeout_s), rpc_pb2.StatusRequest()
+        status = await self._connection.call("Maintenance/Status", request, rpc_pb2.StatusResponse, attempts)
         return decode_status(attempts.address, status)
 
     async def close(self) -> None:
-        """End the client's watches, leases and locks, and close its connections."""
+        """End the client's watches, leases and locks, and close its connections.
+
+        In a forked child, it leaves those of the parent alone.
+        """
         try:
             for watch in list(self._watches):
                 watch.close()
             deadline_s = self._connection.now_s() + self._connection.timeout_s
             for lease in list(self._leases):
-                await lease._revoke_before(deadline_s)
+                await lease._revoke_at_close(deadline_s)
         finally:
             await self._connection.close()
 
@@ -208,22 +282,39 @@ class AsyncStoreClient:
     def _new_transport(self, tls: TlsFiles | None) -> ClientTransport:
         return AsyncioTransport(tls)
 
+    async def _put(self, put: rpc_pb2.PutRequest, lock: LockReference | None, attempts: Attempts) -> int:
+        if not lock:
+            return (await self._writer.write("KV/Put", put, rpc_pb2.PutResponse, attempts)).header.revision
+        txn = rpc_pb2.TxnRequest(success=[rpc_pb2.RequestOp(request_put=put)])
+        return (await self._writer.commit(txn, lock, attempts)).revision
+
+    async def _txn(
+        self,
+        compare: Iterable[Compare],
+        success: Iterable[Operation],
+        failure: Iterable[Operation],
+        lock: LockReference | None,
+        attempts: Attempts,
+    ) -> TxnResult:
+        txn = rpc_pb2.TxnRequest(
+            compare=[condition.message for condition in compare],
+            success=[operation.message for operation in success],
+            failure=[operation.message for operation in failure],
+        )
+        if lock or has_writes(txn.success) or has_writes(txn.failure):
+            return await self._writer.commit(txn, lock, attempts)
+        response = await self._connection.repeatable_txn(txn, attempts)
+        return decode_txn(response, response.header.revision)
+
     async def _watch(self, request: rpc_pb2.WatchCreateRequest) -> AsyncWatch:
         if request.start_revision < 0:
             raise ValueError("start_revision must not be negative")
-        if not request.start_revision:  # A member's own "now" can lie before a write that has already returned.
-            response = await self._connection.range(rpc_pb2.RangeRequest(key=request.key, count_only=True))
-            request.start_revision = response.header.revision + 1
         watch = AsyncWatch(self._connection, request, self._watches.discard)
         self._watches.add(watch)
-        return watch
+        return await watch._open(self._connection.new_attempts())
 
-    async def _grant(self, ttl_s: int) -> AsyncLease:
-        """A repeated request can leave another lease behind, which has no keys, and expires."""
-        if not isinstance(ttl_s, int) or ttl_s < 1:
-            raise ValueError(f"ttl_s must be a positive whole number of seconds, not {ttl_s!r}")
-        attempts, request = self._connection.new_attempts(), rpc_pb2.LeaseGrantRequest(TTL=ttl_s)
-        granted = await self._connection.call("Lease/LeaseGrant", request, rpc_pb2.LeaseGrantResponse, attempts)
+    async def _grant(self, ttl_s: int, attempts: Attempts) -> AsyncLease:
+        granted = await grant_lease(self._connection, ttl_s, attempts)
         lease = AsyncLease(self._connection, granted, attempts.sent_s, self._leases.discard)
         self._leases.add(lease)
         return lease
@@ -232,7 +323,9 @@ class AsyncStoreClient:
         name, value = to_bytes(name), to_bytes(value)
         if not name:
             raise ValueError("a lock or an election needs a name")
-        return await kind(self._connection, self._writer, await self._grant(ttl_s), name)._acquire(value, wait_s)
+        deadline_s = self._connection.now_s() + (math.inf if wait_s is None else wait_s)
+        lease = await self._grant(ttl_s, attempts_within_wait(self._connection, deadline_s))
+        return await kind(self._connection, self._writer, lease, name)._acquire(value, deadline_s)
 
 
 class Opening(Generic[_Resource]):

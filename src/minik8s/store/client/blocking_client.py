@@ -1,18 +1,17 @@
 """The blocking client. It has no rules of its own: it runs those of `async_client` on the blocking transport."""
 
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 from typing import Self
 
 from minik8s.store.client.async_client import AsyncStoreClient
 from minik8s.store.client.grpc_transports import BlockingTransport
 from minik8s.store.client.lease import AsyncLease
 from minik8s.store.client.lock import AsyncLeadership, AsyncLock
-from minik8s.store.client.operations import Compare, LeaseReference, LockReference, Operation, Text
+from minik8s.store.client.operations import Compare, LeaseReference, LockReference, Operation, SortField, Text
 from minik8s.store.client.results import EndpointStatus, Event, KeyValue, RangeResult, TxnResult
 from minik8s.store.client.settings import File, TlsFiles
 from minik8s.store.client.transport import ClientTransport, run_blocking
 from minik8s.store.client.watch import AsyncWatch
-from minik8s.store.client.writer import FENCE_KEY
 
 
 class StoreClient:
@@ -21,8 +20,8 @@ class StoreClient:
     `endpoints` are the members, as HOST:PORT or URLs, in a list or separated by commas. Without them, the client uses
     the variables of `minik8s env` and etcdctl, or else 127.0.0.1:2379. `cacert`, `cert` and `key` are PEM files.
 
-    A call fails after `timeout_s`, and leaves a silent member after `attempt_timeout_s`. The client writes `fence_key`
-    when it has lost the response to a write, to find out the outcome. With None, it raises OutcomeUnknown instead.
+    A call fails after `timeout_s`, which most calls also take as an argument. The client leaves a member that has not
+    answered its pings for `attempt_timeout_s`. `fence_key` has no effect.
     """
 
     def __init__(
@@ -36,7 +35,7 @@ class StoreClient:
         password: str = "",
         timeout_s: float = 30.0,
         attempt_timeout_s: float = 2.0,
-        fence_key: Text | None = FENCE_KEY,
+        fence_key: Text | None = None,
     ) -> None:
         self._client = _ClientThatBlocks(
             endpoints,
@@ -50,12 +49,14 @@ class StoreClient:
             fence_key=fence_key,
         )
 
-    def get(self, key: Text, *, revision: int = 0, serializable: bool = False) -> KeyValue | None:
+    def get(
+        self, key: Text, *, revision: int = 0, serializable: bool = False, timeout_s: float | None = None
+    ) -> KeyValue | None:
         """Return a key, now or at a past revision; None if it does not exist.
 
         A serializable read needs no leader, and may be out of date.
         """
-        return run_blocking(self._client.get(key, revision=revision, serializable=serializable))
+        return run_blocking(self._client.get(key, revision=revision, serializable=serializable, timeout_s=timeout_s))
 
     def range(
         self,
@@ -67,16 +68,48 @@ class StoreClient:
         revision: int = 0,
         serializable: bool = False,
         keys_only: bool = False,
+        count_only: bool = False,
+        sort_by: SortField = "key",
+        descending: bool = False,
+        after: Text | None = None,
+        timeout_s: float | None = None,
     ) -> RangeResult:
-        """Return the keys from `key` up to but excluding `end`, or those with a prefix. A limit of 0 means all."""
-        call = self._client.range(
-            key, end, prefix=prefix, limit=limit, revision=revision, serializable=serializable, keys_only=keys_only
-        )
-        return run_blocking(call)
+        """Return the keys from `key` up to but excluding `end`, or those with a prefix. A limit of 0 means all.
 
-    def put(self, key: Text, value: Text, *, lease: LeaseReference | int = 0, lock: LockReference | None = None) -> int:
-        """Write a key, and return the revision. Raises LeaseExpired, and LockLost unless the `lock` is held."""
-        return run_blocking(self._client.put(key, value, lease=lease, lock=lock))
+        For the next page, pass the last key as `after`, and the `revision` of the first page.
+        """
+        return run_blocking(
+            self._client.range(
+                key,
+                end,
+                prefix=prefix,
+                limit=limit,
+                revision=revision,
+                serializable=serializable,
+                keys_only=keys_only,
+                count_only=count_only,
+                sort_by=sort_by,
+                descending=descending,
+                after=after,
+                timeout_s=timeout_s,
+            )
+        )
+
+    def put(
+        self,
+        key: Text,
+        value: Text,
+        *,
+        lease: LeaseReference | int = 0,
+        lock: LockReference | None = None,
+        ttl_s: int | None = None,
+        timeout_s: float | None = None,
+    ) -> int:
+        """Write a key, and return the revision. Raises LeaseExpired, and LockLost unless the `lock` is held.
+
+        With `ttl_s`, the key gets a lease of its own that nobody renews, so it expires.
+        """
+        return run_blocking(self._client.put(key, value, lease=lease, lock=lock, ttl_s=ttl_s, timeout_s=timeout_s))
 
     def delete(
         self,
@@ -85,24 +118,36 @@ class StoreClient:
         *,
         prefix: Text | None = None,
         lock: LockReference | None = None,
+        timeout_s: float | None = None,
     ) -> int:
         """Delete a key, a range or a prefix, and return the number of keys. Raises LockLost as `put` does."""
-        return run_blocking(self._client.delete(key, end, prefix=prefix, lock=lock))
+        return run_blocking(self._client.delete(key, end, prefix=prefix, lock=lock, timeout_s=timeout_s))
 
     def txn(
         self,
-        compare: Sequence[Compare] = (),
-        success: Sequence[Operation] = (),
-        failure: Sequence[Operation] = (),
+        compare: Iterable[Compare] = (),
+        success: Iterable[Operation] = (),
+        failure: Iterable[Operation] = (),
         *,
         lock: LockReference | None = None,
+        timeout_s: float | None = None,
     ) -> TxnResult:
         """Run `success` if all of `compare` hold, else `failure`, as one step. Raises LockLost as `put` does."""
-        return run_blocking(self._client.txn(compare, success, failure, lock=lock))
+        return run_blocking(self._client.txn(compare, success, failure, lock=lock, timeout_s=timeout_s))
 
-    def compact(self, revision: int) -> None:
+    def update(
+        self, key: Text, decide: Callable[[KeyValue | None], Text | None], *, timeout_s: float | None = None
+    ) -> KeyValue | None:
+        """Write the value that `decide` returns for a key's present version, and return the key as it is then.
+
+        If another client changes the key in between, `decide` is called again. It gets None for a missing key, and
+        returns None to write nothing. The key keeps its lease.
+        """
+        return run_blocking(self._client.update(key, decide, timeout_s=timeout_s))
+
+    def compact(self, revision: int, *, timeout_s: float | None = None) -> None:
         """Discard the history before a revision, unless that is already done."""
-        run_blocking(self._client.compact(revision))
+        run_blocking(self._client.compact(revision, timeout_s=timeout_s))
 
     def watch(
         self,
@@ -121,6 +166,22 @@ class StoreClient:
         """Get a lease that is kept alive in the background. The store may grant a longer TTL."""
         return Lease(run_blocking(self._client.lease(ttl_s)))
 
+    def grant_lease(self, ttl_s: int, *, timeout_s: float | None = None) -> int:
+        """Return the id of a new lease, which the client neither renews nor revokes."""
+        return run_blocking(self._client.grant_lease(ttl_s, timeout_s=timeout_s))
+
+    def renew_lease(self, lease_id: int, *, timeout_s: float | None = None) -> int:
+        """Renew any lease once, and return its TTL in seconds. Raises LeaseExpired."""
+        return run_blocking(self._client.renew_lease(lease_id, timeout_s=timeout_s))
+
+    def revoke_lease(self, lease_id: int, *, timeout_s: float | None = None) -> None:
+        """End any lease and delete its keys, unless it has already ended."""
+        run_blocking(self._client.revoke_lease(lease_id, timeout_s=timeout_s))
+
+    def time_to_live(self, lease_id: int, *, timeout_s: float | None = None) -> int | None:
+        """Return the seconds that are left of any lease; None if it has ended."""
+        return run_blocking(self._client.time_to_live(lease_id, timeout_s=timeout_s))
+
     def lock(self, name: Text, *, ttl_s: int = 10, wait_s: float | None = None) -> "Lock":
         """Wait for a lock, in the order of arrival. If its holder fails, the lock is free again after `ttl_s`.
 
@@ -132,9 +193,9 @@ class StoreClient:
         """Wait until this client leads an election, and publish `value`. The rest is as with `lock`."""
         return Leadership(run_blocking(self._client.campaign(name, value, ttl_s=ttl_s, wait_s=wait_s)))
 
-    def leader(self, name: Text) -> KeyValue | None:
+    def leader(self, name: Text, *, timeout_s: float | None = None) -> KeyValue | None:
         """Return the key and the value of an election's leader; None if there is none."""
-        return run_blocking(self._client.leader(name))
+        return run_blocking(self._client.leader(name, timeout_s=timeout_s))
 
     def observe(self, name: Text) -> Generator[KeyValue, None, None]:
         """Yield the leader of an election, each later one, and each value that they proclaim."""
@@ -145,12 +206,15 @@ class StoreClient:
         finally:
             run_blocking(leaders.aclose())
 
-    def status(self) -> EndpointStatus:
+    def status(self, *, timeout_s: float | None = None) -> EndpointStatus:
         """Return the status of the member that the client uses."""
-        return run_blocking(self._client.status())
+        return run_blocking(self._client.status(timeout_s=timeout_s))
 
     def close(self) -> None:
-        """End the client's watches, leases and locks, and close its connections."""
+        """End the client's watches, leases and locks, and close its connections.
+
+        In a forked child, it leaves those of the parent alone.
+        """
         run_blocking(self._client.close())
 
     def __enter__(self) -> Self:
@@ -163,18 +227,22 @@ class StoreClient:
 class Watch:
     """The changes of some keys, each once and in order. Iterate over it, or call `poll`, in one thread at a time.
 
-    Both raise Compacted if the next change is compacted. After StoreUnavailable you can go on reading.
+    Both raise Compacted if the next change is compacted, or the store was restored. After StoreUnavailable you can go
+    on reading.
     """
 
     def __init__(self, watch: AsyncWatch) -> None:
         self._watch = watch
 
-    def poll(self, timeout_s: float | None = None) -> list[Event]:
-        """Return the events of the next revision; none if the time has passed or the watch is closed.
+    @property
+    def resume_revision(self) -> int:
+        """The `start_revision` with which another watch misses nothing: the first that is not wholly delivered."""
+        return self._watch.resume_revision
 
-        A change of the member can take longer than `timeout_s`.
-        """
-        return run_blocking(self._watch.poll(timeout_s))
+    def poll(self, timeout_s: float | None = None) -> list[Event]:
+        """Return the events of the next revision; none if the time has passed or the watch is closed."""
+        events, self._watch._taken = run_blocking(self._watch._peek(timeout_s, is_whole_revision=True))
+        return events
 
     def close(self) -> None:
         """End the watch. An iteration in another thread ends, too."""
@@ -184,10 +252,10 @@ class Watch:
         return self
 
     def __next__(self) -> Event:
-        try:
-            return run_blocking(anext(self._watch))
-        except StopAsyncIteration:
-            raise StopIteration from None
+        events, self._watch._taken = run_blocking(self._watch._peek(None, is_whole_revision=False))
+        if not events:
+            raise StopIteration
+        return events[0]
 
     def __enter__(self) -> Self:
         return self
@@ -214,9 +282,12 @@ class Lease:
         """Wait until `is_alive` is false, or the time has passed. Returns whether the lease is lost."""
         return run_blocking(self._lease.wait_until_lost(timeout_s))
 
-    def revoke(self) -> None:
-        """End the lease, and delete its keys. If the store cannot be reached, the lease expires by itself."""
-        run_blocking(self._lease.revoke())
+    def revoke(self) -> bool:
+        """End the lease, and delete its keys. Returns whether the store has confirmed that.
+
+        Otherwise the lease expires by itself, unless another call or the client's `close` succeeds.
+        """
+        return run_blocking(self._lease.revoke())
 
     def __enter__(self) -> Self:
         return self
@@ -246,9 +317,12 @@ class Lock:
         """Wait until `is_held` is false, or the time has passed. Returns whether the lock is lost."""
         return run_blocking(self._lock.wait_until_lost(timeout_s))
 
-    def release(self) -> None:
-        """Pass the lock on to the next client. If the store cannot be reached, that happens after the TTL."""
-        run_blocking(self._lock.release())
+    def release(self) -> bool:
+        """Pass the lock on to the next client. Returns whether the store has confirmed that.
+
+        Otherwise it happens after the TTL, unless another call or the client's `close` succeeds.
+        """
+        return run_blocking(self._lock.release())
 
     def __enter__(self) -> Self:
         return self

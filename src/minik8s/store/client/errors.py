@@ -18,7 +18,10 @@ class PermissionDenied(StoreError):
 
 
 class Compacted(StoreError):
-    """A read or a watch needs a revision that is compacted. For a watch, `compact_revision` is the oldest one left."""
+    """A read or a watch needs a revision that is compacted, or the store was restored under a watch.
+
+    For a watch, `compact_revision` is the oldest revision from which another one can start.
+    """
 
     def __init__(self, message: str, compact_revision: int = 0) -> None:
         super().__init__(message)

@@ -12,8 +12,18 @@ class FailureKind(Enum):
 
     REJECTED = auto()  # It had no effect, and every member would say the same.
     NEEDS_TOKEN = auto()  # It had no effect, and the client must authenticate again.
+    NEEDS_SESSION = auto()  # It had no effect, and the store has forgotten the earlier attempts.
     NOT_ACCEPTED = auto()  # It had no effect, and another member may serve it.
     UNANSWERED = auto()  # It may have had an effect, or may still have one.
+    APPLIED = auto()  # It had its effect, but no attempt can get the response.
+
+
+class SessionEnded(StoreError):
+    """The store no longer knows the session of a write, which had no effect."""
+
+
+class CallUnsupported(StoreError):
+    """The store does not have a call."""
 
 
 _NEEDS_TOKEN = (etcd.INVALID_AUTH_TOKEN.text, etcd.USER_EMPTY.text, "etcdserver: revision of auth store is old")
@@ -41,23 +51,33 @@ _ERRORS: dict[str, type[StoreError]] = {
     etcd.PERMISSION_DENIED.text: PermissionDenied,
     etcd.AUTH_FAILED.text: PermissionDenied,
     etcd.NO_PASSWORD_USER.text: PermissionDenied,
+    etcd.SESSION_NOT_FOUND.text: SessionEnded,
     **dict.fromkeys(_NEEDS_TOKEN, PermissionDenied),
 }
 
 
-def classify(failure: CallFailure, *, is_repeatable: bool) -> FailureKind:
+def classify(failure: CallFailure, *, is_write: bool) -> FailureKind:
     """Judge a failure. What is not known to be harmless counts as unanswered."""
     if failure.text in _NEEDS_TOKEN:
         return FailureKind.NEEDS_TOKEN
     if failure.text.startswith(_NOT_ACCEPTED):
         return FailureKind.NOT_ACCEPTED
-    if failure.text.startswith(_RESPONSE_TOO_LARGE) and not is_repeatable:
-        return FailureKind.UNANSWERED
+    if failure.text == etcd.SESSION_NOT_FOUND.text:
+        return FailureKind.NEEDS_SESSION
+    if failure.text.startswith((_RESPONSE_TOO_LARGE, etcd.RESPONSE_FORGOTTEN.text)) and is_write:
+        return FailureKind.APPLIED
     if failure.code in _REJECTING_CODES or failure.text in _ERRORS:
         return FailureKind.REJECTED
     return FailureKind.UNANSWERED
 
 
-def to_error(text: str) -> StoreError:
-    """Return the error for the text of a rejection."""
-    return _ERRORS.get(text, StoreError)(text)
+def is_from_member(failure: CallFailure) -> bool:
+    """Whether a member has sent this status, and not gRPC or a proxy in its place."""
+    return failure.code in _REJECTING_CODES or failure.text.startswith(("etcdserver: ", "minik8s store: ", "auth: "))
+
+
+def to_error(failure: CallFailure) -> StoreError:
+    """Return the error for a rejection."""
+    if failure.code == "UNIMPLEMENTED":
+        return CallUnsupported(failure.text)
+    return _ERRORS.get(failure.text, StoreError)(failure.text)

@@ -1,8 +1,9 @@
 """The two transports of the client, on grpcio: one blocks, and one uses asyncio. They decide nothing."""
 
 import asyncio
+import os
 import threading
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from queue import Empty, SimpleQueue
 from types import ModuleType
@@ -10,218 +11,267 @@ from types import ModuleType
 import grpc
 
 from minik8s.store.client.settings import TlsFiles
-from minik8s.store.client.transport import CallFailure, MessageStream, Metadata, OneTimeSignal, run_blocking
+from minik8s.store.client.transport import (
+    CallFailure,
+    MemberChannel,
+    MessageStream,
+    Metadata,
+    WakeupSignal,
+    run_blocking,
+)
 
 _OPTIONS = (
     ("grpc.enable_http_proxy", 0),  # Members are reached directly.
     ("grpc.max_receive_message_length", -1),
     ("grpc.primary_user_agent", "minik8s"),  # A member hands no call back to a client that changes members itself.
-    ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.max_reconnect_backoff_ms", 500),
-    ("grpc.use_local_subchannel_pool", 1),  # A new client must not inherit the back-off of another.
+    ("grpc.use_local_subchannel_pool", 1),  # A new channel must not inherit the connection of another.
+    ("grpc.enable_retries", 0),  # The client repeats calls itself.
+    ("grpc.keepalive_time_ms", 6000),  # etcd closes a connection that pings more often than every 5 s.
+    ("grpc.http2.max_pings_without_data", 0),
+    ("grpc.http2.bdp_probe", 0),  # These pings wait behind large messages, and their timeout ends the connection.
+    ("grpc.http2.lookahead_bytes", 4 << 20),  # the window that they would find
 )
+_KEEPALIVE_TIMEOUT_MAX_S = 3600.0
 _ENDED = "the stream has ended"
+_CLOSED = "the connection was closed"
 
-
-class _Channels:
-    """A channel for each member, which is opened at its first use. `api` is `grpc` or `grpc.aio`."""
-
-    def __init__(self, api: ModuleType, tls: TlsFiles | None) -> None:
-        self._api = api
-        self._credentials = grpc.ssl_channel_credentials(tls.cacert, tls.key, tls.cert) if tls else None
-        self._methods: dict[tuple[str, str], grpc.UnaryUnaryMultiCallable] = {}
-        self.by_address: dict[str, grpc.Channel] = {}
-
-    def unary_method(self, address: str, path: str) -> grpc.UnaryUnaryMultiCallable:
-        if (address, path) not in self._methods:
-            self._methods[address, path] = self.channel(address).unary_unary(path)
-        return self._methods[address, path]
-
-    def channel(self, address: str) -> grpc.Channel:
-        if address in self.by_address:
-            return self.by_address[address]
-        target = f"dns:///{address}"  # Otherwise a host named "unix" would be taken for a scheme.
-        if self._credentials:
-            return self.by_address.setdefault(address, self._api.secure_channel(target, self._credentials, _OPTIONS))
-        return self.by_address.setdefault(address, self._api.insecure_channel(target, _OPTIONS))
+_Start = Callable[[Coroutine[None, None, object]], None]
 
 
 class BlockingTransport:
     """A ClientTransport whose methods block the calling thread."""
 
+    owner = staticmethod(os.getpid)
+
     def __init__(self, tls: TlsFiles | None) -> None:
-        self._channels = _Channels(grpc, tls)
+        self._tls = tls
 
-    async def call(self, address: str, path: str, request: bytes, metadata: Metadata, timeout_s: float) -> bytes:
-        try:
-            return self._channels.unary_method(address, path)(request, timeout=timeout_s, metadata=metadata)
-        except grpc.RpcError as error:
-            raise _failure(error) from None
-        except ValueError as error:  # Another thread has closed the channel.
-            raise CallFailure("CANCELLED", str(error)) from None
+    def connect(self, address: str, ping_timeout_s: float) -> MemberChannel:
+        return _BlockingChannel(_open_channel(grpc, address, self._tls, ping_timeout_s))
 
-    def open_stream(self, address: str, path: str, metadata: Metadata) -> MessageStream:
-        try:
-            return _BlockingStream(self._channels.channel(address).stream_stream(path), metadata)
-        except ValueError as error:
-            raise CallFailure("CANCELLED", str(error)) from None
-
-    def new_signal(self) -> OneTimeSignal:
+    def new_signal(self) -> WakeupSignal:
         return _BlockingSignal()
 
-    def start(self, work: Coroutine[None, None, None]) -> None:
+    def start(self, work: Coroutine[None, None, object]) -> None:
         threading.Thread(target=run_blocking, args=(work,), name="store client", daemon=True).start()
 
     async def close(self) -> None:
-        for channel in list(self._channels.by_address.values()):
-            channel.close()
+        """The threads end by themselves."""
+
+
+class _BlockingChannel:
+    def __init__(self, channel: grpc.Channel) -> None:
+        self._channel = channel
+        self._methods: dict[str, grpc.UnaryUnaryMultiCallable] = {}
+
+    async def call(self, path: str, request: bytes, metadata: Metadata, timeout_s: float) -> bytes:
+        try:
+            method = self._methods.get(path) or self._methods.setdefault(path, self._channel.unary_unary(path))
+            response: bytes = method(request, timeout_s, metadata)
+        except grpc.RpcError as error:
+            raise _failure(error) from None
+        except ValueError:  # Another thread has closed the channel.
+            raise CallFailure("CANCELLED", _CLOSED) from None
+        return response
+
+    def open_stream(self, path: str, metadata: Metadata) -> MessageStream:
+        try:
+            return _BlockingStream(self._channel.stream_stream(path), metadata)
+        except ValueError:
+            raise CallFailure("CANCELLED", _CLOSED) from None
+
+    async def close(self) -> None:
+        self._channel.close()
 
 
 class _BlockingStream:
-    """grpcio cannot read with a timeout, so a thread reads. It is at most one message ahead of the caller."""
-
     def __init__(self, method: grpc.StreamStreamMultiCallable, metadata: Metadata) -> None:
         self._requests: SimpleQueue[bytes | None] = SimpleQueue()
-        self._responses: SimpleQueue[bytes | CallFailure] = SimpleQueue()
-        self._room = threading.Semaphore(0)
         self._call = method(iter(self._requests.get, None), metadata=metadata)
-        threading.Thread(target=self._read, name="store client", daemon=True).start()
 
-    async def send(self, message: bytes) -> None:
+    def send(self, message: bytes) -> None:
         self._requests.put(message)
 
-    async def receive(self, timeout_s: float) -> bytes | None:
+    async def receive(self) -> bytes:
         try:
-            response = self._responses.get(timeout=timeout_s)
-        except Empty:
-            return None
-        if isinstance(response, CallFailure):
-            raise response
-        self._room.release()
+            response: bytes = next(self._call)
+        except grpc.RpcError as error:
+            raise _failure(error) from None
+        except (StopIteration, ValueError):
+            raise CallFailure("UNAVAILABLE", _ENDED) from None
         return response
 
     def cancel(self) -> None:
         self._call.cancel()
         self._requests.put(None)
-        self._room.release()
-
-    def _read(self) -> None:
-        try:
-            for response in self._call:
-                self._responses.put(response)
-                self._room.acquire()
-        except grpc.RpcError as error:
-            self._responses.put(_failure(error))
-        else:
-            self._responses.put(CallFailure("UNAVAILABLE", _ENDED))
 
 
-class _BlockingSignal:
+class _Flag:
     def __init__(self) -> None:
-        self._event = threading.Event()
+        self._is_set = False
+        self._wakers: set[Callable[[], object]] = set()
 
     def set(self) -> None:
-        self._event.set()
+        self._is_set = True
+        for wake in list(self._wakers):
+            wake()
+
+    def clear(self) -> None:
+        self._is_set = False
 
     def is_set(self) -> bool:
-        return self._event.is_set()
+        return self._is_set
 
+
+class _BlockingSignal(_Flag):
     async def wait(self, timeout_s: float) -> bool:
-        return self._event.wait(timeout_s)
+        woken: SimpleQueue[None] = SimpleQueue()
+
+        def wake() -> None:
+            woken.put(None)
+
+        try:
+            self._wakers.add(wake)
+            if not self._is_set:
+                with suppress(Empty):
+                    woken.get(timeout=min(max(timeout_s, 0), threading.TIMEOUT_MAX / 2))
+        finally:
+            self._wakers.discard(wake)
+        return self._is_set
 
 
 class AsyncioTransport:
-    """A ClientTransport for the event loop in which it is first used."""
+    """A ClientTransport for asyncio."""
+
+    owner = staticmethod(asyncio.get_running_loop)
 
     def __init__(self, tls: TlsFiles | None) -> None:
-        self._channels = _Channels(grpc.aio, tls)
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tls = tls
+        self._tasks: set[asyncio.Task[object]] = set()
 
-    async def call(self, address: str, path: str, request: bytes, metadata: Metadata, timeout_s: float) -> bytes:
-        try:
-            return await self._channels.unary_method(address, path)(request, timeout=timeout_s, metadata=metadata)
-        except grpc.RpcError as error:
-            raise _failure(error) from None
-        except asyncio.CancelledError:
-            if (task := asyncio.current_task()) and task.cancelling():
-                raise
-            raise CallFailure("CANCELLED", "the channel was closed") from None
+    def connect(self, address: str, ping_timeout_s: float) -> MemberChannel:
+        return _AsyncioChannel(_open_channel(grpc.aio, address, self._tls, ping_timeout_s), self.start)
 
-    def open_stream(self, address: str, path: str, metadata: Metadata) -> MessageStream:
-        return _AsyncioStream(self._channels.channel(address).stream_stream(path)(metadata=metadata))
-
-    def new_signal(self) -> OneTimeSignal:
+    def new_signal(self) -> WakeupSignal:
         return _AsyncioSignal()
 
-    def start(self, work: Coroutine[None, None, None]) -> None:
+    def start(self, work: Coroutine[None, None, object]) -> None:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
     async def close(self) -> None:
-        for task in self._tasks:
+        tasks = [task for task in self._tasks if task.get_loop() is asyncio.get_running_loop()]
+        for task in tasks:
             task.cancel()
-        if self._tasks:
-            await asyncio.wait(self._tasks)
-        for channel in list(self._channels.by_address.values()):
-            await channel.close()
+        if tasks:
+            await asyncio.wait(tasks)
+
+
+class _AsyncioChannel:
+    def __init__(self, channel: grpc.aio.Channel, start: _Start) -> None:
+        self._channel, self._start = channel, start
+        self._methods: dict[str, grpc.aio.UnaryUnaryMultiCallable] = {}
+        self._streams: set[grpc.aio.StreamStreamCall] = set()
+        self._is_closed = False
+
+    async def call(self, path: str, request: bytes, metadata: Metadata, timeout_s: float) -> bytes:
+        if self._is_closed:
+            raise CallFailure("CANCELLED", _CLOSED)
+        method = self._methods.get(path) or self._methods.setdefault(path, self._channel.unary_unary(path))
+        cancellations = _count_cancellations()
+        try:
+            response: bytes = await method(request, timeout=timeout_s, metadata=metadata)
+        except grpc.RpcError as error:
+            raise _failure(error) from None
+        except (asyncio.CancelledError, grpc.aio.UsageError):
+            if not self._is_closed or _count_cancellations() > cancellations:
+                raise
+            raise CallFailure("CANCELLED", _CLOSED) from None
+        return response
+
+    def open_stream(self, path: str, metadata: Metadata) -> MessageStream:
+        if self._is_closed:
+            raise CallFailure("CANCELLED", _CLOSED)
+        call = self._channel.stream_stream(path)(metadata=metadata)
+        self._streams.add(call)
+        call.add_done_callback(self._streams.discard)
+        return _AsyncioStream(call, self._start)
+
+    async def close(self) -> None:
+        self._is_closed = True
+        for call in list(self._streams):  # grpc.aio ends only the calls with one response.
+            call.cancel()
+        await self._channel.close()
 
 
 class _AsyncioStream:
-    """To cancel a read would end the call, so a task reads, which outlasts a timeout."""
+    def __init__(self, call: grpc.aio.StreamStreamCall, start: _Start) -> None:
+        self._call, self._start = call, start
+        self._turn = asyncio.Lock()
 
-    def __init__(self, call: grpc.aio.StreamStreamCall) -> None:
-        self._call = call
-        self._reading: asyncio.Task[bytes | CallFailure] | None = None
-        self._sending: asyncio.Task[None] | None = None
+    def send(self, message: bytes) -> None:
+        self._start(self._write(message))
 
-    async def send(self, message: bytes) -> None:
-        self._sending = asyncio.create_task(self._write(message, self._sending))
-
-    async def receive(self, timeout_s: float) -> bytes | None:
-        reading = self._reading = self._reading or asyncio.create_task(self._read())
-        await asyncio.wait([reading], timeout=timeout_s)
-        if not reading.done():
-            return None
-        self._reading = None
-        response = CallFailure("CANCELLED", _ENDED) if reading.cancelled() else reading.result()
-        if isinstance(response, CallFailure):
-            raise response
+    async def receive(self) -> bytes:
+        try:
+            response: bytes = await self._call.read()
+        except grpc.RpcError as error:
+            raise _failure(error) from None
+        except asyncio.CancelledError:
+            if _count_cancellations():
+                raise
+            raise CallFailure("CANCELLED", _ENDED) from None
+        if response is grpc.aio.EOF:
+            raise CallFailure("UNAVAILABLE", _ENDED)
         return response
 
     def cancel(self) -> None:
         self._call.cancel()
 
-    async def _write(self, message: bytes, previous: asyncio.Task[None] | None) -> None:
-        """A write waits for the connection, which may never come. So it has a task, too."""
-        if previous:
-            await previous
+    async def _write(self, message: bytes) -> None:
         with suppress(grpc.RpcError, asyncio.InvalidStateError):
-            await self._call.write(message)
-
-    async def _read(self) -> bytes | CallFailure:
-        try:
-            response = await self._call.read()
-        except grpc.RpcError as error:
-            return _failure(error)
-        return CallFailure("UNAVAILABLE", _ENDED) if response is grpc.aio.EOF else response
+            async with self._turn:
+                await self._call.write(message)
 
 
-class _AsyncioSignal:
-    def __init__(self) -> None:
-        self._event = asyncio.Event()
-
-    def set(self) -> None:
-        self._event.set()
-
-    def is_set(self) -> bool:
-        return self._event.is_set()
+class _AsyncioSignal(_Flag):
+    """Unlike asyncio.Event, it is bound to no event loop."""
 
     async def wait(self, timeout_s: float) -> bool:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(timeout_s):
-                await self._event.wait()
-        return self._event.is_set()
+        if self._is_set:
+            return True
+        loop = asyncio.get_running_loop()
+        woken: asyncio.Future[None] = loop.create_future()
+
+        def wake() -> None:
+            if not woken.done() and not loop.is_closed():
+                woken.set_result(None)
+
+        timer = loop.call_later(timeout_s, wake)
+        self._wakers.add(wake)
+        try:
+            await woken
+        finally:
+            self._wakers.discard(wake)
+            timer.cancel()
+        return self._is_set
+
+
+def _open_channel(api: ModuleType, address: str, tls: TlsFiles | None, ping_timeout_s: float) -> grpc.Channel:
+    """`api` is `grpc` or `grpc.aio`."""
+    target = f"dns:///{address}"  # Otherwise a host named "unix" would be taken for a scheme.
+    timeout_ms = int(1000 * min(max(ping_timeout_s, 1.0), _KEEPALIVE_TIMEOUT_MAX_S))
+    options = (*_OPTIONS, ("grpc.keepalive_timeout_ms", timeout_ms), ("grpc.http2.ping_timeout_ms", timeout_ms))
+    if tls:
+        return api.secure_channel(target, grpc.ssl_channel_credentials(tls.cacert, tls.key, tls.cert), options)
+    return api.insecure_channel(target, options)
+
+
+def _count_cancellations() -> int:
+    """Tells a cancellation of the task from that of its call, for which grpc.aio raises the same error."""
+    task = asyncio.current_task()
+    return task.cancelling() if task else 0
 
 
 def _failure(error: grpc.RpcError) -> CallFailure:

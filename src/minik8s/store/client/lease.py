@@ -1,17 +1,22 @@
 """A lease that is renewed in the background, and knows until when it certainly exists.
 
 The store counts the TTL from a renewal's arrival, and the client from its departure. So the client gives a lease up
-before the store can end it, also if it reaches no member.
+before the store can end it, also if it reaches no member. A renewal is small and urgent, so it alone does not wait for
+pings to judge a member.
 """
 
+import logging
 import math
+import os
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Self
 
 from minik8s.store.client.connection import Attempts, FailoverConnection
-from minik8s.store.client.errors import StoreError
+from minik8s.store.client.errors import LeaseExpired, StoreError
 from minik8s.wire.etcd import rpc_pb2
+
+log = logging.getLogger(__name__)
 
 _RENEWALS_PER_TTL = 3
 _ATTEMPTS_PER_TTL = 6  # A frozen member and an election must both fit between a renewal's start and the end of the TTL.
@@ -34,7 +39,10 @@ class AsyncLease:
         self._connection, self._on_end = connection, on_end
         self._expires_s = sent_s + self.ttl_s
         self._ended = connection.transport.new_signal()
-        self._is_revoked = False
+        self._revoked = connection.transport.new_signal()
+        self._is_given_up = False
+        self._has_begun_revoking = False
+        self._pid = os.getpid()
         connection.transport.start(self._keep_alive())
 
     @property
@@ -51,9 +59,12 @@ class AsyncLease:
             await self._ended.wait(min(deadline_s, self._expires_s) - now_s)
         return not self.is_alive
 
-    async def revoke(self) -> None:
-        """End the lease, and delete its keys. If the store cannot be reached, the lease expires by itself."""
-        await self._revoke_before(self._connection.now_s() + self._connection.timeout_s)
+    async def revoke(self) -> bool:
+        """End the lease, and delete its keys. Returns whether the store has confirmed that.
+
+        Otherwise the lease expires by itself, unless another call or the client's `close` succeeds.
+        """
+        return await self._revoke_before(self._connection.now_s() + self._connection.timeout_s)
 
     async def __aenter__(self) -> Self:
         return self
@@ -62,41 +73,79 @@ class AsyncLease:
         await self.revoke()
 
     def _give_up(self) -> None:
+        self._is_given_up = True
         self._ended.set()
 
-    async def _revoke_before(self, deadline_s: float) -> None:
+    async def _revoke_in_background(self) -> None:
+        """For a caller that was interrupted or is out of time, and must not wait for a store that is down."""
         self._give_up()
-        if self._is_revoked:
-            return
-        self._is_revoked = True
-        self._on_end(self)
+        self._has_begun_revoking = True
+        self._connection.transport.start(self.revoke())
+        await self._revoked.wait(self._connection.attempt_timeout_s / 2)
+
+    async def _revoke_at_close(self, deadline_s: float) -> None:
+        if self._has_begun_revoking:  # The store has already kept a caller waiting.
+            deadline_s = min(deadline_s, self._connection.now_s() + self._connection.attempt_timeout_s)
+        await self._revoke_before(deadline_s)
+
+    async def _revoke_before(self, deadline_s: float) -> bool:
+        self._has_begun_revoking = True
+        self._give_up()
+        if self._revoked.is_set() or self._pid != os.getpid():  # A forked child leaves the lease to its parent.
+            return self._revoked.is_set()
         attempts = self._new_attempts(min(deadline_s, self._connection.now_s() + self.ttl_s))
-        with suppress(StoreError):
-            request = rpc_pb2.LeaseRevokeRequest(ID=self.id)
-            await self._connection.call("Lease/LeaseRevoke", request, rpc_pb2.LeaseRevokeResponse, attempts)
+        try:
+            await revoke_lease(self._connection, self.id, attempts)
+        except StoreError as error:
+            if not self._connection.closed.is_set():
+                log.warning("the lease %x is not revoked, and expires within %d s: %s", self.id, self.ttl_s, error)
+            return False
+        self._on_end(self)
+        self._revoked.set()
+        return True
 
     async def _keep_alive(self) -> None:
+        reason = "it was not renewed within its TTL"
         try:
-            with suppress(StoreError):
-                while not await self.wait_until_lost(self._time_until_renewal_s()) and await self._renew():
-                    pass
+            while not await self.wait_until_lost(self._time_until_renewal_s()):
+                attempts = self._new_attempts(self._expires_s)
+                ttl_s = await renew_lease(self._connection, self.id, attempts)
+                self._expires_s = attempts.sent_s + ttl_s
+        except StoreError as error:
+            reason = str(error)
         finally:
             self._ended.set()
-            self._on_end(self)
+            if not self._has_begun_revoking:
+                self._on_end(self)
+        if not self._is_given_up:
+            log.warning("the lease %x is lost: %s", self.id, reason)
 
     def _time_until_renewal_s(self) -> float:
         renewed_s = self._expires_s - self.ttl_s
         return renewed_s + self.ttl_s / _RENEWALS_PER_TTL - self._connection.now_s()
 
-    async def _renew(self) -> bool:
-        """Returns whether the lease still exists. A stream with one message each way is the same as a plain call."""
-        attempts, request = self._new_attempts(self._expires_s), rpc_pb2.LeaseKeepAliveRequest(ID=self.id)
-        response = await self._connection.call(
-            "Lease/LeaseKeepAlive", request, rpc_pb2.LeaseKeepAliveResponse, attempts
-        )
-        if response.TTL > 0:
-            self._expires_s = attempts.sent_s + response.TTL
-        return response.TTL > 0
-
     def _new_attempts(self, deadline_s: float) -> Attempts:
-        return Attempts(deadline_s, min(self._connection.attempt_timeout_s, self.ttl_s / _ATTEMPTS_PER_TTL))
+        return Attempts(deadline_s, self.ttl_s / _ATTEMPTS_PER_TTL)
+
+
+async def grant_lease(connection: FailoverConnection, ttl_s: int, attempts: Attempts) -> rpc_pb2.LeaseGrantResponse:
+    """A repeated request gets a new lease, with its whole TTL. It can leave one behind, which has no keys."""
+    if not isinstance(ttl_s, int) or ttl_s < 1:
+        raise ValueError(f"ttl_s must be a positive whole number of seconds, not {ttl_s!r}")
+    request = rpc_pb2.LeaseGrantRequest(TTL=ttl_s)
+    return await connection.call("Lease/LeaseGrant", request, rpc_pb2.LeaseGrantResponse, attempts)
+
+
+async def renew_lease(connection: FailoverConnection, lease_id: int, attempts: Attempts) -> int:
+    """Return the TTL. A stream with one message each way is the same as a plain call. Raises LeaseExpired."""
+    request = rpc_pb2.LeaseKeepAliveRequest(ID=lease_id)
+    response = await connection.call("Lease/LeaseKeepAlive", request, rpc_pb2.LeaseKeepAliveResponse, attempts)
+    if response.TTL <= 0:
+        raise LeaseExpired(f"the lease {lease_id:x} has expired, or was revoked")
+    return response.TTL
+
+
+async def revoke_lease(connection: FailoverConnection, lease_id: int, attempts: Attempts) -> None:
+    with suppress(LeaseExpired):
+        request = rpc_pb2.LeaseRevokeRequest(ID=lease_id)
+        await connection.call("Lease/LeaseRevoke", request, rpc_pb2.LeaseRevokeResponse, attempts)

@@ -5,21 +5,25 @@ has a lease of its own. So it is safe to create the key again after a lost respo
 queue for good: a late copy of the request finds no lease.
 """
 
+import logging
 import math
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from typing import Self
 
-from minik8s.store.client.connection import FailoverConnection
+from minik8s.store.client.connection import Attempts, FailoverConnection
 from minik8s.store.client.errors import Compacted, LeaseExpired, LockLost, LockTimeout, StoreError, StoreUnavailable
 from minik8s.store.client.lease import AsyncLease
 from minik8s.store.client.operations import Compare, Get, Put, Text
 from minik8s.store.client.results import KeyValue, decode_key_value
 from minik8s.store.client.watch import AsyncWatch
-from minik8s.store.client.writer import FencedWriter
+from minik8s.store.client.writer import StoreWriter
 from minik8s.wire.etcd import rpc_pb2
 
+log = logging.getLogger(__name__)
+
 _LOOK_EVERY_S = 0.25  # at the lease and the time, while a watch is silent
+_CALL_TIME_MIN = 2.5  # times `attempt_timeout_s`, so that even a client that does not wait outlasts a failover
 
 
 class AsyncLock:
@@ -31,9 +35,10 @@ class AsyncLock:
     key: bytes
     revision: int
 
-    def __init__(self, connection: FailoverConnection, writer: FencedWriter, lease: AsyncLease, name: bytes) -> None:
+    def __init__(self, connection: FailoverConnection, writer: StoreWriter, lease: AsyncLease, name: bytes) -> None:
         self.key, self.revision = b"%s/%x" % (name, lease.id), 0
         self._connection, self._writer, self._lease, self._name = connection, writer, lease, name
+        self._deadline_s = math.inf  # of the wait for the lock
 
     @property
     def is_held(self) -> bool:
@@ -44,9 +49,12 @@ class AsyncLock:
         """Wait until `is_held` is false, or the time has passed. Returns whether the lock is lost."""
         return await self._lease.wait_until_lost(timeout_s)
 
-    async def release(self) -> None:
-        """Pass the lock on to the next client. If the store cannot be reached, that happens after the TTL."""
-        await self._lease.revoke()
+    async def release(self) -> bool:
+        """Pass the lock on to the next client. Returns whether the store has confirmed that.
+
+        Otherwise it happens after the TTL, unless another call or the client's `close` succeeds.
+        """
+        return await self._lease.revoke()
 
     async def __aenter__(self) -> Self:
         return self
@@ -54,8 +62,8 @@ class AsyncLock:
     async def __aexit__(self, *error: object) -> None:
         await self.release()
 
-    async def _acquire(self, value: bytes, wait_s: float | None) -> Self:
-        deadline_s = self._connection.now_s() + (math.inf if wait_s is None else wait_s)
+    async def _acquire(self, value: bytes, deadline_s: float) -> Self:
+        self._deadline_s = deadline_s
 
         def may_wait() -> bool:
             return self.is_held and self._connection.now_s() < deadline_s
@@ -67,8 +75,9 @@ class AsyncLock:
                     raise LockTimeout(f"another client has {self._name!r}")
                 await self._wait_for_deletion(predecessor, may_wait)
         except BaseException:
-            await self.release()
+            await self._lease._revoke_in_background()
             raise
+        self._deadline_s = math.inf
         self._writer.on_lock_lost[self.key] = self._lease._give_up
         self._connection.transport.start(self._notice_deletion())
         return self
@@ -80,7 +89,7 @@ class AsyncLock:
             failure=[Get(self.key).message],
         )
         try:
-            response = await self._connection.repeatable_txn(request)
+            response = await self._connection.repeatable_txn(request, self._new_attempts())
         except LeaseExpired:
             raise self._lost_place() from None
         if response.succeeded:
@@ -94,22 +103,23 @@ class AsyncLock:
         last.MergeFrom(rpc_pb2.RangeRequest(sort_order="DESCEND", limit=1, max_create_revision=self.revision - 1))
         is_queued = Compare.create_revision(self.key, "==", self.revision)
         request = rpc_pb2.TxnRequest(compare=[is_queued.message], success=[{"request_range": last}])
-        response = await self._connection.repeatable_txn(request)
+        response = await self._connection.repeatable_txn(request, self._new_attempts())
         if not response.succeeded or not self.is_held:
             raise self._lost_place()
-        self._writer.note_revision(response.header.revision)
         return next((kv.key for kv in response.responses[0].response_range.kvs), None)
 
     async def _wait_for_deletion(self, key: bytes, may_wait: Callable[[], bool]) -> bool:
         """Wait until a key is gone, or until `may_wait` is false. Returns whether it is gone."""
         while may_wait():
-            response = await self._connection.range(rpc_pb2.RangeRequest(key=key, count_only=True))
+            response = await self._connection.range(
+                rpc_pb2.RangeRequest(key=key, count_only=True), self._new_attempts()
+            )
             if not response.count:
                 return True
             start = response.header.revision + 1
             deletions = rpc_pb2.WatchCreateRequest(key=key, start_revision=start, filters=["NOPUT"])
             with suppress(Compacted):
-                async with AsyncWatch(self._connection, deletions) as watch:
+                async with await AsyncWatch(self._connection, deletions)._open(self._new_attempts()) as watch:
                     while may_wait():
                         if await watch.poll(_LOOK_EVERY_S):
                             return True
@@ -120,9 +130,13 @@ class AsyncLock:
         with suppress(StoreError):
             while not await self.wait_until_lost(_LOOK_EVERY_S):
                 with suppress(StoreUnavailable):
-                    if await self._wait_for_deletion(self.key, lambda: self.is_held):
+                    if await self._wait_for_deletion(self.key, lambda: self.is_held) and self.is_held:
+                        log.warning("the lock %r is lost: its key was deleted", self._name)
                         await self.release()
         del self._writer.on_lock_lost[self.key]
+
+    def _new_attempts(self) -> Attempts:
+        return attempts_within_wait(self._connection, self._deadline_s)
 
     def _lost_place(self) -> LockLost:
         return LockLost(f"the client has lost its lease or its key while it waited for {self._name!r}")
@@ -134,13 +148,19 @@ class AsyncLeadership(AsyncLock):
     async def proclaim(self, value: Text) -> None:
         """Change the leader's value without an election. Raises LockLost."""
         put = Put(self.key, value, lease=self._lease)
-        await self._writer.commit(rpc_pb2.TxnRequest(success=[put.message]), self)
+        await self._writer.commit(rpc_pb2.TxnRequest(success=[put.message]), self, self._connection.new_attempts())
 
 
-async def read_leader(connection: FailoverConnection, name: bytes) -> KeyValue | None:
+def attempts_within_wait(connection: FailoverConnection, deadline_s: float) -> Attempts:
+    """Return the time for a call of a client that waits for a lock until `deadline_s`."""
+    left_s = max(deadline_s - connection.now_s(), _CALL_TIME_MIN * connection.attempt_timeout_s)
+    return connection.new_attempts(min(left_s, connection.timeout_s))
+
+
+async def read_leader(connection: FailoverConnection, name: bytes, attempts: Attempts) -> KeyValue | None:
     first = _read_queue(name)
     first.limit = 1
-    return next(map(decode_key_value, (await connection.range(first)).kvs), None)
+    return next(map(decode_key_value, (await connection.range(first, attempts)).kvs), None)
 
 
 async def observe_leaders(connection: FailoverConnection, name: bytes) -> AsyncGenerator[KeyValue, None]:
@@ -153,7 +173,7 @@ async def observe_leaders(connection: FailoverConnection, name: bytes) -> AsyncG
             key=request.key, range_end=request.range_end, start_revision=response.header.revision + 1
         )
         with suppress(Compacted):
-            async with AsyncWatch(connection, changes) as watch:
+            async with await AsyncWatch(connection, changes)._open(connection.new_attempts()) as watch:
                 while True:
                     leader = next(iter(queue.values()), None)
                     if leader and leader != reported:

@@ -1,5 +1,6 @@
 """The operations and conditions of transactions, each with its message for etcd's API. Pure."""
 
+from collections.abc import Iterable
 from typing import Literal, Protocol
 
 from minik8s.wire.etcd import rpc_pb2
@@ -7,8 +8,16 @@ from minik8s.wire.etcd import rpc_pb2
 Text = str | bytes
 """A key or a value. Strings are encoded as UTF-8."""
 Operator = Literal["==", "!=", "<", ">"]
+SortField = Literal["key", "value", "version", "create_revision", "mod_revision"]
 
 _RESULTS = {"==": "EQUAL", "!=": "NOT_EQUAL", "<": "LESS", ">": "GREATER"}
+_SORT_TARGETS = {
+    "key": rpc_pb2.RangeRequest.KEY,
+    "value": rpc_pb2.RangeRequest.VALUE,
+    "version": rpc_pb2.RangeRequest.VERSION,
+    "create_revision": rpc_pb2.RangeRequest.CREATE,
+    "mod_revision": rpc_pb2.RangeRequest.MOD,
+}
 _FROM_KEY = b"\0"
 
 
@@ -20,19 +29,29 @@ class LeaseReference(Protocol):
 
 
 class Put:
-    """Writes a key. With a lease or its id, the key is deleted when the lease ends."""
+    """Writes a key. With a lease or its id, the key is deleted when the lease ends.
 
-    def __init__(self, key: Text, value: Text, *, lease: LeaseReference | int = 0) -> None:
+    With `prev_kv`, the result has the version that it replaces.
+    """
+
+    def __init__(self, key: Text, value: Text, *, lease: LeaseReference | int = 0, prev_kv: bool = False) -> None:
         self.message = rpc_pb2.RequestOp()
+        self.message.request_put.prev_kv = prev_kv
         fill_put(self.message.request_put, key, value, lease)
 
 
 class Delete:
-    """Deletes a key, the keys from `key` up to but excluding `end`, or those with a prefix."""
+    """Deletes a key, the keys from `key` up to but excluding `end`, or those with a prefix.
 
-    def __init__(self, key: Text | None = None, end: Text | None = None, *, prefix: Text | None = None) -> None:
+    With `prev_kv`, the result has the deleted keys.
+    """
+
+    def __init__(
+        self, key: Text | None = None, end: Text | None = None, *, prefix: Text | None = None, prev_kv: bool = False
+    ) -> None:
         key, end = key_range(key, end, prefix)
-        self.message = rpc_pb2.RequestOp(request_delete_range=rpc_pb2.DeleteRangeRequest(key=key, range_end=end))
+        deletion = rpc_pb2.DeleteRangeRequest(key=key, range_end=end, prev_kv=prev_kv)
+        self.message = rpc_pb2.RequestOp(request_delete_range=deletion)
 
 
 class Get:
@@ -99,6 +118,30 @@ def key_range(key: Text | None, end: Text | None, prefix: Text | None) -> tuple[
     start = to_bytes(prefix)
     stem = start.rstrip(b"\xff")
     return start or _FROM_KEY, stem[:-1] + bytes([stem[-1] + 1]) if stem else _FROM_KEY
+
+
+def set_order(request: rpc_pb2.RangeRequest, sort_by: SortField, *, descending: bool, after: Text | None) -> None:
+    """Set the order of a range, and leave out the keys up to `after` in that order. Raises ValueError."""
+    if sort_by not in _SORT_TARGETS:
+        raise ValueError(f"sort_by is one of {', '.join(_SORT_TARGETS)}, not {sort_by!r}")
+    if descending or sort_by != "key":
+        request.sort_target = _SORT_TARGETS[sort_by]
+        request.sort_order = request.DESCEND if descending else request.ASCEND
+    if after is None:
+        return
+    if sort_by != "key" or not request.range_end:
+        raise ValueError("after needs a range or a prefix that is sorted by key")
+    last = to_bytes(after)
+    if not descending:
+        request.key = max(request.key, last + b"\0")
+    elif last <= request.key:
+        request.range_end = request.key = request.key + b"\0"  # An empty range. The end must not be _FROM_KEY.
+    elif request.range_end == _FROM_KEY or last < request.range_end:
+        request.range_end = last
+
+
+def has_writes(operations: Iterable[rpc_pb2.RequestOp]) -> bool:
+    return not all(operation.HasField("request_range") for operation in operations)
 
 
 def fill_put(put: rpc_pb2.PutRequest, key: Text, value: Text, lease: LeaseReference | int) -> None:

@@ -1,7 +1,7 @@
 """What the client's calls return, and how it is made from etcd's messages. Pure."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal
 
 from minik8s.wire.etcd import kv_pb2, rpc_pb2
@@ -36,12 +36,20 @@ class RangeResult:
 
 @dataclass(frozen=True, slots=True)
 class TxnResult:
-    """The result of a transaction. `ranges` has an item for each Get that ran, and `deleted` counts deleted keys."""
+    """The result of a transaction. `ranges` has an item for each Get that ran, and `deleted` counts deleted keys.
+
+    `prev_kvs` has the keys that operations with `prev_kv` have replaced or deleted. The result is true if it
+    `succeeded`.
+    """
 
     succeeded: bool
     revision: int
     ranges: list[RangeResult]
     deleted: int
+    prev_kvs: list[KeyValue] = field(default_factory=list)
+
+    def __bool__(self) -> bool:
+        return self.succeeded
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,19 +82,30 @@ def decode_key_value(kv: kv_pb2.KeyValue) -> KeyValue:
     return KeyValue(kv.key, kv.value, kv.create_revision, kv.mod_revision, kv.version, kv.lease)
 
 
+def next_version(kv: KeyValue | None, put: rpc_pb2.PutRequest, revision: int) -> KeyValue:
+    """Return what a put at this revision makes of a key."""
+    if kv is None:
+        return KeyValue(put.key, put.value, revision, revision, 1, put.lease)
+    return KeyValue(put.key, put.value, kv.create_revision, revision, kv.version + 1, put.lease)
+
+
 def decode_range(response: rpc_pb2.RangeResponse, revision: int) -> RangeResult:
     return RangeResult([decode_key_value(kv) for kv in response.kvs], response.count, revision)
 
 
 def decode_txn(response: rpc_pb2.TxnResponse, revision: int) -> TxnResult:
     ranges, deleted = [], 0
+    prev_kvs: list[KeyValue] = []
     for result in response.responses[:]:  # A loop over a slice is faster than one over a repeated field.
         match result.WhichOneof("response"):
             case "response_range":
                 ranges.append(decode_range(result.response_range, revision))
             case "response_delete_range":
                 deleted += result.response_delete_range.deleted
-    return TxnResult(response.succeeded, revision, ranges, deleted)
+                prev_kvs += map(decode_key_value, result.response_delete_range.prev_kvs)
+            case "response_put" if result.response_put.HasField("prev_kv"):
+                prev_kvs.append(decode_key_value(result.response_put.prev_kv))
+    return TxnResult(response.succeeded, revision, ranges, deleted, prev_kvs)
 
 
 def decode_event(event: kv_pb2.Event) -> Event:

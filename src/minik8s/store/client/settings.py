@@ -29,34 +29,50 @@ class ConnectionSettings:
     password: str = field(repr=False)
 
 
-def load_settings(
-    endpoints: str | Sequence[str] | None,
-    *,
-    cacert: File | None,
-    cert: File | None,
-    key: File | None,
-    user: str,
-    password: str,
-) -> ConnectionSettings:
-    """Check the arguments of a client, and read its files. Raises ValueError, OSError.
+@dataclass(frozen=True, slots=True)
+class StoreTarget:
+    """The store and the credentials as a user names them, in arguments or in flags."""
 
-    The variables count only without `endpoints`, so that the credentials for one store are not sent to another.
-    """
-    if endpoints is None:
-        endpoints = os.environ.get("ETCDCTL_ENDPOINTS") or DEFAULT_ENDPOINT
-        cacert = cacert or os.environ.get("ETCDCTL_CACERT")
-        cert = cert or os.environ.get("ETCDCTL_CERT")
-        key = key or os.environ.get("ETCDCTL_KEY")
+    endpoints: str | Sequence[str] | None
+    cacert: File | None
+    cert: File | None
+    key: File | None
+    user: str
+    password: str = field(repr=False)
+
+    def with_defaults(self) -> "StoreTarget":
+        """Fill in the variables. They count only without `endpoints`, or credentials could reach another store."""
+        if self.endpoints is not None:
+            return self
+        user, password = self.user, self.password
         if not user:
             user, _, appended_password = os.environ.get("ETCDCTL_USER", "").partition(":")
             password = password or appended_password
         if user:
             password = password or os.environ.get("ETCDCTL_PASSWORD", "")
+        return StoreTarget(
+            endpoints_from_variable() or DEFAULT_ENDPOINT,
+            self.cacert or os.environ.get("ETCDCTL_CACERT"),
+            self.cert or os.environ.get("ETCDCTL_CERT"),
+            self.key or os.environ.get("ETCDCTL_KEY"),
+            user,
+            password,
+        )
+
+
+def endpoints_from_variable() -> str:
+    return os.environ.get("ETCDCTL_ENDPOINTS", "")
+
+
+def load_settings(target: StoreTarget) -> ConnectionSettings:
+    """Check the arguments of a client, and read its files. Raises ValueError, OSError."""
+    target = target.with_defaults()
+    cacert, cert, key = target.cacert, target.cert, target.key
     if bool(cert) != bool(key):
         raise ValueError("cert and key must be given together")
-    if bool(user) != bool(password):
+    if bool(target.user) != bool(target.password):
         raise ValueError("user and password must be given together")
-    urls = endpoints.split(",") if isinstance(endpoints, str) else endpoints
+    urls = target.endpoints.split(",") if isinstance(target.endpoints, str) else target.endpoints or []
     parsed = [_parse_endpoint(url.strip()) for url in urls]
     if not parsed:
         raise ValueError("no endpoint is given")
@@ -66,7 +82,7 @@ def load_settings(
         raise ValueError("an http:// endpoint cannot be used together with certificates or https:// endpoints")
     tls = TlsFiles(_read_pem(cacert), _read_pem(cert), _read_pem(key)) if uses_tls else None
     addresses = dict.fromkeys(address for _, address in parsed)  # Each once, so that each has one successor.
-    return ConnectionSettings(tuple(addresses), tls, user, password)
+    return ConnectionSettings(tuple(addresses), tls, target.user, target.password)
 
 
 def _parse_endpoint(endpoint: str) -> tuple[str, str]:

@@ -22,20 +22,35 @@ class CallFailure(Exception):
 class MessageStream(Protocol):
     """A call in which both sides send messages."""
 
-    async def send(self, message: bytes) -> None:
-        """Send a message. A failure shows in `receive`."""
+    def send(self, message: bytes) -> None:
+        """Send a message without waiting. A failure shows in `receive`."""
 
-    async def receive(self, timeout_s: float) -> bytes | None:
-        """Return the next message; None if none has come in time. Raises CallFailure when the stream has ended."""
+    async def receive(self) -> bytes:
+        """Return the next message. Raises CallFailure when the stream has ended."""
 
     def cancel(self) -> None:
         """End the stream, also while another thread or task waits in `receive`."""
 
 
-class OneTimeSignal(Protocol):
-    """A flag that is set once, and for which threads or tasks can wait."""
+class MemberChannel(Protocol):
+    """A connection of its own to one address."""
+
+    async def call(self, path: str, request: bytes, metadata: Metadata, timeout_s: float) -> bytes:
+        """Make one call. Raises CallFailure."""
+
+    def open_stream(self, path: str, metadata: Metadata) -> MessageStream:
+        """Begin a call with streams. Raises CallFailure."""
+
+    async def close(self) -> None:
+        """Close the connection. Its open calls fail."""
+
+
+class WakeupSignal(Protocol):
+    """A flag for which threads or tasks can wait. It holds no lock that an interrupt or a fork could leave taken."""
 
     def set(self) -> None: ...
+
+    def clear(self) -> None: ...
 
     def is_set(self) -> bool: ...
 
@@ -44,16 +59,16 @@ class OneTimeSignal(Protocol):
 
 
 class ClientTransport(Protocol):
-    """The connections to the members, and the means to wait and to work in the background."""
+    """The means to connect, to wait, and to work in the background."""
 
-    async def call(self, address: str, path: str, request: bytes, metadata: Metadata, timeout_s: float) -> bytes:
-        """Make one call. Raises CallFailure."""
+    def connect(self, address: str, ping_timeout_s: float) -> MemberChannel: ...
 
-    def open_stream(self, address: str, path: str, metadata: Metadata) -> MessageStream: ...
+    def owner(self) -> object:
+        """Return the present process or event loop. Channels and background work serve only the one that made them."""
 
-    def new_signal(self) -> OneTimeSignal: ...
+    def new_signal(self) -> WakeupSignal: ...
 
-    def start(self, work: Coroutine[None, None, None]) -> None:
+    def start(self, work: Coroutine[None, None, object]) -> None:
         """Run a coroutine in the background."""
 
     async def close(self) -> None: ...

@@ -1,0 +1,328 @@
+"""Keeps a connection to a member that answers. `connection` and `watch_feed` take it for their calls.
+
+A connection is used only after it has answered a ping, which is the call Status. While calls or streams wait on it and
+nothing arrives, its background task pings again. The response can be stuck behind a large message, so a second
+connection to the same address decides:
+
+- If that one is silent, too, the member is dead or frozen. The connection is closed, which ends its calls.
+- Otherwise new calls get a new connection, as a load balancer may have dropped the member. The old calls go on until
+  gRPC's keep-alive ends them. It sees each byte that arrives, but etcd allows it only every 5 s.
+
+The age of a call decides nothing. An idle connection has no task, and is pinged before its next use.
+"""
+
+import logging
+import math
+import threading
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Protocol
+
+from minik8s.store.client.failures import is_from_member
+from minik8s.store.client.known_store import KnownStore
+from minik8s.store.client.transport import CallFailure, ClientTransport, MemberChannel, Metadata, WakeupSignal
+from minik8s.store.errors import NO_LEADER
+from minik8s.wire.etcd import rpc_pb2
+
+log = logging.getLogger(__name__)
+
+NEEDS_LEADER: Metadata = (("hasleader", "true"),)
+SILENT = "it does not answer pings"
+_TICKS = 4  # within `silence_s`
+_PAUSE_STEP_S = 0.02  # for each failure to reach an address
+_PAUSE_MAX_S = 0.5
+_SILENCE_MEMORY_S = 60.0
+_DOUBLINGS_MAX = 6
+
+
+class LinkUser(Protocol):
+    """A call or a stream on a link."""
+
+    can_move: bool
+    """Whether it needs a leader, and can safely be repeated at another member."""
+
+    def on_tick(self) -> None:
+        """Called regularly by the link's background task."""
+
+
+class LinkState(Enum):
+    """How far a link is known to work."""
+
+    GREETING = auto()
+    ANSWERING = auto()
+    IDLE = auto()
+    CLOSED = auto()
+
+
+@dataclass(slots=True, eq=False)
+class MemberLink:
+    """A connection to one address, with those who use it."""
+
+    address: str
+    channel: MemberChannel
+    closed: WakeupSignal
+    state: LinkState = LinkState.IDLE
+    users: set[LinkUser] = field(default_factory=set)
+    greeted_s: float = 0.0
+    was_heard: bool = False  # since the last tick
+    is_doubted: bool = False  # A call was given up without a response.
+    refusing_since_s: float = math.inf
+    version: str = ""  # of etcd's API
+    close_reason: str = ""
+
+
+@dataclass(slots=True)
+class _AddressRecord:
+    """What has gone wrong at one address. Timeouts double with it, or a slow network would never be reached."""
+
+    reason: str = ""
+    failures: int = 0  # of greetings in a row
+    timeouts: int = 0  # among those
+    retry_s: float = -math.inf
+    silences_s: list[float] = field(default_factory=list)  # when connections were closed for their silence
+
+
+class MemberLinks:
+    """The connections of one client in one process and event loop. Threads or tasks can share it."""
+
+    def __init__(
+        self,
+        addresses: Sequence[str],
+        transport: ClientTransport,
+        store: KnownStore,
+        *,
+        now_s: Callable[[], float],
+        token: Callable[[], Metadata],
+        silence_s: float,
+    ) -> None:
+        self.owner = transport.owner()
+        self._transport, self._store = transport, store
+        self._now_s, self._token, self._silence_s = now_s, token, silence_s
+        self._tick_s = silence_s / _TICKS
+        self._addresses = list(addresses)  # in the order in which they are tried
+        self._records = {address: _AddressRecord() for address in addresses}
+        self._usable: dict[str, MemberLink] = {}  # for new calls
+        self._open: set[MemberLink] = set()
+        self._changed = transport.new_signal()
+        self._lock = threading.RLock()
+        self._is_closed = False
+
+    def take(self, user: LinkUser) -> MemberLink | None:
+        """Return a link that answers, with the user added. Otherwise look for one in the background."""
+        with self._lock:
+            link = self._usable.get(self._addresses[0])
+            if link is None or link.state is not LinkState.ANSWERING:
+                link = self._choose()
+            if link:
+                link.users.add(user)
+            return link
+
+    async def wait_and_take(self, user: LinkUser, timeout_s: float) -> MemberLink | None:
+        """As `take`, but if that gives nothing, wait until it is worth another try."""
+        changed = self._changed
+        if link := self.take(user):
+            return link
+        await changed.wait(min(timeout_s, self._tick_s / 8))
+        return None
+
+    def leave(self, link: MemberLink, failure: CallFailure) -> None:
+        """Turn to the next member after a call has failed. The other calls of the link go on."""
+        now_s = self._now_s()
+        if failure.code == "DEADLINE_EXCEEDED":
+            link.is_doubted = True
+        elif is_from_member(failure):
+            link.was_heard = True
+            link.refusing_since_s = min(link.refusing_since_s, now_s)
+        with self._lock:
+            if self._usable.get(link.address) is not link:
+                return
+            self._turn_from(link.address, failure.text)
+            is_broken = failure.code != "DEADLINE_EXCEEDED" and not is_from_member(failure)
+            # Behind a load balancer, only a new connection can reach another member.
+            if is_broken or now_s - link.refusing_since_s > self._tick_s:
+                del self._usable[link.address]
+
+    def abandon(self, link: MemberLink, waited_s: float) -> None:
+        """Note that a caller has stopped waiting for a response."""
+        link.is_doubted = True
+        if waited_s > self._tick_s:
+            self.leave(link, CallFailure("DEADLINE_EXCEEDED", f"a caller has given up after {waited_s:.1f} s"))
+
+    def list_failures(self) -> dict[str, str]:
+        """Return why addresses cannot be reached."""
+        with self._lock:
+            reasons = {link.address: SILENT for link in self._open if link.state is LinkState.GREETING}
+        return reasons | {address: record.reason for address, record in self._records.items() if record.reason}
+
+    async def ping(self, link: MemberLink, timeout_s: float, metadata: Metadata = ()) -> str:
+        """Return the text with which the member refuses a ping, if any. Raises CallFailure unless it answers."""
+        try:
+            link.version = (await self._ask_status(link.channel, timeout_s, metadata)).version
+        except CallFailure as failure:
+            if not is_from_member(failure):
+                raise
+            return failure.text
+        return ""
+
+    async def close(self) -> None:
+        with self._lock:
+            self._is_closed = True
+        for link in list(self._open):
+            await self._close(link, "the client is closed")
+        self._announce_change()
+
+    def _choose(self) -> MemberLink | None:
+        """Each address gets a short head start on the next, so that a frozen member delays no new client."""
+        now_s = self._now_s()
+        for place, address in enumerate(self._addresses):
+            link = self._usable.get(address)
+            if link and link.state is LinkState.ANSWERING:
+                if place:
+                    self._turn_from(self._addresses[0], self._records[self._addresses[0]].reason or SILENT)
+                    self._addresses = self._addresses[place - 1 :] + self._addresses[: place - 1]
+                return link
+            if link and link.state is LinkState.GREETING:
+                if now_s - link.greeted_s < self._tick_s / 2:
+                    return None
+            elif now_s >= self._records[address].retry_s and not self._is_closed:
+                self._begin_greeting(link or self._connect(address))
+                if not self._records[address].failures:
+                    return None
+        return None
+
+    def _turn_from(self, address: str, reason: str) -> None:
+        if address == self._addresses[0]:  # Otherwise another call has already left it.
+            self._addresses = [*self._addresses[1:], address]
+            log.info("leaving the store's member at %s: %s", address, reason)
+
+    def _connect(self, address: str) -> MemberLink:
+        return MemberLink(address, self._transport.connect(address, self._silence_s), self._transport.new_signal())
+
+    def _begin_greeting(self, link: MemberLink) -> None:
+        self._transport.start(self._attend(link))  # First, so that an interrupt leaves no link without its task.
+        link.state = LinkState.GREETING
+        link.greeted_s = self._now_s()
+        self._usable[link.address] = link
+        self._open.add(link)
+
+    async def _attend(self, link: MemberLink) -> None:
+        """The background task of a link."""
+        reason = "its event loop has ended"
+        try:
+            reason = await self._greet(link) or await self._monitor(link)
+        finally:
+            if reason:
+                await self._close(link, reason)
+
+    async def _greet(self, link: MemberLink) -> str:
+        """Return why the link cannot be used, if so."""
+        record = self._records[link.address]
+        try:
+            await self.ping(link, self._silence_s * 2 ** min(record.timeouts, _DOUBLINGS_MAX))
+        except CallFailure as failure:
+            is_silent = failure.code == "DEADLINE_EXCEEDED"
+            record.reason = SILENT if is_silent else failure.text
+            record.failures += 1
+            record.timeouts = record.timeouts + 1 if is_silent else 0
+            record.retry_s = self._now_s() + min(_PAUSE_STEP_S * record.failures, _PAUSE_MAX_S)
+            return record.reason
+        record.reason = ""
+        record.failures = record.timeouts = 0
+        with self._lock:
+            if link.state is LinkState.GREETING:
+                link.state = LinkState.ANSWERING
+        link.was_heard = True
+        self._announce_change()
+        return ""
+
+    async def _monitor(self, link: MemberLink) -> str:
+        """Return why the link must be closed; nothing if it is merely idle."""
+        idle_ticks = leaderless_pings = 0
+        while not await link.closed.wait(self._tick_s):
+            for user in list(link.users):
+                user.on_tick()
+            if link.was_heard:
+                link.was_heard = link.is_doubted = False
+                idle_ticks = 0
+                continue
+            with self._lock:
+                if not link.users and self._usable.get(link.address) is not link:
+                    link.state = LinkState.IDLE
+                    return "it was replaced"
+                if not link.users and not link.is_doubted:
+                    idle_ticks += 1
+                    if idle_ticks < _TICKS:
+                        continue
+                    link.state = LinkState.IDLE
+                    return ""
+            try:
+                refusal = await self._check(link)
+            except CallFailure as failure:
+                return SILENT if failure.code == "DEADLINE_EXCEEDED" else failure.text
+            leaderless_pings = leaderless_pings + 1 if refusal == NO_LEADER.text else 0
+            if leaderless_pings > 1 and all(user.can_move for user in list(link.users)):
+                return refusal
+        return ""
+
+    async def _check(self, link: MemberLink) -> str:
+        """As `ping`, with the second connection. Raises CallFailure if the member does not answer."""
+        record, now_s = self._records[link.address], self._now_s()
+        record.silences_s = [at_s for at_s in record.silences_s if now_s - at_s < _SILENCE_MEMORY_S]
+        timeout_s = self._tick_s * 2 ** min(max(len(record.silences_s) - 1, 0), _DOUBLINGS_MAX)
+        for is_confirmed in (False, True):
+            try:
+                refusal = await self.ping(link, timeout_s, NEEDS_LEADER)
+            except CallFailure as failure:
+                if failure.code != "DEADLINE_EXCEEDED":
+                    raise
+            else:
+                link.was_heard = True
+                return refusal
+            if not is_confirmed and not await self._answers_anew(link.address, 2 * timeout_s) and not link.was_heard:
+                record.silences_s.append(now_s)
+                raise CallFailure("DEADLINE_EXCEEDED", SILENT)
+        with self._lock:
+            if not link.was_heard and self._usable.get(link.address) is link:
+                del self._usable[link.address]
+                log.info("replacing the connection to the store's member at %s: %s", link.address, SILENT)
+        return ""
+
+    async def _answers_anew(self, address: str, timeout_s: float) -> bool:
+        link = self._connect(address)
+        try:
+            await self.ping(link, timeout_s)
+        except CallFailure:
+            return False
+        finally:
+            await link.channel.close()
+        return True
+
+    async def _ask_status(self, channel: MemberChannel, timeout_s: float, metadata: Metadata) -> rpc_pb2.StatusResponse:
+        history = self._store.history
+        encoded = await channel.call("/etcdserverpb.Maintenance/Status", b"", metadata + self._token(), timeout_s)
+        status = rpc_pb2.StatusResponse.FromString(encoded)
+        self._store.check_member(status.header.cluster_id)
+        if self._store.cluster_id:
+            history.revision = max(history.revision, status.header.revision)
+        return status
+
+    async def _close(self, link: MemberLink, reason: str) -> None:
+        with self._lock:
+            if link.state is LinkState.CLOSED:
+                return
+            if self._usable.get(link.address) is link:
+                del self._usable[link.address]
+                if link.state is LinkState.ANSWERING and not self._is_closed:
+                    self._turn_from(link.address, reason)
+            link.state = LinkState.CLOSED
+            link.close_reason = reason
+            self._open.discard(link)
+        link.closed.set()
+        self._announce_change()
+        await link.channel.close()
+
+    def _announce_change(self) -> None:
+        changed = self._changed
+        self._changed = self._transport.new_signal()
+        changed.set()

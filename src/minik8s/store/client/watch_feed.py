@@ -1,0 +1,226 @@
+"""Receives the events of one watch in the background, and keeps them for `watch`.
+
+A member sends whole revisions in order, so the first revision that has not arrived is all the state. After a failure,
+the feed continues from there at another member. It also asks for the stream's progress, so that a compaction of changes
+to other keys does not end it. When the buffer is full, the feed stops reading, and the member holds the rest back.
+"""
+
+import math
+import os
+import re
+from collections import deque
+from collections.abc import Callable
+from typing import NamedTuple
+
+from minik8s.store import write_ids
+from minik8s.store.client.connection import Attempts, FailoverConnection
+from minik8s.store.client.errors import Compacted, StoreError, StoreUnavailable
+from minik8s.store.client.failures import CallUnsupported, FailureKind, classify, to_error
+from minik8s.store.client.member_links import MemberLink
+from minik8s.store.client.transport import CallFailure, MessageStream
+from minik8s.wire.etcd import kv_pb2, rpc_pb2
+
+_PROGRESS_REQUEST = rpc_pb2.WatchRequest(progress_request={}).SerializeToString()
+_PROGRESS_EVERY = 2.5  # times `attempt_timeout_s`
+_BUFFER_BYTES = 16 << 20
+_RESPONSE_OVERHEAD_BYTES = 1024
+
+
+class EventBatch(NamedTuple):
+    """The events of one response. `start` counts all events before it, and `end_bytes` all bytes up to its end."""
+
+    start: int
+    events: list[kv_pb2.Event]
+    end_bytes: int
+
+
+class WatchFeed:
+    """The stream of a watch. It ends with `stop`, or when `has_reader` is false."""
+
+    can_move = True
+
+    def __init__(
+        self, connection: FailoverConnection, request: rpc_pb2.WatchCreateRequest, has_reader: Callable[[], bool]
+    ) -> None:
+        self.next_revision = request.start_revision  # the first one that has not arrived; 0 stands for the next
+        self.batches: deque[EventBatch] = deque()
+        self.changed = connection.transport.new_signal()
+        self.has_opened = False
+        self.is_stopped = False
+        self.failure: StoreError | None = None  # It has ended the feed.
+        self.outage: StoreUnavailable | None = None  # The feed goes on after it.
+        self.pid = os.getpid()
+        self._connection, self._request, self._has_reader = connection, request, has_reader
+        self._history = connection.store.history
+        self._incarnation = 0
+        self._attempts = Attempts(0.0)
+        self._stream: MessageStream | None = None
+        self._link: MemberLink | None = None  # while the feed waits for a response of an open stream
+        self._room = connection.transport.new_signal()
+        self._event_count = self._received_bytes = self._dropped_bytes = 0
+        self._asked_s = 0.0  # for the progress, or since when that is needless
+        self._overdue_s = math.inf  # when a stream that owes its progress is replaced
+        self._patience_s = connection.timeout_s
+
+    def start(self, attempts: Attempts) -> None:
+        self._attempts = attempts
+        self._connection.transport.start(self._run())
+
+    def stop(self) -> None:
+        self.is_stopped = True
+        if self.pid != os.getpid():
+            return
+        self._attempts.deadline_s = -math.inf
+        if stream := self._stream:
+            stream.cancel()
+        self._room.set()
+        self.changed.set()
+
+    def drop_first_batch(self) -> None:
+        self._dropped_bytes = self.batches[0].end_bytes
+        self.batches.popleft()
+        self._room.set()
+
+    def on_tick(self) -> None:
+        connection, stream, link = self._connection, self._stream, self._link
+        now_s = connection.now_s()
+        if not self._has_reader():
+            self.stop()
+        elif not stream or not link or now_s - self._asked_s < _PROGRESS_EVERY * connection.attempt_timeout_s:
+            return
+        elif now_s > self._overdue_s:  # A proxy can send the pings to another member than the stream.
+            self._patience_s *= 2
+            stream.cancel()
+        elif has_exact_progress(link.version):
+            self._asked_s = now_s
+            if self._history.revision >= self.next_revision:  # Before that, a member does not respond.
+                self._overdue_s = min(self._overdue_s, now_s + self._patience_s)
+            stream.send(_PROGRESS_REQUEST)
+
+    async def _run(self) -> None:
+        failure = StoreError("the watch has ended with its event loop")
+        try:
+            while not self.is_stopped and self._has_reader():
+                try:
+                    await self._follow_one_member()
+                except StoreUnavailable as error:
+                    self.outage = error
+                    self.changed.set()
+                    self._attempts = self._connection.new_attempts()
+        except StoreError as error:
+            failure = error
+        finally:
+            self.failure = failure
+            self.changed.set()
+
+    async def _follow_one_member(self) -> None:
+        connection = self._connection
+        await self._read_present()
+        link = await connection.take_link(self._attempts, self)
+        is_open = False
+        try:
+            stream = await self._open_stream(link)
+            is_open = self.has_opened = True
+            self.outage = None
+            self.changed.set()
+            while await self._wait_for_room():
+                self._process(*await self._receive(stream, link))
+        except CallFailure as failure:
+            if is_open:
+                self._attempts = connection.new_attempts()
+            if not self.is_stopped:
+                await connection.leave_member(link, self._attempts, failure)
+        finally:
+            link.users.discard(self)
+            self._link = None
+            if self._stream:
+                self._stream.cancel()
+                self._stream = None
+
+    async def _read_present(self) -> None:
+        """Make a linearizable read, which finds a member that serves, renews the token, and can reveal a restore."""
+        request = rpc_pb2.RangeRequest(key=self._request.key, count_only=True)
+        revision = (await self._connection.range(request, self._attempts)).header.revision
+        if not self.next_revision:  # A member's own "now" can lie before a write that has already returned.
+            self.next_revision = revision + 1
+            self._history = self._connection.store.history
+        if self._history is not self._connection.store.history:
+            raise _restored(revision)
+
+    async def _open_stream(self, link: MemberLink) -> MessageStream:
+        connection = self._connection
+        if not link.version:  # The first ping had no token.
+            await connection.links.ping(link, connection.timeout_s)
+        self._request.start_revision = self.next_revision
+        stream = self._stream = link.channel.open_stream("/etcdserverpb.Watch/Watch", connection.stream_metadata())
+        if self.is_stopped:
+            stream.cancel()
+        stream.send(rpc_pb2.WatchRequest(create_request=self._request).SerializeToString())
+        self._overdue_s = connection.now_s() + self._patience_s
+        created, size_bytes = await self._receive(stream, link)
+        connection.store.check_member(created.header.cluster_id)
+        self._process(created, size_bytes)
+        await self._check_incarnation()
+        return stream
+
+    async def _check_incarnation(self) -> None:
+        """Raise Compacted if the store was restored, even if its revision has since passed the old one."""
+        try:
+            request = rpc_pb2.StatusRequest()  # It is empty.
+            identity = await self._connection.call(
+                write_ids.IDENTIFY_PATH, request, rpc_pb2.LeaseGrantResponse, self._attempts
+            )
+        except CallUnsupported:
+            return
+        if self._incarnation not in (0, identity.ID):
+            raise _restored(identity.header.revision)
+        self._incarnation = identity.ID
+
+    async def _wait_for_room(self) -> bool:
+        """Returns whether the feed is to go on."""
+        while not self.is_stopped and self._received_bytes - self._dropped_bytes >= _BUFFER_BYTES:
+            if not self._has_reader() or self._connection.closed.is_set():
+                return False
+            await self._room.wait(self._connection.attempt_timeout_s)
+            self._room.clear()
+        return not self.is_stopped
+
+    async def _receive(self, stream: MessageStream, link: MemberLink) -> tuple[rpc_pb2.WatchResponse, int]:
+        self._asked_s = self._connection.now_s()
+        self._link = link
+        encoded = await stream.receive()
+        self._link = None
+        self._overdue_s = math.inf
+        link.was_heard = True
+        return rpc_pb2.WatchResponse.FromString(encoded), len(encoded)
+
+    def _process(self, response: rpc_pb2.WatchResponse, size_bytes: int) -> None:
+        next_revision = self.next_revision
+        if response.compact_revision:
+            message = (
+                f"the watch needs revision {next_revision}, but the store is compacted to {response.compact_revision}"
+            )
+            raise Compacted(message, response.compact_revision)
+        if response.canceled:
+            failure = CallFailure("FAILED_PRECONDITION", response.cancel_reason.rpartition(" desc = ")[2])
+            if failure.text and classify(failure, is_write=False) is FailureKind.REJECTED:
+                raise to_error(failure)
+            raise failure
+        if events := [event for event in response.events[:] if event.kv.mod_revision >= next_revision]:
+            self._received_bytes += size_bytes + _RESPONSE_OVERHEAD_BYTES
+            self.batches.append(EventBatch(self._event_count, events, self._received_bytes))
+            self._event_count += len(events)
+            self.next_revision = events[-1].kv.mod_revision + 1
+            self.changed.set()
+        elif not response.created and not response.events:
+            self.next_revision = max(next_revision, response.header.revision + 1)
+
+
+def has_exact_progress(version: str) -> bool:
+    """Whether the progress that a release of etcd reports never overtakes events. Kubernetes draws the same line."""
+    numbers = tuple(map(int, re.findall(r"\d+", version)[:3]))
+    return numbers >= (3, 5, 13) or (3, 4, 31) <= numbers < (3, 5)
+
+
+def _restored(revision: int) -> Compacted:
+    return Compacted("the store was restored from a backup, so the history of the watch is gone", revision)
