@@ -1,12 +1,15 @@
-"""What `minik8s store snapshot` and `member` do when a member does not answer."""
+"""How the commands of `minik8s store` find their store, and what they do when a member does not answer."""
 
 import asyncio
 from contextlib import suppress
 
 import click
 import pytest
+from click.testing import CliRunner
 
+from minik8s.cli.main import main as minik8s
 from minik8s.cli.store_client import StoreClient
+from minik8s.store.embedded import EmbeddedMember
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.ports import free_port
 from tests.store.serving import serving
@@ -31,6 +34,26 @@ class Freezing:
             target.write(data)
             await target.drain()
         target.close()
+
+
+def test_all_commands_use_the_store_of_the_variable_unless_a_flag_names_another(tmp_path, monkeypatch):
+    def run(*arguments: str) -> str:
+        result = CliRunner().invoke(minik8s, ["store", *arguments])
+        assert result.exit_code == 0, result.output
+        return result.output
+
+    with EmbeddedMember(name="wanted") as member:
+        monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+        monkeypatch.setenv("ETCDCTL_ENDPOINTS", member.endpoint)
+        run("put", "precious", "data")
+        run("snapshot", "save", str(tmp_path / "backup"))
+        assert b"precious" in (tmp_path / "backup").read_bytes()
+        assert "wanted" in run("member", "list")
+        refusal = CliRunner().invoke(minik8s, ["store", "member", "add"])
+        assert "ETCDCTL_ENDPOINTS names no cluster of `minik8s up`" in refusal.output
+        monkeypatch.setenv("ETCDCTL_ENDPOINTS", f"127.0.0.1:{free_port()}")
+        monkeypatch.setenv("ETCDCTL_CERT", "another store's")
+        assert "wanted" in run("member", "list", "--endpoints", member.endpoint)
 
 
 def test_watch_stream_from_a_hanging_store_member_ends_with_an_error():

@@ -1,12 +1,10 @@
-"""A client for the members of a running store, and its flags from etcdctl.
+"""The flags with which all commands of `minik8s store` find their store, and a client for its administration."""
 
-Used by `minik8s store snapshot` and `minik8s store member`.
-"""
-
+import functools
 import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -14,50 +12,73 @@ from minik8s.cli.options.option_types import exit_with_message_on_error, option_
 from minik8s.cluster.clients.store_login import StoreAccess, StoreLogin
 from minik8s.kit.crypto.tls import Identity
 
+if TYPE_CHECKING:
+    from minik8s.store.client.settings import StoreTarget
+
 _FILE = click.Path(path_type=Path, dir_okay=False)
 ENDPOINTS = (
     "Client addresses of the store's members, separated by commas. The next one is used if one cannot be reached, or "
     "does not respond to a request that only reads."
 )
-_NO_TLS = "[default: connect without TLS, which stores with https URLs refuse]"
+
+_Command = Callable[..., None]
 
 
-def _etcdctl_flags(endpoints: str, tls_note: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Adds the flags to a command. `endpoints` is the help of --endpoints; that of the others ends with `tls_note`."""
+def with_store_target(endpoints: str = ENDPOINTS, tls_note: str = "") -> Callable[[_Command], _Command]:
+    """Adds etcdctl's flags to a command, which gets them and the variables as a StoreTarget in its first argument.
+
+    `endpoints` is the help of --endpoints, and `tls_note` is added to that of the other flags.
+    """
     more = f" {tls_note}" if tls_note else ""
-    return option_group(
+    flags = option_group(
         click.option(
             "--endpoints",
-            default="127.0.0.1:2379",
-            show_default=True,
             metavar="HOST:PORT,…",
-            help=endpoints,
+            help=f"{endpoints} With this flag, all ETCDCTL variables are ignored.  [default: $ETCDCTL_ENDPOINTS, which "
+            "`minik8s env` sets, or else 127.0.0.1:2379]",
         ),
         click.option(
             "--cacert",
             type=_FILE,
-            help="CA certificate that signed the members' serving certificates. Must be used together with --cert and "
-            f"--key, or with --user.{more}  {_NO_TLS}",
+            help=f"CA certificate that signed the members' serving certificates.{more}  [default: $ETCDCTL_CACERT]",
         ),
         click.option(
             "--cert",
             type=_FILE,
-            help="Client certificate to present to the members. Must be used together with --cacert and --key."
-            f"{more}  {_NO_TLS}",
+            help=f"Client certificate to present to the members. Requires --key.{more}  [default: $ETCDCTL_CERT]",
         ),
         click.option(
-            "--key",
-            type=_FILE,
-            help="Private key of the certificate in --cert. Must be used together with --cacert and --cert."
-            f"{more}  {_NO_TLS}",
+            "--key", type=_FILE, help=f"Private key of the certificate in --cert.{more}  [default: $ETCDCTL_KEY]"
         ),
         click.option(
             "--user",
             metavar="NAME[:PASSWORD]",
-            help="User of a store that has authentication enabled. Without PASSWORD, the command asks for it."
-            f"{more}  [default: the user that --cert names, if any]",
+            help=f"User of the store. Without a password, the command asks for it.{more}  [default: $ETCDCTL_USER]",
         ),
     )
+
+    def add(function: _Command) -> _Command:
+        @functools.wraps(function)
+        def command(
+            endpoints: str | None,
+            cacert: Path | None,
+            cert: Path | None,
+            key: Path | None,
+            user: str | None,
+            **arguments: object,
+        ) -> None:
+            # Disables gRPC's own log messages. gRPC reads the variable when it is imported.
+            os.environ.setdefault("GRPC_VERBOSITY", "NONE")
+            from minik8s.store.client.settings import StoreTarget
+
+            name, colon, password = (user or "").partition(":")
+            if name and not colon:
+                password = click.prompt("Password", hide_input=True, err=True)
+            function(StoreTarget(endpoints, cacert, cert, key, name, password).with_defaults(), **arguments)
+
+        return flags(command)
+
+    return add
 
 
 class StoreClient:
@@ -109,33 +130,21 @@ def with_store_client(function: Callable[..., None]) -> Callable[..., None]:
 def make_store_client_decorator(
     *, endpoints: str = ENDPOINTS, tls_note: str = ""
 ) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """As `with_store_client`, for commands that use the flags in another way.
+    """As `with_store_client`, with the help texts of `with_store_target`."""
 
-    `endpoints` is the help of --endpoints, and `tls_note` is added to that of the flags for certificates.
-    """
+    def add(function: _Command) -> _Command:
+        @functools.wraps(function)
+        def command(target: "StoreTarget", **arguments: object) -> None:
+            function(client=StoreClient(str(target.endpoints), _make_access(target)), **arguments)
 
-    def add(function: Callable[..., None]) -> Callable[..., None]:
-        def command(
-            endpoints: str, cacert: Path | None, cert: Path | None, key: Path | None, user: str | None, **arguments: Any
-        ) -> None:
-            # Disables gRPC's own log messages. gRPC reads the variable when it is imported.
-            os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-            access = _access_from_flags(cacert=cacert, cert=cert, key=key, user=user)
-            function(client=StoreClient(endpoints, access), **arguments)
-
-        command.__name__, command.__doc__ = function.__name__, function.__doc__
-        return _etcdctl_flags(endpoints, tls_note)(command)
+        return with_store_target(endpoints, tls_note)(command)
 
     return add
 
 
-def _access_from_flags(*, cacert: Path | None, cert: Path | None, key: Path | None, user: str | None) -> StoreAccess:
+def _make_access(target: "StoreTarget") -> StoreAccess:
+    cacert, cert, key = (Path(file) if file else None for file in (target.cacert, target.cert, target.key))
     identity = Identity(cert, key, cacert) if cert and key and cacert else None
-    if not identity and (cert or key or (cacert and not user)):
+    if not identity and (cert or key or (cacert and not target.user)):
         raise click.UsageError("--cacert, --cert and --key must be used together")
-    if not user:
-        return identity
-    name, colon, password = user.partition(":")
-    if not colon:
-        password = click.prompt("Password", hide_input=True, err=True)
-    return StoreLogin(name, password, identity, cacert)
+    return StoreLogin(target.user, target.password, identity, cacert) if target.user else identity

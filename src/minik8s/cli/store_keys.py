@@ -4,47 +4,25 @@ import functools
 import os
 import sys
 from collections.abc import Callable
-from pathlib import Path
+from dataclasses import asdict
 from typing import TYPE_CHECKING
 
 import click
 
-from minik8s.cli.options.option_types import POSITIVE_DURATION, exit_with_message_on_error, option_group
+from minik8s.cli.options.option_types import POSITIVE_DURATION, exit_with_message_on_error
+from minik8s.cli.store_client import with_store_target
 
 if TYPE_CHECKING:
     from minik8s.store.client import KeyValue, StoreClient
+    from minik8s.store.client.settings import StoreTarget
 
-_FILE = click.Path(path_type=Path, dir_okay=False)
-_CONNECTION_FLAGS = option_group(
-    click.option(
-        "--endpoints",
-        metavar="HOST:PORT,…",
-        help="Client addresses or URLs of the members, separated by commas. With this flag, all ETCDCTL variables are "
-        "ignored.  [default: $ETCDCTL_ENDPOINTS, which `minik8s env` sets, or else 127.0.0.1:2379]",
-    ),
-    click.option(
-        "--cacert",
-        type=_FILE,
-        help="CA certificate that signed the members' serving certificates.  [default: $ETCDCTL_CACERT]",
-    ),
-    click.option(
-        "--cert",
-        type=_FILE,
-        help="Client certificate to present to the members. Requires --key.  [default: $ETCDCTL_CERT]",
-    ),
-    click.option("--key", type=_FILE, help="Private key of the certificate in --cert.  [default: $ETCDCTL_KEY]"),
-    click.option(
-        "--user",
-        metavar="NAME[:PASSWORD]",
-        help="User of the store. Without a password, the command asks for it.  [default: $ETCDCTL_USER]",
-    ),
-    click.option(
-        "--command-timeout",
-        type=POSITIVE_DURATION,
-        default="10s",
-        show_default=True,
-        help="Time after which the command fails if no member serves it.",
-    ),
+_ENDPOINTS = "Client addresses or URLs of the members, separated by commas."
+_TIMEOUT = click.option(
+    "--command-timeout",
+    type=POSITIVE_DURATION,
+    default="10s",
+    show_default=True,
+    help="Time after which the command fails if no member serves it.",
 )
 _KEY = click.argument("name", metavar="KEY", type=os.fsencode)
 _PREFIX = click.option("--prefix", is_flag=True, help="Select all keys that begin with KEY.  [default: only KEY]")
@@ -54,33 +32,19 @@ def _with_client(function: Callable[..., None]) -> Callable[..., None]:
     """Adds etcdctl's flags to a command, which gets a client as its first argument."""
 
     @functools.wraps(function)
-    def command(
-        endpoints: str | None,
-        cacert: Path | None,
-        cert: Path | None,
-        key: Path | None,
-        user: str | None,
-        command_timeout: float,
-        **arguments: object,
-    ) -> None:
-        os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC reads the variable when it is imported.
+    def command(target: "StoreTarget", command_timeout: float, **arguments: object) -> None:
         from minik8s.store.client import StoreClient, StoreError
 
-        user, _, password = (user or "").partition(":")
-        if user and not password:
-            password = click.prompt("Password", hide_input=True, err=True)
         with (
             exit_with_message_on_error(StoreError, ValueError),
-            StoreClient(
-                endpoints, cacert=cacert, cert=cert, key=key, user=user, password=password, timeout_s=command_timeout
-            ) as client,
+            StoreClient(**asdict(target), timeout_s=command_timeout) as client,
         ):
             try:
                 function(client, **arguments)
             except BrokenPipeError:  # The reader, such as `head`, has enough.
                 os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
-    return _CONNECTION_FLAGS(command)
+    return with_store_target(_ENDPOINTS)(_TIMEOUT(command))
 
 
 @click.command("put")

@@ -5,6 +5,7 @@ happens automatically.
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -14,7 +15,13 @@ from minik8s.cli.options.cluster_selection import complete_cluster_name, running
 from minik8s.cli.options.option_types import exit_with_message_on_error, option_group
 from minik8s.cli.store_client import ENDPOINTS, StoreClient, make_store_client_decorator, with_store_client
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import (
+    Cluster,
+    ClusterError,
+    default_data_directory,
+    list_cluster_names,
+    load_cluster,
+)
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.member_repair import DirectoryOwner, MemberRepair
 from minik8s.cluster.processes.supervisor_state import is_running
@@ -40,8 +47,7 @@ _grown_cluster = option_group(
         "cluster",
         shell_complete=complete_cluster_name,
         help="Cluster of `minik8s up` on this machine whose store gets another member. Ignored with the argument "
-        "NAME.  [default: `default`; if it does not exist, the cluster of the kubeconfig's current context, the only "
-        "running one, or the only one]",
+        "NAME.  [default: the cluster of $ETCDCTL_ENDPOINTS, or else the one that `minik8s status` shows]",
     ),
     click.option(
         "--data-dir",
@@ -57,8 +63,8 @@ _listed_cluster = option_group(
         "cluster",
         shell_complete=complete_cluster_name,
         help="Cluster of `minik8s up` on this machine whose members are listed. --endpoints is then ignored.  "
-        "[default: the store at --endpoints if you pass that flag, --cert or --user; otherwise the cluster that "
-        "`minik8s status` shows without --name, if it runs, or else the store at 127.0.0.1:2379]",
+        "[default: the store at --endpoints if you pass that flag, --cert or --user, or set $ETCDCTL_ENDPOINTS; "
+        "otherwise the cluster that `minik8s status` shows without --name, if it runs, or else 127.0.0.1:2379]",
     ),
     _CLUSTER_DATA_DIR,
 )
@@ -68,8 +74,8 @@ _shrunk_cluster = option_group(
         "cluster",
         shell_complete=complete_cluster_name,
         help="Cluster of `minik8s up` on this machine whose store loses the member. --endpoints is then ignored.  "
-        "[default: the store at --endpoints if you pass that flag; otherwise the cluster that `minik8s status` shows "
-        "without --name, if it has this member, or else the store at 127.0.0.1:2379]",
+        "[default: the store at --endpoints or $ETCDCTL_ENDPOINTS; otherwise the cluster that `minik8s status` shows "
+        "without --name, if it has this member, or else 127.0.0.1:2379]",
     ),
     _CLUSTER_DATA_DIR,
 )
@@ -189,9 +195,8 @@ def _complete_member(ctx: click.Context, param: click.Parameter, incomplete: str
 @click.argument("name", shell_complete=_complete_member)
 @_shrunk_cluster
 @make_store_client_decorator(
-    endpoints="Client addresses of the members of a store that you started yourself, separated by commas. If you leave "
-    "it out, the command first looks for the member in the cluster that `minik8s status` shows. Ignored with --name or "
-    "--data-dir.",
+    endpoints="Client addresses of the members of a store that you started yourself, separated by commas. Ignored with "
+    "--name or --data-dir.",
     tls_note="Only used for the store at --endpoints.",
 )
 def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path | None) -> None:
@@ -216,7 +221,7 @@ def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path |
     "cluster",
     shell_complete=complete_cluster_name,
     help="Cluster of `minik8s up` on this machine that has the member. Refused with --member-dir.  [default: the "
-    "cluster that `minik8s status` shows without --name]",
+    "cluster of $ETCDCTL_ENDPOINTS, or else the one that `minik8s status` shows]",
 )
 @click.option(
     "--data-dir",
@@ -301,8 +306,10 @@ def _load_cluster_record(directory: Path) -> Cluster:
 
 
 def _running_cluster() -> Path | None:
-    """Returns the cluster that `minik8s status` shows, if it runs and no flag refers to another store."""
+    """Returns the cluster that `minik8s status` shows, if it runs and no flag or variable names a store."""
     context = click.get_current_context()
+    if _variable_addresses():
+        return None
     if any(context.get_parameter_source(flag) is not ParameterSource.DEFAULT for flag in ("endpoints", "cert", "user")):
         return None
     try:
@@ -313,6 +320,12 @@ def _running_cluster() -> Path | None:
 
 
 def _selected_cluster_directory(name: str | None, data_dir: Path | None) -> Path:
+    if not name and not data_dir and _variable_addresses():
+        if directory := _find_variable_cluster():
+            return directory
+        raise click.ClickException(
+            "ETCDCTL_ENDPOINTS names no cluster of `minik8s up` on this machine: unset it, or pass --name"
+        )
     try:
         return select_cluster_directory(name, data_dir)
     except ClusterError as error:
@@ -326,11 +339,31 @@ def _find_member_cluster(member: str, name: str | None, data_dir: Path | None) -
     if click.get_current_context().get_parameter_source("endpoints") is not ParameterSource.DEFAULT:
         return None
     try:
-        directory = select_cluster_directory(None, None)
-        cluster = load_cluster(directory)
+        directory = _find_variable_cluster() if _variable_addresses() else select_cluster_directory(None, None)
+        cluster = load_cluster(directory) if directory else None
     except ClusterError:
         return None
     return directory if cluster and member in cluster.store_names else None
+
+
+def _variable_addresses() -> set[str]:
+    from minik8s.store.client.settings import endpoints_from_variable
+
+    return _addresses(endpoints_from_variable().split(","))
+
+
+def _find_variable_cluster() -> Path | None:
+    """Returns the cluster on this machine whose store ETCDCTL_ENDPOINTS names. A running one comes first."""
+    directories = [default_data_directory().absolute() / name for name in list_cluster_names(default_data_directory())]
+    for directory in sorted(directories, key=is_running, reverse=True):
+        with suppress(ClusterError):
+            if (cluster := load_cluster(directory)) and _addresses(cluster.store_urls) & _variable_addresses():
+                return directory
+    return None
+
+
+def _addresses(endpoints: list[str]) -> set[str]:
+    return {endpoint.strip().rpartition("//")[2] for endpoint in endpoints if endpoint}
 
 
 def _fetch_members(client: StoreClient):  # type: ignore[no-untyped-def]  # messages, imported when they are needed

@@ -1,0 +1,50 @@
+"""`minik8s store alarm`: lists and disarms the alarms of a running store, with the output of etcdctl."""
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+import click
+
+from minik8s.cli.store_client import StoreClient, with_store_client
+
+if TYPE_CHECKING:
+    from minik8s.wire.etcd.rpc_pb2 import AlarmMember
+
+
+@click.group("alarm")
+def command() -> None:
+    """List and disarm the alarms of a running store.
+
+    \b
+    minik8s store alarm list
+    minik8s store alarm disarm
+    """
+
+
+@command.command("list")
+@with_store_client
+def list_alarms(client: StoreClient) -> None:
+    """Print each alarm, with the ID of the member that has raised it."""
+    _print_alarms(_send(client, "GET"))
+
+
+@command.command()
+@with_store_client
+def disarm(client: StoreClient) -> None:
+    """Disarm all alarms, and print them. An alarm returns if its cause remains."""
+    for alarm in _send(client, "GET"):
+        _print_alarms(_send(client, "DEACTIVATE", memberID=alarm.memberID, alarm=alarm.alarm))
+
+
+def _send(client: StoreClient, action: str, **fields: int) -> list["AlarmMember"]:
+    from minik8s.wire.etcd import rpc_pb2
+
+    request = rpc_pb2.AlarmRequest(action=action, **fields)  # type: ignore[arg-type]
+    return list(client.call("Maintenance/Alarm", request, rpc_pb2.AlarmResponse).alarms)
+
+
+def _print_alarms(alarms: Iterable["AlarmMember"]) -> None:
+    from minik8s.wire.etcd import rpc_pb2
+
+    for alarm in alarms:
+        click.echo(f"memberID:{alarm.memberID} alarm:{rpc_pb2.AlarmType.Name(alarm.alarm)}")
