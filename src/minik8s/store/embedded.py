@@ -6,10 +6,11 @@ import threading
 from concurrent.futures import Future
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import mkdtemp
 from typing import Self
 
 from minik8s.kit.data.ids import system_random
+from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.net.reserved_port import reserve_port
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.time import timeout_backport
@@ -50,12 +51,14 @@ class EmbeddedMember:
         self._data_dir, self._name, self._initial_cluster = data_dir, name, initial_cluster
         self._start_timeout_s = start_timeout_s
         self._stack = ExitStack()
+        self._pid = 0  # of the process that runs the member
 
     def client(self) -> StoreClient:
         """Return a new client of this member."""
         return StoreClient(self.endpoint)
 
     def __enter__(self) -> Self:
+        self._pid = os.getpid()
         with ExitStack() as stack:
             thread = _MemberThread(self._make_config(stack), self._start_timeout_s)
             thread.start()
@@ -66,7 +69,8 @@ class EmbeddedMember:
         return self
 
     def __exit__(self, *error: object) -> None:
-        self._stack.close()
+        if self._pid == os.getpid():  # A forked child leaves the member and its data to its parent.
+            self._stack.close()
 
     def _make_config(self, stack: ExitStack) -> Config:
         self.endpoint = self.endpoint or f"127.0.0.1:{stack.enter_context(reserve_port())}"
@@ -78,10 +82,12 @@ class EmbeddedMember:
         peer_url = cluster.peer_urls[self._name][0]
         if any(uses_tls for _, _, uses_tls in map(parse_url, (client_url, peer_url))):
             raise ValueError("an embedded member has no TLS: use http URLs, or run `minik8s store`")
-        data_dir = self._data_dir or stack.enter_context(TemporaryDirectory(prefix="minik8s-store-"))
+        data_dir = Path(self._data_dir or mkdtemp(prefix="minik8s-store-")).absolute()
+        if not self._data_dir:
+            stack.callback(delete_tree, data_dir)
         return Config(
             name=self._name,
-            data_dir=Path(data_dir).absolute(),
+            data_dir=data_dir,
             cluster=cluster,
             listen_client_urls=[client_url],
             advertise_client_urls=[client_url],

@@ -89,10 +89,12 @@ def delete_at_exit(directory: Path) -> Iterator[None]:
 def kill_at_exit() -> Iterator[str]:
     """Yield a value for `VARIABLE` in the environment of programs, which end with the block or with this process."""
     mark = f"{_get_guard_process().mark}/{uuid.uuid4().hex}"
+    owner = os.getpid()
     try:
         yield mark
     finally:
-        kill_processes(mark)
+        if owner == os.getpid():  # A fork also gets here, when it exits.
+            kill_processes(mark)
 
 
 def processes_with_mark(mark: str) -> list[int]:

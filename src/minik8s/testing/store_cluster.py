@@ -8,12 +8,13 @@ import uuid
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import mkdtemp
 from typing import Self, TypeVar
 
 from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.cluster.clients.store_members import StoreCallError, call_any_member
 from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.net.reserved_port import reserve_port
 from minik8s.kit.process.network_fault_files import (
     AffectedConnections,
@@ -57,10 +58,13 @@ class StoreCluster:
         self._faulty: list[str] = []  # the target of each fault that lasts
         self._paused: set[str] = set()
         self._stack = ExitStack()
+        self._pid = 0  # of the process that has started the members
 
     def __enter__(self) -> Self:
+        self._pid = os.getpid()
         with ExitStack() as stack:
-            self._directory = Path(stack.enter_context(TemporaryDirectory(prefix="minik8s-store-")))
+            self._directory = Path(mkdtemp(prefix="minik8s-store-"))
+            stack.callback(delete_tree, self._directory)
             self._mark = stack.enter_context(exit_guard.kill_at_exit())
             self.endpoints = [f"{_HOST}:{stack.enter_context(reserve_port())}" for _ in self.names]
             self._peer_ports = {name: stack.enter_context(reserve_port()) for name in self.names}
@@ -72,7 +76,8 @@ class StoreCluster:
         return self
 
     def __exit__(self, *error: object) -> None:
-        self._stack.close()
+        if self._pid == os.getpid():  # A forked child leaves the members and their data to its parent.
+            self._stack.close()
 
     def client(self) -> StoreClient:
         """Return a new client that knows all members."""
