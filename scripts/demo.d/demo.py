@@ -96,6 +96,7 @@ class Demo(GuidedRun):
             self.load("store_load.py", directory, "--in-flight", IN_FLIGHT),
             self.load("api_load.py", directory),
         )
+        counter = self.load("counter_load.py", directory)
         with self.service_load() as requests:
             time.sleep(1.0)
             kills = []
@@ -103,6 +104,7 @@ class Demo(GuidedRun):
                 kills.append(faults.kill("leader"))
                 print(f"   {number:2}. {kills[-1]}", flush=True)
             time.sleep(0.5)
+        counted = counter.finish()
         held, kept = writes.finish(), objects.finish()
         self.loads.clear()
         try:
@@ -111,8 +113,10 @@ class Demo(GuidedRun):
             raise DemoError(str(error)) from error
         cost = f"longest wait {max(waits_s):.2f} s; in the median kill {median(waits_s):.2f} s"
         self.measure("no client of the API waits 2 s for a write", cost, max(waits_s) < 2)
-        counts = f"{held['acknowledged']} writes acknowledged; {held['unknown']} others ended with an unknown outcome"
+        counts = f"{held['acknowledged']} writes acknowledged; {held['unknown']} without an id had an unknown outcome"
         self.prove_no_fault("the store lost nothing it acknowledged, on any member", counts, held)
+        counts = f"{counted['acknowledged']} increments, value {counted['value']}, {counted['unknown']} unknown"
+        self.prove_no_fault("a counter by compare-and-set is exact with the Python client", counts, counted)
         counts = f"{kept['acknowledged']} acknowledged, {kept['failed']} failed, longest wait {kept['longest_gap_s']} s"
         self.prove_no_fault("Kubernetes lost nothing it acknowledged", counts, kept)
         for failure in kept["failures"]:
