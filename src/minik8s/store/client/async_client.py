@@ -132,7 +132,8 @@ class AsyncStoreClient:
 
         With `ttl_s`, the key gets a lease of its own that nobody renews, so it expires.
         """
-        attempts, request = self._connection.new_attempts(timeout_s), rpc_pb2.PutRequest()
+        attempts = self._connection.new_attempts(timeout_s)
+        request = rpc_pb2.PutRequest()
         fill_put(request, key, value, lease)
         if ttl_s is None:
             return await self._put(request, lock, attempts)
@@ -156,7 +157,8 @@ class AsyncStoreClient:
         deletion = Delete(key, end, prefix=prefix)
         if lock:
             return (await self.txn(success=[deletion], lock=lock, timeout_s=timeout_s)).deleted
-        request, attempts = deletion.message.request_delete_range, self._connection.new_attempts(timeout_s)
+        request = deletion.message.request_delete_range
+        attempts = self._connection.new_attempts(timeout_s)
         return (await self._writer.write("KV/DeleteRange", request, rpc_pb2.DeleteRangeResponse, attempts)).deleted
 
     async def txn(
@@ -183,7 +185,8 @@ class AsyncStoreClient:
         kv = await self.get(key, timeout_s=timeout_s)
         while (value := decide(kv)) is not None:
             is_unchanged = Compare.mod_revision(key, "==", kv.mod_revision if kv else 0)
-            put, read = Put(key, value, lease=kv.lease if kv else 0), Get(key)
+            put = Put(key, value, lease=kv.lease if kv else 0)
+            read = Get(key)
             result = await self._txn([is_unchanged], [put], [read], None, Attempts(deadline_s))
             if result.succeeded:
                 return next_version(kv, put.message.request_put, result.revision)
@@ -193,7 +196,8 @@ class AsyncStoreClient:
     async def compact(self, revision: int, *, timeout_s: float | None = None) -> None:
         """Discard the history before a revision, unless that is already done."""
         with suppress(Compacted):
-            request, attempts = rpc_pb2.CompactionRequest(revision=revision), self._connection.new_attempts(timeout_s)
+            request = rpc_pb2.CompactionRequest(revision=revision)
+            attempts = self._connection.new_attempts(timeout_s)
             await self._connection.call("KV/Compact", request, rpc_pb2.CompactionResponse, attempts)
 
     def watch(
@@ -228,7 +232,8 @@ class AsyncStoreClient:
 
     async def time_to_live(self, lease_id: int, *, timeout_s: float | None = None) -> int | None:
         """Return the seconds that are left of any lease; None if it has ended."""
-        request, attempts = rpc_pb2.LeaseTimeToLiveRequest(ID=lease_id), self._connection.new_attempts(timeout_s)
+        request = rpc_pb2.LeaseTimeToLiveRequest(ID=lease_id)
+        attempts = self._connection.new_attempts(timeout_s)
         lease = await self._connection.call("Lease/LeaseTimeToLive", request, rpc_pb2.LeaseTimeToLiveResponse, attempts)
         return lease.TTL if lease.TTL >= 0 else None
 
@@ -255,7 +260,8 @@ class AsyncStoreClient:
 
     async def status(self, *, timeout_s: float | None = None) -> EndpointStatus:
         """Return the status of the member that the client uses."""
-        attempts, request = self._connection.new_attempts(timeout_s), rpc_pb2.StatusRequest()
+        attempts = self._connection.new_attempts(timeout_s)
+        request = rpc_pb2.StatusRequest()
         status = await self._connection.call("Maintenance/Status", request, rpc_pb2.StatusResponse, attempts)
         return decode_status(attempts.address, status)
 

@@ -140,7 +140,8 @@ class FailoverConnection:
         while True:
             try:
                 if (token := self._token) is None:
-                    token, has_new_token = await self._authenticate(attempts), True
+                    token = await self._authenticate(attempts)
+                    has_new_token = True
                 attempts.can_move = needs_leader and write_id != ()
                 link = await self.take_link(attempts, attempts)
             except StoreError as error:
@@ -249,7 +250,8 @@ class FailoverConnection:
 
     async def _authenticate(self, attempts: Attempts) -> Metadata:
         request = rpc_pb2.AuthenticateRequest(name=self._settings.user, password=self._settings.password)
-        path, encoded = "/etcdserverpb.Auth/Authenticate", request.SerializeToString()
+        path = "/etcdserverpb.Auth/Authenticate"
+        encoded = request.SerializeToString()
         token: Metadata | None = None
         while token is None:
             link = await self.take_link(attempts, attempts)

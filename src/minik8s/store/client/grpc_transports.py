@@ -170,7 +170,8 @@ class AsyncioTransport:
 
 class _AsyncioChannel:
     def __init__(self, channel: grpc.aio.Channel, start: _Start) -> None:
-        self._channel, self._start = channel, start
+        self._channel = channel
+        self._start = start
         self._methods: dict[str, grpc.aio.UnaryUnaryMultiCallable] = {}
         self._streams: set[grpc.aio.StreamStreamCall] = set()
         self._is_closed = False
@@ -207,7 +208,8 @@ class _AsyncioChannel:
 
 class _AsyncioStream:
     def __init__(self, call: grpc.aio.StreamStreamCall, start: _Start) -> None:
-        self._call, self._start = call, start
+        self._call = call
+        self._start = start
         self._turn = asyncio.Lock()
 
     def send(self, message: bytes) -> None:

@@ -97,8 +97,11 @@ class MemberLinks:
         silence_s: float,
     ) -> None:
         self.owner = transport.owner()
-        self._transport, self._store = transport, store
-        self._now_s, self._token, self._silence_s = now_s, token, silence_s
+        self._transport = transport
+        self._store = store
+        self._now_s = now_s
+        self._token = token
+        self._silence_s = silence_s
         self._tick_s = silence_s / _TICKS
         self._addresses = list(addresses)  # in the order in which they are tried
         self._records = {address: _AddressRecord() for address in addresses}
@@ -267,7 +270,8 @@ class MemberLinks:
 
     async def _check(self, link: MemberLink) -> str:
         """As `ping`, with the second connection. Raises CallFailure if the member does not answer."""
-        record, now_s = self._records[link.address], self._now_s()
+        record = self._records[link.address]
+        now_s = self._now_s()
         record.silences_s = [at_s for at_s in record.silences_s if now_s - at_s < _SILENCE_MEMORY_S]
         timeout_s = self._tick_s * 2 ** min(max(len(record.silences_s) - 1, 0), _DOUBLINGS_MAX)
         for is_confirmed in (False, True):

@@ -44,7 +44,8 @@ class StoreTarget:
         """Fill in the variables. They count only without `endpoints`, or credentials could reach another store."""
         if self.endpoints is not None:
             return self
-        user, password = self.user, self.password
+        user = self.user
+        password = self.password
         if not user:
             user, _, appended_password = os.environ.get("ETCDCTL_USER", "").partition(":")
             password = password or appended_password

@@ -88,7 +88,8 @@ class AsyncWatch:
         if batch is None:
             return [], self._taken
         first = self._taken - batch.start
-        end, revision = first + 1, batch.events[first].kv.mod_revision
+        end = first + 1
+        revision = batch.events[first].kv.mod_revision
         while is_whole_revision and end < len(batch.events) and batch.events[end].kv.mod_revision == revision:
             end += 1
         return [decode_event(event) for event in batch.events[first:end]], batch.start + end

@@ -50,7 +50,9 @@ class WatchFeed:
         self.failure: StoreError | None = None  # It has ended the feed.
         self.outage: StoreUnavailable | None = None  # The feed goes on after it.
         self.pid = os.getpid()
-        self._connection, self._request, self._has_reader = connection, request, has_reader
+        self._connection = connection
+        self._request = request
+        self._has_reader = has_reader
         self._history = connection.store.history
         self._incarnation = 0
         self._attempts = Attempts(0.0)
@@ -82,7 +84,9 @@ class WatchFeed:
         self._room.set()
 
     def on_tick(self) -> None:
-        connection, stream, link = self._connection, self._stream, self._link
+        connection = self._connection
+        stream = self._stream
+        link = self._link
         now_s = connection.now_s()
         if not self._has_reader():
             self.stop()
