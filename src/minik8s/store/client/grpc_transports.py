@@ -141,7 +141,7 @@ class _BlockingSignal(_Flag):
 
 
 class AsyncioTransport:
-    """A ClientTransport for asyncio."""
+    """A ClientTransport whose methods suspend the calling task."""
 
     owner = staticmethod(asyncio.get_running_loop)
 
