@@ -25,7 +25,6 @@ _OPTIONS = (
     ("grpc.max_receive_message_length", -1),
     ("grpc.primary_user_agent", "minik8s"),  # A member hands no call back to a client that changes members itself.
     ("grpc.use_local_subchannel_pool", 1),  # A new channel must not inherit the connection of another.
-    ("grpc.enable_retries", 0),  # The client repeats calls itself.
     ("grpc.keepalive_time_ms", 6000),  # etcd closes a connection that pings more often than every 5 s.
     ("grpc.http2.max_pings_without_data", 0),
     ("grpc.http2.bdp_probe", 0),  # These pings wait behind large messages, and their timeout ends the connection.
