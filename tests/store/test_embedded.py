@@ -1,6 +1,8 @@
 """A member in the program's own process."""
 
 import socket
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -24,6 +26,32 @@ def test_embedded_members_form_one_store():
         a, b = pool.map(stack.enter_context, [EmbeddedMember(name=name, initial_cluster=cluster) for name in "ab"])
         stack.enter_context(a.client()).put("key", "")
         assert stack.enter_context(b.client()).get("key")
+
+
+FORKING_PROGRAM = """
+import os, sys
+from minik8s.store.embedded import EmbeddedMember
+
+with EmbeddedMember() as member:
+    if not (child := os.fork()):
+        sys.exit()
+    os.waitpid(child, 0)
+    assert os.listdir(os.environ["TMPDIR"]), "the child has deleted the data"
+reading, writing = os.pipe()
+with EmbeddedMember("data"):
+    if not os.fork():
+        os.close(writing)
+        os.read(reading, 1)  # until the parent ends
+        os._exit(0)
+with EmbeddedMember("data"):
+    pass
+"""
+
+
+@pytest.mark.slow
+def test_forked_child_neither_deletes_the_data_of_a_member_nor_keeps_it_locked(tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    subprocess.run([sys.executable, "-c", FORKING_PROGRAM], cwd=tmp_path, check=True, timeout=60)
 
 
 def test_member_that_cannot_start_says_why():
