@@ -89,6 +89,7 @@ NOT_TRIED = (
     # They work through an API, or with files that the user names.
     "kubectl", "why", "ui", "token create", "token delete", "store put", "store get", "store del", "store watch",
     "store member promote", "store snapshot restore", "store snapshot save", "store snapshot status",
+    "store alarm list", "store alarm disarm",
     # They disturb a cluster on purpose.
     "clock", "fault api", "fault client", "fault cut", "fault damage", "fault delay", "fault kill", "fault pause",
     "fault restart", "fault resume", "fault schedule", "fault slow-disk",
