@@ -12,6 +12,8 @@ client_put and async_client_put are the factors by which a put through our clien
     scripts/bench store --rounds 5 --json
     scripts/bench store --only put_100
     scripts/bench store --etcd /opt/etcd-3.6/etcd
+    scripts/bench store --cpu --baseline /tmp/last-release/src
+    scripts/bench store --sessions 10000
     scripts/bench store --large 1000000
     scripts/bench store --keys 1000000
     scripts/bench store --catch-up-mb 1024
@@ -34,7 +36,7 @@ from typing import Any
 import grpc
 
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.bench import catchup, large, long_requests, store_clients, store_python_client
+from tests.bench import catchup, large, long_requests, store_clients, store_cpu, store_python_client
 from tests.bench.h2load import h2load, has_h2load
 from tests.chaos.cluster import Cluster
 from tests.ports import free_port
@@ -341,12 +343,25 @@ def main() -> int:
     parser.add_argument("--large", type=int, metavar="KEYS", help="instead, measure both stores with so many keys")
     parser.add_argument("--keys", type=int, help="instead, measure one member of ours with so many keys of 256 bytes")
     parser.add_argument("--catch-up-mb", type=int, help="instead, measure a member that joins with so much to learn")
+    parser.add_argument("--cpu", action="store_true", help="instead, measure the members' CPU time for each request")
+    parser.add_argument("--baseline", metavar="SRC", help="with --cpu, also measure the minik8s in this folder")
+    parser.add_argument("--sessions", type=int, help="instead, measure the memory of so many sessions of 100 writes")
     args = parser.parse_args()
+    if args.sessions:
+        print(json.dumps(asyncio.run(store_cpu.session_memory(args.sessions)), indent=None if args.json else 2))
+        return 0
     if args.catch_up_mb:
         print(json.dumps(asyncio.run(catchup.measure(args.catch_up_mb)), indent=None if args.json else 2))
         return 0
     if args.keys:
         print(json.dumps(asyncio.run(large.measure(args.keys)), indent=None if args.json else 2))
+        return 0
+    if args.cpu:
+        rows = [row for row in store_cpu.ROWS if row in args.only.split(",") or args.only == ",".join(names)]
+        if not rows:
+            parser.error(f"--only: choose from {','.join(store_cpu.ROWS)}")
+        costs = asyncio.run(store_cpu.measure(args.rounds, args.seconds, args.etcd or "etcd", args.baseline, rows))
+        print(json.dumps(costs) if args.json else store_cpu.table(costs))
         return 0
     wanted = tuple(name for name in args.only.split(",") if name)
     if unknown := set(wanted) - set(names):

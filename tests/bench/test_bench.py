@@ -21,6 +21,7 @@ from tests.bench import (
     schedule,
     scheduler,
     start,
+    store_cpu,
     sweep,
     ui,
     writes,
@@ -39,6 +40,19 @@ def test_store_benchmark_reports_a_ratio_to_etcd_for_every_workload():
     assert set(found["ratios"]) == {*UNARY, *OTHERS}
     assert set(found["of_echo"]) == set(ECHOED)
     assert all(ratio > 0 for ratio in found["ratios"].values())
+
+
+@pytest.mark.slow
+def test_cpu_time_of_members_is_measured_with_and_without_ids():
+    costs = asyncio.run(store_cpu.measure(1, 0.1, "no etcd", None))["minik8s"]
+    assert set(costs) == {*store_cpu.ROWS, *(f"{row}_id" for row in store_cpu.ROWS_WITH_IDS)}
+    assert all(cost["members_us"] > cost["leader_us"] > 0 for cost in costs.values())
+
+
+@pytest.mark.slow
+def test_memory_of_sessions_is_measured():
+    found = asyncio.run(store_cpu.session_memory(10))
+    assert found["writes"] == 1000 and found["after_mib"] > 0
 
 
 @pytest.mark.slow

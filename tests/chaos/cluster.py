@@ -55,6 +55,7 @@ class Cluster:
         self.processes: dict[str, Process] = {}
         self.faults_directory: Path | None = None  # with it, members of our store apply the faults there
         self.client_identity: Identity | None = None
+        self.environment: dict[str, str] | None = None  # of the members; None is that of this process
         self._flags = flags
         self._etcd_program = etcd_program
         self._scheme = "https" if with_tls else "http"
@@ -102,7 +103,7 @@ class Cluster:
         args = [f"--{flag}={value}" for flag, value in flags.items()]
         with (self.directory / f"{name}.log").open("ab") as log:
             self.processes[name] = await asyncio.create_subprocess_exec(
-                *command, *args, *self._flags, stdout=log, stderr=log
+                *command, *args, *self._flags, stdout=log, stderr=log, env=self.environment
             )
 
     async def end(self, name: str) -> None:

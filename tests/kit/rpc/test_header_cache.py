@@ -2,9 +2,13 @@
 
 import asyncio
 
+import hpack
+import pytest
+
 from minik8s.kit.rpc import frames
 from minik8s.kit.rpc.client_connection import ClientConnection
-from minik8s.kit.rpc.headers import encode_failure_trailers
+from minik8s.kit.rpc.header_cache import encode_literal_field
+from minik8s.kit.rpc.headers import RequestHeaderDecoder, encode_failure_trailers, encode_timeout
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from tests.kit.rpc.peer import run
@@ -45,3 +49,13 @@ def test_error_texts_do_not_pile_up_in_the_cache_of_a_client():
         assert len(decoder._remembered) < 200
 
     asyncio.run(scenario())
+
+
+@pytest.mark.parametrize("following", [b"", encode_timeout(1)], ids=["last", "not last"])
+def test_unique_metadata_is_decoded_as_any_other_and_stays_out_of_the_cache(following):
+    encoder, plain, decoder = hpack.Encoder(), RequestHeaderDecoder(), RequestHeaderDecoder("call-id")
+    for number in range(300):
+        fields = {":method": "POST", ":path": f"/{number // 50}", "content-type": "application/grpc"}
+        block = encoder.encode(fields) + encode_literal_field(b"call-id", b"7" * number) + following
+        assert decoder.decode(block) == plain.decode(block)
+        assert len(decoder._remembered) <= 1

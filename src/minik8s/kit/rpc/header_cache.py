@@ -55,7 +55,7 @@ class HeaderDecoder(Generic[Meaning]):
             or self._cache_bytes > self._cache_bytes_max
         ):
             self._clear_cache()
-        elif len(block) <= _REMEMBERED_BYTES_MAX:
+        elif len(block) <= _REMEMBERED_BYTES_MAX and self._may_recur(fields):
             self._remembered[block] = meaning
             self._cache_bytes += len(block) + sum(len(name) + len(value) + _FIELD_BYTES for name, value in fields)
         return meaning
@@ -64,6 +64,9 @@ class HeaderDecoder(Generic[Meaning]):
         """Decodes a block that is not needed, as it may change the table. Raises Http2ConnectionError."""
         self._clear_cache()
         self._decode_fields(block)
+
+    def _may_recur(self, fields: Fields) -> bool:
+        return True
 
     def _clear_cache(self) -> None:
         self._remembered.clear()

@@ -14,11 +14,12 @@ from urllib.parse import quote, unquote
 import msgspec
 
 from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
-from minik8s.kit.rpc.header_cache import Fields, encode_indexed_name_field, encode_literal_field
+from minik8s.kit.rpc.header_cache import Fields, HeaderDecoder, encode_indexed_name_field, encode_literal_field
 from minik8s.kit.rpc.status import RpcError, StatusCode
 
 _UNITS_S = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
 _TIMEOUT_DIGITS_MAX = 8
+_SHORT_STRING_BYTES = 127  # Below this, one byte is the length of a string without Huffman coding.
 _PRINTABLE = "".join(chr(number) for number in range(0x20, 0x7F) if chr(number) != "%")
 
 # Indices in HPACK's static table.
@@ -59,6 +60,32 @@ def parse_request_headers(fields: Fields) -> GrpcRequestHeaders:
         encoding=values.get("grpc-encoding", "identity"),
         http_status=status,
     )
+
+
+class RequestHeaderDecoder(HeaderDecoder[GrpcRequestHeaders]):
+    """Decodes the headers of requests. The metadata `unique_name`, if any, has another value in each call.
+
+    Such a value would defeat the cache. So if a block ends with it as a plain literal, as gRPC's core sends it, only
+    the part before it is decoded and cached. The name begins with a zero byte there, which no valid field contains.
+    """
+
+    def __init__(self, unique_name: str = "") -> None:
+        super().__init__(parse_request_headers)
+        self._unique_name = unique_name
+        self._unique_start = encode_literal_field(unique_name.encode(), b"")[:-1]
+
+    def decode(self, block: bytes) -> GrpcRequestHeaders:
+        if head := self._remembered.get(block):
+            return head
+        before, _, value = block.rpartition(self._unique_start)
+        if not (self._unique_name and before and value and value[0] == len(value) - 1 < _SHORT_STRING_BYTES):
+            return super().decode(block)
+        head = super().decode(before)
+        metadata = (*head.metadata, (self._unique_name, value[1:].decode("latin-1")))
+        return GrpcRequestHeaders(head.path, metadata, head.timeout_s, head.encoding, head.http_status)
+
+    def _may_recur(self, fields: Fields) -> bool:
+        return all(name != self._unique_name for name, _ in fields)
 
 
 def encode_request_headers(path: str, authority: str, metadata: Sequence[tuple[str, str]], *, is_secure: bool) -> bytes:

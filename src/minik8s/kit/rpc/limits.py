@@ -24,3 +24,4 @@ class RpcLimits(msgspec.Struct, frozen=True):
     keepalive_timeout_s: float = 20.0  # for the response to this ping
     # of the unary calls in progress; with more, a server reads no further data until some have ended. 0 is no limit
     running_bytes_max: int = 0
+    unique_metadata: str = ""  # the name of metadata that differs in each call, and is kept out of the cache of headers

@@ -14,7 +14,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc import frames, headers
 from minik8s.kit.rpc.frame_reader import FrameReader, NotHttp2
 from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
-from minik8s.kit.rpc.header_cache import HEADER_LIST_BYTES_MAX, HeaderDecoder
+from minik8s.kit.rpc.header_cache import HEADER_LIST_BYTES_MAX
 from minik8s.kit.rpc.keepalive import KeepAlive
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.methods import Resolve, StreamingMethod, run_streaming, run_unary
@@ -64,7 +64,7 @@ class ServerConnection(BufferedConnection):
         self._transport: asyncio.Transport
         self._keepalive: KeepAlive
         self._loop = asyncio.get_running_loop()
-        self._decoder = HeaderDecoder(headers.parse_request_headers)
+        self._decoder = headers.RequestHeaderDecoder(limits.unique_metadata)
         self._frame_reader = FrameReader()
         self._last_stream_id = 0
         self._credit = 0

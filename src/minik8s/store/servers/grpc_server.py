@@ -110,6 +110,7 @@ class Server:
         limits = RpcLimits(
             message_bytes_max=self._service.config.request_bytes_max + _RECEIVE_SLACK_BYTES,
             ping_interval_min_s=_PING_INTERVAL_MIN_S,
+            unique_metadata=write_ids.METADATA_KEY,
         )
         server = RpcServer(self._find_method, limits, context=self._tls_context(), fallback=over_http)
         try:
@@ -232,8 +233,9 @@ class _MethodTable:
                 self._service.require_leader()
         except EtcdError as error:
             return always_failing_method(_to_rpc_error(error))
-        if write_ids.METADATA_KEY in dict(head.metadata) and head.path in self._methods_with_id:
-            return self._methods_with_id[head.path]
+        for name, _ in head.metadata:
+            if name == write_ids.METADATA_KEY and head.path in self._methods_with_id:
+                return self._methods_with_id[head.path]
         return self._methods.get(head.path) or always_failing_method(_to_rpc_error(unimplemented(head.path)))
 
 

@@ -34,14 +34,14 @@ class CallCredentials(Protocol):
 class IdentifiedWrite:
     """A call whose write has an id. It stands for its caller, so that the id reaches the command."""
 
-    __slots__ = ("id", "is_applied", "metadata", "peer_certificate")
+    __slots__ = ("has_failed_in_log", "id", "metadata", "peer_certificate")
 
     def __init__(self, call: CallCredentials, write_id: WriteId) -> None:
         self.metadata = call.metadata
         self.peer_certificate = call.peer_certificate
         self.id = write_id
-        self.is_applied = False
-        """Whether the state machine has given its result, which may be an error."""
+        self.has_failed_in_log = False
+        """Whether its error comes from the state machine, and not from a check of this member."""
 
 
 Caller = CallCredentials | str

@@ -398,12 +398,12 @@ class KvWatchLeaseService:
             raise to_etcd_error(error) from error
         finally:
             self.pending -= 1
-        if write:
-            write.is_applied = True
         if isinstance(result, EtcdError):
             if result.kind == USER_EMPTY and not user and self.auth.is_enabled:
                 # Authentication was enabled while the command was on its way. It had no effect, and now needs its user.
                 return await KvWatchLeaseService.propose(self, command, caller or ANONYMOUS)
+            if write:
+                write.has_failed_in_log = True
             # Raise a new exception: several callers may have the same value.
             raise EtcdError(result.kind)
         assert isinstance(result, ApplyResult)

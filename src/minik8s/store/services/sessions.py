@@ -63,12 +63,13 @@ class SessionService:
         self, kind: bytes, handler: Callable[[bytes, Caller], Awaitable[bytes]], request: bytes, call: CallCredentials
     ) -> bytes:
         """Serve a call that has an id with its usual `handler`, which proposes a command of this `kind`."""
-        session_id, number = parse_write_id(dict(call.metadata)[METADATA_KEY])
+        name, text = call.metadata[-1]
+        session_id, number = parse_write_id(text if name == METADATA_KEY else dict(call.metadata)[METADATA_KEY])
         write = IdentifiedWrite(call, commands.WriteId(session_id, number, zlib.crc32(request, kind[0])))
         try:
             return await handler(request, write)
         except EtcdError as error:
-            if write.is_applied or error.code == "UNAVAILABLE" or error.kind in _WORTH_REPEATING:
+            if write.has_failed_in_log or error.code == "UNAVAILABLE" or error.kind in _WORTH_REPEATING:
                 raise
             if kind == commands.TXN and txn.is_read_only(protobuf_encoding.decode(rpc_pb2.TxnRequest, request)):
                 raise

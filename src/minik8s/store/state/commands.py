@@ -45,6 +45,8 @@ _COUNT = struct.Struct(">Q")
 _NAME_LENGTH = struct.Struct(">I")
 _OPENING = struct.Struct(">QQQQ")
 _WRITE_ID = struct.Struct(">QQI")
+_WRITE_ID_END = _WRITE_ID.size
+_KIND_END = _WRITE_ID_END + 1
 
 
 class LeaseExpiration(NamedTuple):
@@ -175,7 +177,7 @@ def decode_ticks(payload: bytes) -> int:
     return int(_COUNT.unpack(payload)[0])
 
 
-class WriteId(NamedTuple):
+class WriteId(msgspec.Struct, frozen=True, gc=False):
     """The id that a client has given a write, and the checksum of its request."""
 
     session_id: int
@@ -185,12 +187,12 @@ class WriteId(NamedTuple):
 
 def with_id(write: WriteId, command: bytes) -> bytes:
     """Add an id to the command of a write."""
-    return WITH_ID + _WRITE_ID.pack(*write) + command
+    return b"".join((WITH_ID, _WRITE_ID.pack(write.session_id, write.number, write.checksum), command))
 
 
-def split_write_id(payload: bytes) -> tuple[WriteId, bytes]:
-    """Split the payload of WITH_ID into the id and the command."""
-    return WriteId(*_WRITE_ID.unpack_from(payload)), payload[_WRITE_ID.size :]
+def split_write_id(payload: bytes) -> tuple[WriteId, bytes, bytes]:
+    """Split the payload of WITH_ID into the id, and the kind and the payload of the command."""
+    return WriteId(*_WRITE_ID.unpack_from(payload)), payload[_WRITE_ID_END:_KIND_END], payload[_KIND_END:]
 
 
 def refusal_command(error: EtcdErrorKind) -> bytes:

@@ -61,14 +61,16 @@ class SessionTable:
     def restore(self, sessions: Iterable[WriteSession]) -> None:
         """Add the next sessions of a snapshot."""
         for session in sessions:
-            self._append(session)
+            self._sessions[session.id] = session
+            if session.response and len(session.response) > SMALL_RESPONSE_BYTES:
+                self._count_large(session.id, len(session.response))
 
     def open(self, opening: SessionOpening, user: str) -> None:
         """Add a session. One whose id is taken stays as it is."""
         incarnation = self.head.incarnation or opening.incarnation
         self.head = SessionTableHead(incarnation, self.head.ticks, opening.large_responses_bytes_max)
         if opening.session_id not in self._sessions:
-            self._append(WriteSession(opening.session_id, sys.intern(user), self.head.ticks))
+            self._sessions[opening.session_id] = WriteSession(opening.session_id, sys.intern(user), self.head.ticks)
         while len(self._sessions) > opening.sessions_max:
             self._remove(next(iter(self._sessions)))
 
@@ -86,18 +88,18 @@ class SessionTable:
             raise EtcdError(WRITE_ID_REUSED)
         return session
 
-    def record(self, write: WriteId, revision: int, response: bytes | None, error: EtcdErrorKind | None) -> None:
+    def record(self, write: WriteId, revision: int, response: bytes, error: EtcdErrorKind | None) -> None:
         """Keep the outcome of a new write."""
-        bytes_max = self.head.large_responses_bytes_max
-        if response and len(response) > SMALL_RESPONSE_BYTES and len(response) * _LARGEST_SHARE > bytes_max:
-            response = None
-        session_id, number, checksum = write
-        user = self._remove(session_id).user
-        self._append(WriteSession(session_id, user, self.head.ticks, number, checksum, revision, response, error))
-        while self.large_responses_bytes > bytes_max:
-            oldest_id, size_bytes = self._large_sizes.popitem(last=False)
-            self.large_responses_bytes -= size_bytes
-            self._sessions[oldest_id] = msgspec.structs.replace(self._sessions[oldest_id], response=None)
+        session_id = write.session_id
+        user = self._sessions[session_id].user
+        self._sessions[session_id] = WriteSession(
+            session_id, user, self.head.ticks, write.number, write.checksum, revision, response, error
+        )
+        self._sessions.move_to_end(session_id)
+        if session_id in self._large_sizes:
+            self.large_responses_bytes -= self._large_sizes.pop(session_id)
+        if len(response) > SMALL_RESPONSE_BYTES:
+            self._make_room(session_id, len(response))
 
     def tick(self, ticks_before: int) -> None:
         """Count a tick, and end the idle sessions. A tick that two leaders have proposed counts once."""
@@ -115,12 +117,24 @@ class SessionTable:
             if session.user == user:
                 self._remove(session.id)
 
-    def _append(self, session: WriteSession) -> None:
-        self._sessions[session.id] = session
-        if session.response and len(session.response) > SMALL_RESPONSE_BYTES:
-            self._large_sizes[session.id] = len(session.response)
-            self.large_responses_bytes += len(session.response)
+    def _make_room(self, session_id: int, size_bytes: int) -> None:
+        """Keep a large response at the cost of the oldest ones, unless it is too large."""
+        bytes_max = self.head.large_responses_bytes_max
+        if size_bytes * _LARGEST_SHARE > bytes_max:
+            self._forget_response(session_id)
+        else:
+            self._count_large(session_id, size_bytes)
+        while self.large_responses_bytes > bytes_max:
+            self._forget_response(next(iter(self._large_sizes)))
 
-    def _remove(self, session_id: int) -> WriteSession:
+    def _count_large(self, session_id: int, size_bytes: int) -> None:
+        self._large_sizes[session_id] = size_bytes
+        self.large_responses_bytes += size_bytes
+
+    def _forget_response(self, session_id: int) -> None:
         self.large_responses_bytes -= self._large_sizes.pop(session_id, 0)
-        return self._sessions.pop(session_id)
+        self._sessions[session_id] = msgspec.structs.replace(self._sessions[session_id], response=None)
+
+    def _remove(self, session_id: int) -> None:
+        self.large_responses_bytes -= self._large_sizes.pop(session_id, 0)
+        del self._sessions[session_id]

@@ -16,7 +16,7 @@ from typing import NamedTuple, Protocol, cast
 
 from google.protobuf.message import Message
 
-from minik8s.store.errors import RESPONSE_FORGOTTEN, EtcdError
+from minik8s.store.errors import RESPONSE_FORGOTTEN, USER_EMPTY, EtcdError
 from minik8s.store.state import commands, key_permissions, snapshot, txn
 from minik8s.store.state.alarms import Alarms
 from minik8s.store.state.auth_store import AuthStore
@@ -100,26 +100,11 @@ class StoreStateMachine:
         if kind == commands.AS_USER:
             user, command = commands.split_name(payload)
             kind, payload = command[:1], command[1:]
+        write = None
         if kind == commands.WITH_ID:
-            return self._apply_once(user, payload)
-        return self._apply_command(user, kind, payload)
-
-    def _apply_once(self, user: str, payload: bytes) -> Steps[ApplyResult | EtcdError]:
-        write, command = commands.split_write_id(payload)
-        try:
-            self.auth.check_authenticated(user)
-            if session := self.sessions.find_repeat(write, user if self.auth.is_enabled else None):
-                return _first_outcome(session)
-        except EtcdError as error:
-            return error
-        result = yield from self._apply_command(user, command[:1], command[1:])
-        if isinstance(result, EtcdError):
-            self.sessions.record(write, 0, b"", result.kind)
-        else:
-            self.sessions.record(write, result.revision, result.body, None)
-        return result
-
-    def _apply_command(self, user: str, kind: bytes, payload: bytes) -> Steps[ApplyResult | EtcdError]:
+            write, kind, payload = commands.split_write_id(payload)
+            if outcome := self._outcome_unless_new(write, user):
+                return outcome
         try:
             self.alarms.check_command(kind, payload)
             if kind == commands.OPEN_SESSION:
@@ -131,11 +116,15 @@ class StoreStateMachine:
             if not isinstance(body, bytes):
                 body = yield from self._hide_between_steps(body)
         except EtcdError as error:
+            if write:
+                self.sessions.record(write, 0, b"", error.kind)
             return error
         mvcc = self.space.mvcc
         if mvcc.commit():
             for observer in self.observers:
                 observer.revision_committed(mvcc.revision)
+        if write:
+            self.sessions.record(write, mvcc.revision, body, None)
         return ApplyResult(mvcc.revision, body)
 
     @property
@@ -153,6 +142,15 @@ class StoreStateMachine:
     def load_steps(self, stream: Iterable[bytes]) -> Steps[Callable[[], None]]:
         """Prepare `restore` in steps, which change nothing. Returns the function that completes it."""
         return partial(self._replace_state, (yield from snapshot.decode_steps(stream)))
+
+    def _outcome_unless_new(self, write: commands.WriteId, user: str) -> ApplyResult | EtcdError | None:
+        if self.auth.is_enabled and not user:
+            return EtcdError(USER_EMPTY)
+        try:
+            session = self.sessions.find_repeat(write, user if self.auth.is_enabled else None)
+        except EtcdError as error:
+            return error
+        return _first_outcome(session) if session else None
 
     def _apply_as_user(self, user: str, kind: bytes, payload: bytes) -> Steps[bytes]:
         yield from key_permissions.check_command_steps(self.auth, self.space.leases, user, kind, payload)
