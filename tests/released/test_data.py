@@ -20,7 +20,7 @@ from tests.thorough import IS_THOROUGH
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH")]
 
-FIRST, *LATER = "3ff2f9a", "380055c6", "08831e02", "5af74755", "fac8f40e", "ab656611"
+FIRST, *LATER = "3ff2f9a", "380055c6", "08831e02", "5af74755", "fac8f40e", "ab656611", "ecdfc659"
 # So few entries make each member write snapshots, and drop a part of its log.
 FLAGS = ("--engine=fake", "--stores=3", "--apiservers=1", "--nodes=1", "--extra-config=store.snapshot-count=100")
 OBJECTS = [

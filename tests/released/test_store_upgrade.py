@@ -1,4 +1,4 @@
-"""The members of a store of the last release are replaced one by one, while clients write at each of them."""
+"""The members of a store of an earlier release are replaced one by one, while clients write at each of them."""
 
 import asyncio
 import itertools
@@ -10,6 +10,7 @@ from pathlib import Path
 import grpc
 import pytest
 
+from minik8s.store import errors, write_ids
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.e2e.harness import ROOT
 from tests.factories import scenario
@@ -18,19 +19,20 @@ from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 
-LAST_RELEASE = "ab656611"
+WITHOUT_RECORD, WITHOUT_SESSIONS = "ab656611", "ecdfc659"
 
 
 @pytest.fixture
-def old_source(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def old_source(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     if (ROOT / ".git/shallow").exists() or not (ROOT / ".git").exists():
         pytest.skip("needs a clone with its history")
     folder = tmp_path_factory.mktemp("old")
-    archive = subprocess.check_output(["git", "-C", ROOT, "archive", LAST_RELEASE, "src"])
+    archive = subprocess.check_output(["git", "-C", ROOT, "archive", request.param, "src"])
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     return folder / "src"
 
 
+@pytest.mark.parametrize("old_source", [WITHOUT_RECORD], indirect=True)
 @scenario
 async def test_rolling_upgrade_loses_no_write_and_records_the_members(old_source: Path, tmp_path: Path) -> None:
     store, acknowledged = Replicas(tmp_path), []
@@ -69,3 +71,77 @@ async def test_rolling_upgrade_loses_no_write_and_records_the_members(old_source
             response = await store.call(name, "KV/Range", rpc.RangeRequest(key=b"s", range_end=b"t"), rpc.RangeResponse)
             assert {kv.key for kv in response.kvs} >= set(acknowledged)
             assert not (await store.status(name)).errors
+
+
+class RepeatingWriter:
+    """Puts each key once. As soon as it gets a session, it sends each put to all members until two have answered."""
+
+    def __init__(self, store: Replicas, name: str) -> None:
+        self._store, self._name = store, name
+        self.session = 0
+        self.revisions: dict[bytes, int] = {}
+
+    async def run(self) -> None:
+        for number in itertools.count(1):
+            put = rpc.PutRequest(key=f"{self._name}/{number}".encode())
+            if self.session:
+                await self._repeat(put, f"{self.session}-{number}")
+            else:
+                with suppress(grpc.aio.AioRpcError):
+                    self.revisions[put.key] = await send(self._store, self._name, put)
+                    response = await self._store.channel(self._name).unary_unary(write_ids.OPEN_PATH)(b"")
+                    self.session = rpc.LeaseGrantResponse.FromString(response).ID
+            await asyncio.sleep(0.02)
+
+    async def _repeat(self, put: rpc.PutRequest, write_id: str) -> None:
+        revisions, names = [], itertools.cycle(self._store.names)
+        while len(revisions) < 2:
+            try:
+                revisions.append(await send(self._store, next(names), put, write_id))
+            except grpc.aio.AioRpcError as error:
+                if error.code() not in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.CANCELLED):
+                    raise
+        assert revisions[0] == revisions[1]
+        self.revisions[put.key] = revisions[0]
+
+
+async def send(store: Replicas, name: str, put: rpc.PutRequest, write_id: str = "") -> int:
+    call = store.channel(name).unary_unary("/etcdserverpb.KV/Put")
+    response = await call(put.SerializeToString(), metadata=[(write_ids.METADATA_KEY, write_id)] * bool(write_id))
+    return rpc.PutResponse.FromString(response).header.revision
+
+
+@pytest.mark.parametrize("old_source", [WITHOUT_SESSIONS], indirect=True)
+@scenario
+async def test_rolling_upgrade_under_writes_with_ids_loses_and_doubles_none(old_source: Path, tmp_path: Path) -> None:
+    store = Replicas(tmp_path)
+    store.environment["PYTHONPATH"] = str(old_source)
+    writers = [RepeatingWriter(store, name) for name in store.names]
+
+    async def restart(name: str) -> None:
+        await store.end(name)
+        await store.start(name)
+        await store.channel(name).channel_ready()
+        counts = {writer: len(writer.revisions) for writer in writers}
+        await until(lambda: all(len(writer.revisions) > count + 2 for writer, count in counts.items()))
+
+    async with store, asyncio.TaskGroup() as group:
+        tasks = [group.create_task(writer.run()) for writer in writers]
+        await until(lambda: all(writer.revisions for writer in writers))
+        store.environment.clear()
+        await restart("s0")
+        with pytest.raises(grpc.aio.AioRpcError, match=errors.SESSION_NOT_FOUND.text):
+            await send(store, "s0", rpc.PutRequest(key=b"stray"), "1-1")
+        for name in ("s1", "s2"):
+            await restart(name)
+            assert not any(writer.session for writer in writers)
+        await restart("s0")  # It forgets when it saw the old release, and so does not wait for a rollback.
+        await until(lambda: all(writer.session for writer in writers))
+        await restart(await store.leader())
+        for task in tasks:
+            task.cancel()
+        acknowledged = {pair for writer in writers for pair in writer.revisions.items()}
+        for name in store.names:
+            response = await store.call(name, "KV/Range", rpc.RangeRequest(key=b"s", range_end=b"t"), rpc.RangeResponse)
+            assert {(kv.key, kv.mod_revision) for kv in response.kvs} >= acknowledged
+            assert {kv.version for kv in response.kvs} == {1}

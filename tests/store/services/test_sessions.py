@@ -1,6 +1,7 @@
 """A write with an id is applied once, and each repeat gets its first outcome or an error that says why not."""
 
 import io
+import tracemalloc
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
@@ -12,8 +13,9 @@ from minik8s.store import errors, write_ids
 from minik8s.store.backups import backup
 from minik8s.store.errors import EtcdError, EtcdErrorKind
 from minik8s.store.services.auth import AuthService
+from minik8s.store.services.service_config import ServiceConfig
 from minik8s.store.services.sessions import ROLLBACK_WINDOW_S, SessionService
-from minik8s.store.state import commands, snapshot
+from minik8s.store.state import commands, sessions, snapshot
 from minik8s.store.state.digest import digest_steps
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -211,6 +213,26 @@ async def test_large_responses_displace_only_the_oldest_large_ones_whose_writes_
         repeats = [await store.send(*write) for write in writes]
         assert repeats == [firsts[0], forgotten, forgotten, *firsts[3:-1], forgotten]
         assert store.service.mvcc.revision == revision
+
+
+def test_sessions_at_a_quarter_of_their_limits_take_less_than_a_quarter_of_64_mib():
+    limits, table = ServiceConfig(1, 1), sessions.SessionTable()
+    config = ServiceConfig(
+        1, 1, sessions_max=limits.sessions_max // 4, large_responses_bytes_max=limits.large_responses_bytes_max // 4
+    )
+    tracemalloc.start()
+    try:
+        for session_id in range(1 << 60, (1 << 60) + config.sessions_max + 3000):
+            table.open(
+                commands.SessionOpening(session_id, 1, config.sessions_max, config.large_responses_bytes_max), ""
+            )
+            response = bytes(sessions.SMALL_RESPONSE_BYTES if session_id % 20 else 20_000)
+            table.record(commands.WriteId(session_id, session_id + 1, 1 << 31), session_id + 2, response, None)
+        size_bytes, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert len(table) == config.sessions_max
+    assert config.large_responses_bytes_max < size_bytes < 16 << 20
 
 
 @scenario
