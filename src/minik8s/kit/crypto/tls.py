@@ -24,6 +24,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from minik8s.kit.crypto.presented_certificate import record_certificate
 from minik8s.kit.crypto.subject import identity_of
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
@@ -286,10 +287,11 @@ class _KubeletConnection(ssl.SSLObject):
 def set_reloading_certificate(context: ssl.SSLContext, identity: Identity) -> None:
     """Sets the certificate that connections present, and reloads it when its file changes. Raises OSError, SSLError."""
     stamp = identity.stamp()
+    certificate = identity.cert_file.read_bytes()
     context.load_cert_chain(identity.cert_file, identity.key_file)
     # ssl.create_default_context cannot create objects of our class, so the class is changed here. The attributes are
     # set first, as another thread may already use the context.
-    vars(context).update(identity=identity, stamp=stamp)
+    vars(context).update(identity=identity, stamp=stamp, certificate=certificate)
     context.__class__ = _ReloadingContext
 
 
@@ -301,20 +303,28 @@ class _ReloadingContext(ssl.SSLContext):
 
     identity: Identity
     stamp: tuple[int, int]
+    certificate = b""  # as it was read from the file
 
     def wrap_bio(self, *args: Any, **options: Any) -> ssl.SSLObject:
         self._reload_if_changed()
-        return super().wrap_bio(*args, **options)
+        connection = super().wrap_bio(*args, **options)
+        record_certificate(connection, self.identity.cert_file, self.certificate)
+        return connection
 
     def wrap_socket(self, *args: Any, **options: Any) -> ssl.SSLSocket:
         self._reload_if_changed()
-        return super().wrap_socket(*args, **options)
+        certificate = self.certificate  # Another thread may reload it during the handshake.
+        connection = super().wrap_socket(*args, **options)
+        record_certificate(connection, self.identity.cert_file, certificate)
+        return connection
 
     def _reload_if_changed(self) -> None:
         with suppress(OSError, ssl.SSLError):  # The file is being replaced; the next connection tries again.
             if (stamp := self.identity.stamp()) != self.stamp:
+                certificate = self.identity.cert_file.read_bytes()
                 self.load_cert_chain(self.identity.cert_file, self.identity.key_file)
                 self.stamp = stamp
+                self.certificate = certificate
 
 
 class _LazyContext(_ReloadingContext):

@@ -6,6 +6,8 @@ import ssl
 from collections.abc import Callable, Iterator, Mapping
 from http.client import HTTPConnection, HTTPResponse
 
+from minik8s.kit.crypto.presented_certificate import has_outdated_certificate
+
 Headers = Mapping[str, str | list[str]]
 
 
@@ -54,9 +56,10 @@ class BlockingClient:
             while True:
                 connection, readable = self._idle.pop(), select.poll()
                 readable.register(connection.sock, select.POLLIN)
-                if not readable.poll(0):
+                # Data without a request means that the server has closed the connection.
+                if not readable.poll(0) and not has_outdated_certificate(connection.sock):
                     return connection
-                connection.close()  # Data without a request means that the server has closed the connection.
+                connection.close()
         return None
 
 

@@ -8,8 +8,10 @@ from typing import Any
 from urllib.parse import SplitResult
 
 import aiohttp
+from aiohttp.client_proto import ResponseHandler
 from yarl import URL
 
+from minik8s.kit.crypto.presented_certificate import has_outdated_certificate
 from minik8s.kit.net.duplicate_content_length import accept_repeated_lengths
 from minik8s.kit.net.proxies import ProxySettings
 from minik8s.kit.net.retry_after import RETRIES_MAX, retry_delay_if_busy_s
@@ -29,7 +31,23 @@ def open_session(connector: aiohttp.BaseConnector | None = None, **options: Any)
     """
     connector = connector or aiohttp.TCPConnector()
     accept_repeated_lengths(connector)
+    _close_connections_after_renewal(connector)
     return aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar(), **_LIMITS, **options)
+
+
+def _close_connections_after_renewal(connector: aiohttp.BaseConnector) -> None:
+    """Closes a connection after a response, instead of keeping it, if its client certificate has been renewed.
+
+    aiohttp has no public way to do so.
+    """
+    inner: Any = connector
+    release = inner._release
+
+    def release_or_close(key: object, protocol: ResponseHandler, *, should_close: bool = False) -> None:
+        encrypted = protocol.transport.get_extra_info("ssl_object") if protocol.transport else None
+        release(key, protocol, should_close=should_close or has_outdated_certificate(encrypted))
+
+    inner._release = release_or_close
 
 
 _LIMITS: dict[str, Any] = {"max_line_size": HEADER_BYTES_MAX, "max_field_size": HEADER_BYTES_MAX}

@@ -5,6 +5,8 @@
 A call waits while a connection is being established, and fails at once if an attempt has just failed; attempts use
 exponential back-off. No call is sent twice. If no server can have processed a failed call, the error is
 `CallNotProcessed`, so that the caller can safely retry even a write with another server.
+
+When the client's certificate is renewed, new calls move to a new connection. Running calls end on the old one.
 """
 
 import asyncio
@@ -33,6 +35,7 @@ Metadata = Sequence[tuple[str, str]]
 
 _BLOCKS_MAX = 4096  # A thousand simulated nodes share a channel, each with its own headers.
 _CONNECTING_MAX = 32
+CERTIFICATE_CHECK_S = 1.0  # between two looks at the certificate's file
 _connecting: WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = WeakKeyDictionary()
 """Limits how many connections a process establishes at the same time. The time to connect begins when it is their turn.
 Otherwise all of a thousand simulated nodes would time out, as a server finishes their TLS handshakes at the same time.
@@ -72,6 +75,7 @@ class Channel:
         self.on_silence: Callable[[], None] = lambda: None
         """Called when the server is late with its response to a ping. Set it before the first call."""
         self._rests_until_s = 0.0
+        self._checks_certificate_at_s = 0.0
         self._connect_timeout_s = self._limits.preface_timeout_s
         self._blocks: BoundedCache[tuple[str, tuple[tuple[str, str], ...]], bytes] = BoundedCache(_BLOCKS_MAX)
         """A cache of encoded request headers."""
@@ -135,7 +139,7 @@ class Channel:
     async def _begin_call(self, block: bytes, timeout_s: float | None) -> ClientCall:
         """Starts a call on an open connection. Raises CallNotProcessed."""
         connection = self._connections[-1] if self._connections else None
-        if connection is None or not connection.has_call_slot:
+        if connection is None or not connection.has_call_slot or self._is_renewing(connection):
             try:
                 async with asyncio.timeout(timeout_s):
                     connection = await self._ensure_connection()
@@ -144,9 +148,19 @@ class Channel:
                 raise CallNotProcessed(StatusCode.DEADLINE_EXCEEDED, f"{self.address}: no connection in time") from None
         return connection.begin_call(block)
 
+    def _is_renewing(self, connection: ClientConnection) -> bool:
+        """Whether an open connection is being replaced. Starts that if its certificate has been renewed."""
+        if self._identity is None:
+            return False
+        if (now_s := asyncio.get_running_loop().time()) >= self._checks_certificate_at_s:
+            self._checks_certificate_at_s = now_s + CERTIFICATE_CHECK_S
+            if connection.has_outdated_certificate():
+                self.connect()
+        return self._attempt is not None and not self._attempt.done()
+
     async def _ensure_connection(self) -> ClientConnection:
-        """Returns an open connection. Raises CallNotProcessed."""
-        if not self.is_ready and (attempt := self.connect()):
+        """Returns an open connection: the old one, if it could not be replaced. Raises CallNotProcessed."""
+        if attempt := self._attempt if self.is_ready else self.connect():
             await asyncio.wait([attempt])
         if not self.is_ready:
             raise CallNotProcessed(StatusCode.UNAVAILABLE, self.failure)
@@ -194,6 +208,8 @@ class Channel:
                 self._connect_timeout_s = min(2 * self._connect_timeout_s, self._limits.connect_timeout_max_s)
         else:
             self._connect_timeout_s = self._limits.preface_timeout_s
+            for replaced in self._connections:
+                replaced.drain()
             self._connections = [*(each for each in self._connections if not each.is_lost), connection]
             self._backoff.reset()
         finally:

@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import cast
 
+from minik8s.kit.crypto.presented_certificate import has_outdated_certificate
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc import frames, headers
 from minik8s.kit.rpc.client_call import ClientCall
@@ -170,6 +171,18 @@ class ClientConnection(BufferedConnection):
     def has_call_slot(self) -> bool:
         """Whether the server accepts another call now."""
         return self.is_open and len(self._calls) < self._calls_max and not self._transport.is_closing()
+
+    def has_outdated_certificate(self) -> bool:
+        """Whether the client's certificate was renewed after this connection began."""
+        return self.is_open and has_outdated_certificate(self._transport.get_extra_info("ssl_object"))
+
+    def drain(self) -> None:
+        """Accepts no more calls, and closes the connection after the running ones."""
+        if self.is_open:
+            self.is_open = False
+            self._why = "the connection was replaced"
+            self._wake_waiting_callers()
+            self._close_if_no_active_calls()
 
     async def wait_for_call_slot(self) -> None:
         """Waits until the server accepts another call. Raises CallNotProcessed if there will be none."""

@@ -1,7 +1,7 @@
 """Requests the kubelet's certificates, and renews them before they expire. Each is in one PEM file with its key.
 
-As upstream, a new certificate is requested after 70 to 90 % of the old one's validity. Open connections stay; new ones
-use the current file.
+As upstream, a new certificate is requested after 70 to 90 % of the old one's validity. Clients and servers read it
+from the file.
 """
 
 import random
