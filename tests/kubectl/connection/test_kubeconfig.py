@@ -56,6 +56,31 @@ def test_adding_the_same_context_twice_creates_no_duplicates(added: dict) -> Non
     assert [len(moved[section]) for section in ("clusters", "users", "contexts")] == [1, 1, 1]
 
 
+def test_context_keeps_its_namespace_unless_the_cluster_is_another_one(added: dict) -> None:
+    context = added["contexts"][0]["context"] | {"namespace": "shop"}
+    chosen = added | {"contexts": [{"name": "minik8s-a", "context": context}]}
+    assert kubeconfig.merge_entries(chosen, added) == chosen
+    of_deleted_cluster = chosen | {"clusters": [{"name": "minik8s-a", "cluster": {"certificate-authority-data": "x"}}]}
+    assert kubeconfig.merge_entries(of_deleted_cluster, added) == added
+
+
+@pytest.mark.parametrize("is_same_cluster", [True, False])
+def test_refreshing_changes_only_the_credentials_of_the_same_cluster(
+    tmp_path: Path, added: dict, is_same_cluster: bool
+) -> None:
+    cluster = added["clusters"][0]["cluster"] | {"server": "https://k8s.example:6443"}
+    cluster |= {} if is_same_cluster else {"certificate-authority-data": "eA=="}
+    before = added | {
+        "clusters": [{"name": "minik8s-a", "cluster": cluster}],
+        "users": [{"name": "minik8s-a", "user": {"client-certificate-data": "eA=="}}],
+        "current-context": "staging",
+    }
+    path = tmp_path / "config"
+    path.write_text(yaml.dump(before))
+    assert kubeconfig.refresh_entries(path, added) == is_same_cluster
+    assert yaml.safe_load(path.read_text()) == before | ({"users": added["users"]} if is_same_cluster else {})
+
+
 def test_sections_that_are_null_are_taken_as_empty(added: dict) -> None:
     assert (
         kubeconfig.merge_entries({"clusters": None, "users": None, "contexts": None}, added)["users"] == added["users"]

@@ -20,6 +20,7 @@ from minik8s.kit.time.clock import SystemClock
 
 _LOCK_WAIT_S = 5.0
 _SECTIONS = ("clusters", "users", "contexts")
+_AUTHORITY = "certificate-authority-data"
 
 
 class KubeconfigError(Exception):
@@ -45,15 +46,31 @@ def admin_kubeconfig(name: str, server: str, identity: Identity) -> Document:
 def merge_entries(document: Document, added: Document) -> Document:
     """Returns `document` with the entries and the current context of `added`.
 
-    Entries with the same name are replaced.
+    Entries with the same name are replaced, but a context keeps its namespace if it is still for the same cluster.
     """
     result: Document = {"apiVersion": "v1", "kind": "Config", **document}
     for section in _SECTIONS:
         new = {entry["name"] for entry in added[section]}
         kept = [entry for entry in result.get(section) or [] if entry.get("name") not in new]
         result[section] = kept + added[section]
+    result["contexts"] = [_with_former_namespace(entry, document, result) for entry in result["contexts"]]
     result["current-context"] = added["current-context"]
     return result
+
+
+def _with_former_namespace(entry: Document, old: Document, new: Document) -> Document:
+    former = _find_entry(old, "context", entry.get("name"))
+    context = entry.get("context") or {}
+    if "namespace" in context or "namespace" not in former:
+        return entry
+    before = _find_entry(old, "cluster", former.get("cluster")).get(_AUTHORITY)
+    after = _find_entry(new, "cluster", context.get("cluster")).get(_AUTHORITY)
+    return entry | {"context": context | {"namespace": former["namespace"]}} if before == after else entry
+
+
+def _find_entry(document: Document, kind: str, name: str | None) -> Document:
+    """Returns the settings of a cluster, user or context; empty if there is none."""
+    return next((entry.get(kind) or {} for entry in document.get(f"{kind}s") or [] if entry.get("name") == name), {})
 
 
 def without_entries(document: Document, name: str) -> Document:
@@ -101,17 +118,24 @@ def add_entries(path: Path, added: Document) -> None:
 
 
 def refresh_entries(path: Path, added: Document) -> bool:
-    """Replaces existing entries by those of `added`, and keeps the current context.
+    """Replaces the credentials of a cluster's user by those in `added`, and changes nothing else.
 
-    Returns whether the file has these entries.
+    Returns whether the file has this user. A cluster of the same name with another CA does not count.
     """
     name = added["current-context"]
+    (user,) = added["users"]
     document = read_file(path)
-    if not any(entry.get("name") == name for entry in document.get("contexts") or []):
+    authority = _find_entry(added, "cluster", name)[_AUTHORITY]
+    is_same_cluster = _find_entry(document, "cluster", name).get(_AUTHORITY, authority) == authority
+    if not is_same_cluster or not _find_entry(document, "user", name):
         return False
-    edit_file(
-        path, lambda document: merge_entries(document, added) | {"current-context": document.get("current-context", "")}
-    )
+
+    def with_new_user(document: Document) -> Document:
+        users = document.get("users") or []
+        return document | {"users": [user if entry.get("name") == name else entry for entry in users]}
+
+    if _find_entry(document, "user", name) != user["user"]:
+        edit_file(path, with_new_user)
     return True
 
 
