@@ -13,6 +13,7 @@ LONG = (
     "tests/cluster/test_standby.py",
     "tests/cluster/startup/test_service_network.py",
     "tests/e2e/test_lifecycle.py",
+    "tests/e2e/test_long_life.py",
     "tests/e2e/test_bad_connections.py",
     "tests/e2e/test_docs.py::test_demo_passes_all_its_checks",
     "tests/e2e/test_guides.py",

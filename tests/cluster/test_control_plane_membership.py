@@ -2,6 +2,7 @@
 
 import json
 import random
+import shutil
 import signal
 import subprocess
 import sys
@@ -11,9 +12,14 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
-from minik8s.cluster.directory.cluster import RECORD
+from minik8s.cluster.clients.membership import StoreMembership
+from minik8s.cluster.clients.store_members import StoreCallError
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import RECORD, load_cluster, save_cluster
+from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.loadbalancer.apiservers import SLICES
 from tests.chaos.machines import Load, Losses, judge
 from tests.cluster.writer import CONFIGMAPS, api_of
@@ -188,3 +194,45 @@ def test_three_machine_control_plane_survives_losing_the_first_machine_under_loa
     print(second.minik8s("restore", file, "--advertise-address", "192.0.2.2", *PATIENT))
     assert names(second, CONFIGMAPS) >= acknowledged
     assert len(names(second, SLICES)) == 1
+
+
+def test_machines_know_each_other_return_in_any_order_and_stay_out_once_removed(machines: list[Machine]) -> None:
+    first, second, third = machines
+    first.minik8s("up", "--engine", "oci", "--advertise-address", FIRST, *SMALL)
+    join, *invitation = invite(first)
+    second.minik8s(join, *invitation, "--node-name", "b")
+    third.minik8s(join, *invitation, "--node-name", "c")
+    wait_until(lambda: len(with_known_members(load_cluster(first.directory), first.directory).others) == 2)
+
+    # A power cut, in which the first machine's member loses its data.
+    for machine in machines:
+        for process in machine.processes().values():
+            process.kill(signal.SIGKILL)
+    shutil.rmtree(first.directory / "store-0")
+    said = second.minik8s("up", "--wait", "5", check=False)
+    assert "no majority of its 3 members: run minik8s up on the other machines (192.0.2.1, 192.0.2.3)" in said
+    third.minik8s("up", *PATIENT)
+    assert "store-0 is not healthy" in first.minik8s("up", *PATIENT)
+    assert "repaired" in first.minik8s("store member repair", "store-0", *PATIENT)
+
+    # A removal that was interrupted after its first step.
+    third.minik8s("down")
+    record = load_cluster(second.directory)
+    identity = ClusterCertificates(record, second.directory / "pki").store_client_identity()
+    store = StoreMembership(record.store_urls, identity)
+    (member,) = (each for each in second.there(store.list_members).result() if each.name == "store-c-0")
+    wait_until(lambda: second.there(lambda: store.remove(member.ID)).result() is None, failures=StoreCallError)
+    slice_ = {"metadata": {"name": "kubernetes-192.0.2.3-1", "labels": {"kubernetes.io/service-name": "kubernetes"}}}
+    slice_ |= {"addressType": "IPv4", "endpoints": [{"addresses": ["192.0.2.3"]}]}
+    second.there(lambda: api_of(second.directory).create(SLICES.partition("?")[0], slice_)).result()
+    second.minik8s("remove-machine", "192.0.2.3")
+    assert "there is no other machine" in second.minik8s("remove-machine", "192.0.2.2", check=False)
+    assert "is not part of the control plane of cluster e2e, as it was removed" in third.minik8s("up", check=False)
+
+    # A join that was killed before the store had the member leaves the same, but for the record.
+    save_cluster(msgspec.structs.replace(load_cluster(third.directory), changing="store-c-0"), third.directory)
+    assert "its join or leave was interrupted" in third.minik8s("up", check=False)
+    assert not third.processes()
+    assert not [name for name in names(second, SLICES) if "192.0.2.3" in name]
+    third.minik8s("leave")
+    assert not third.directory.exists()

@@ -23,6 +23,7 @@ from minik8s.cli.options.component import ComponentGroup, as_component_command
 from minik8s.cli.options.option_types import FILE, PORT_OR_0, option_group
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.server import ApiServer, ApiServerConfig
+from minik8s.control.apiserver.storage.members_file import MembersFile
 from minik8s.control.apiserver.storage.store import EtcdConfig, EtcdStore, Store, parse_endpoints
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data import ids
@@ -45,6 +46,12 @@ apiserver_flags = option_group(
         help="Follow changes of the store's members: use those that are added later, at the client URLs that they "
         "announce, and not those that are removed. Members on the host of the first URL in --etcd-servers are "
         "preferred.  [default: use only the members in --etcd-servers]",
+    ),
+    click.option(
+        "--etcd-members-file",
+        type=click.Path(path_type=Path, dir_okay=False),
+        help="File in which --etcd-servers-follow-members keeps the members, so that the next start finds them. "
+        "Ignored without that flag.  [default: each start begins with --etcd-servers]",
     ),
     click.option(
         "--etcd-cafile",
@@ -154,6 +161,7 @@ apiserver_flags = option_group(
 def build_apiserver(
     etcd_servers: str,
     etcd_servers_follow_members: bool,
+    etcd_members_file: Path | None,
     etcd_cafile: Path | None,
     etcd_certfile: Path | None,
     etcd_keyfile: Path | None,
@@ -215,7 +223,7 @@ def build_apiserver(
     rng = ids.system_random()
     server = ApiServer(
         config,
-        _build_store(etcd_servers, store_identity, etcd_servers_follow_members, rng),
+        _build_store(etcd_servers, store_identity, etcd_servers_follow_members, etcd_members_file, rng),
         clock=SystemClock(),
         rng=rng,
     )
@@ -223,17 +231,21 @@ def build_apiserver(
     return server
 
 
-def _build_store(servers: str, identity: Identity | None, follows_members: bool, rng: Random) -> Store:
+def _build_store(
+    servers: str, identity: Identity | None, follows_members: bool, members_path: Path | None, rng: Random
+) -> Store:
     shared = click.get_current_context().find_root().obj
     if isinstance(shared, ComponentGroup) and shared.store:
         return shared.store
-    endpoints = _parse_etcd_endpoints(servers, identity)
+    members_file = MembersFile(members_path) if members_path and follows_members else None
+    urls = dict.fromkeys([*servers.split(","), *(members_file.client_urls() if members_file else [])])
+    endpoints = _parse_etcd_endpoints(",".join(urls), identity)
     # The order is random, so that several API servers use different store members.
     order = rng.sample(endpoints, len(endpoints))
     if follows_members:
         own, _, _ = endpoints[0].rpartition(":")
         order.sort(key=lambda endpoint: endpoint.rpartition(":")[0] != own)
-    return EtcdStore(EtcdConfig(tuple(order), identity, follows_members=follows_members))
+    return EtcdStore(EtcdConfig(tuple(order), identity, follows_members=follows_members, members_file=members_file))
 
 
 @click.command()

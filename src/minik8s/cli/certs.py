@@ -59,7 +59,7 @@ _CURES = {
     _OWN: "minik8s certs renew",
     "its user": "request a new one (docs/access.md)",
     "the kubelet": "start the node, or join it again with a new token",
-    "nobody": "create a new cluster from a backup of this one",
+    "nobody": "a CA cannot be renewed, and a backup keeps it: create a new cluster, and apply your objects there",
 }
 
 
@@ -81,7 +81,7 @@ def renew(name: str | None, data_dir: Path | None, names: tuple[str, ...], due: 
 
     `minik8s certs check` lists the NAMEs. Those that can be renewed have `minik8s` in the column RENEWED BY.
 
-    Components use the new certificates from their next connection on, without a restart. The client certificate in the
+    Components move their connections to the new certificates, without a restart. The client certificate in the
     kubeconfig is renewed as well.
 
     \b

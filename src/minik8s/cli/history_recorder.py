@@ -9,7 +9,7 @@ import click
 
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import load_cluster
-from minik8s.kit.process.log import get_logger
+from minik8s.kit.process.log import configure, get_logger
 from minik8s.timeline.version_recording import archive_new_versions
 
 log = get_logger(__name__)
@@ -22,6 +22,7 @@ log = get_logger(__name__)
 )
 def command(name: str, data_dir: Path) -> None:
     """Save the versions of a cluster's objects before the store is compacted."""
+    configure()
     cluster = load_cluster(data_dir / name)
     assert cluster
     try:

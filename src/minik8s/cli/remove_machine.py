@@ -16,14 +16,14 @@ from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 @click.option(
     "--force",
     is_flag=True,
-    help="Remove the machine even if it still responds. To use it again, run `minik8s down --delete` there, "
+    help="Remove the machine even if it still responds. To use it again, run `minik8s leave` there, "
     "then `minik8s join`.  [default: refuse to remove a machine that responds]",
 )
 def command(machine: str, name: str | None, data_dir: Path | None, force: bool) -> None:
     """Remove MACHINE from the control plane, by its name or address as `minik8s status` shows them.
 
-    Use it for a machine that is lost for good, on any other machine of the control plane. If the machine comes back, it
-    is refused. For a machine that still runs, use `minik8s leave` there.
+    Use it for a machine that is lost for good, on any other machine of the control plane. If the machine comes back,
+    `minik8s up` refuses to start it. For a machine that still runs, use `minik8s leave` there.
 
     \b
     minik8s remove-machine 192.0.2.1

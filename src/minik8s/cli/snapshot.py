@@ -151,7 +151,10 @@ def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
     "$KUBECONFIG, or its last one if none exists; without that variable, ~/.kube/config]",
 )
 def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconfig_file: Path | None) -> None:
-    """Start a new cluster with the state of SNAPSHOT. `minik8s down` stops it."""
+    """Start a new cluster with the state of SNAPSHOT.
+
+    Its data is only in memory until `minik8s down` stops it. If it is killed, or the machine loses power, it is lost.
+    """
     progress = StartupProgress()
     with exit_with_message_on_error(*_ERRORS):
         directory = (data_dir or default_data_directory()).absolute() / name

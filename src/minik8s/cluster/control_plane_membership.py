@@ -26,6 +26,7 @@ from minik8s.cluster.clients.store_members import StoreCallError, fetch_member_s
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, save_cluster
+from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.requested_settings import RequestedSettings, check_endpoint, resolve_settings
 from minik8s.cluster.launch import ClusterLauncher
 from minik8s.cluster.loadbalancer.apiservers import SLICES
@@ -37,6 +38,7 @@ from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.process_identity import Process
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.replicas import StoreReplicas
+from minik8s.cluster.startup.own_membership import removal_error
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.cluster.teardown import ClusterTeardown
@@ -87,7 +89,7 @@ def join_control_plane(
         progress.print_line(f"{machine} ({join_request.ip}) receives the data of the cluster at {credentials.url}")
         launch = ClusterLauncher(cluster, directory, progress)
         try:
-            launch.start(wait_s, follow_parent=False)
+            launch.start(wait_s, follow_parent=False, waits_for_others=False)
         except BaseException:
             _remove_unready_member(store, url)
             ClusterTeardown(launch.cluster, directory).run()
@@ -199,17 +201,25 @@ def _remove_unready_member(store: StoreMembership, url: str) -> None:
 def leave_control_plane(cluster: Cluster, directory: Path, progress: StartupProgress) -> list[Process]:
     """Remove this machine from the control plane. Returns processes that had to be killed. Raises ClusterError,
     OSError."""
-    replicas = StoreReplicas(cluster, directory, progress, wait_s=60.0)
-    replicas.remove_local_members()
-    remaining = [place.client for place in replicas.cluster.others.values()]
-    progress.print_line(f"the store continues without this machine, on {len(remaining)} others")
-    api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
-    delete_machine_objects(api, cluster, cluster.advertise_address, cluster.machine)
+    cluster = with_known_members(cluster, directory)
+    if not removal_error(cluster, directory):
+        replicas = StoreReplicas(cluster, directory, progress, wait_s=60.0)
+        replicas.remove_local_members()
+        cluster = replicas.cluster
+    progress.print_line(f"the store continues without this machine, on {len(cluster.others)} others")
+    if is_running(directory):
+        api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
+        delete_machine_objects(api, cluster, cluster.advertise_address, cluster.machine)
+    else:
+        remedy = f"minik8s remove-machine {cluster.advertise_address}"
+        progress.print_line(f"if the API still contains this machine, run on one of the others: {remedy}")
     return ClusterTeardown(cluster, directory).run(delete=True)
 
 
 def remove_lost_machine(cluster: Cluster, directory: Path, machine: str, *, force: bool) -> None:
     """Remove another machine that is lost, by its name or address. Raises ClusterError, OSError."""
+    cluster = with_known_members(cluster, directory)
+    api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
     identity = _store_client_identity(cluster, directory)
     store = StoreMembership([*cluster.store_urls, *(place.client for place in cluster.others.values())], identity)
     try:
@@ -217,6 +227,9 @@ def remove_lost_machine(cluster: Cluster, directory: Path, machine: str, *, forc
         own = {cluster.linked_url(f"{name}/peer") for name in cluster.store_names}
         other_members = [member for member in members if not own & set(member.peerURLs)]
         matches = [member for member in other_members if machine in (_member_machine_name(member), _member_ip(member))]
+        if not matches and machine != cluster.advertise_address and _has_api_servers(api, cluster, machine):
+            delete_machine_objects(api, cluster, machine, machine)  # An earlier call has only removed its member.
+            return
         if not matches:
             listed = (
                 ", ".join(
@@ -232,30 +245,43 @@ def remove_lost_machine(cluster: Cluster, directory: Path, machine: str, *, forc
             store.remove(member.ID)
     except StoreCallError as error:
         raise ClusterError(f"the remaining members of the store cannot remove {machine}: {error}") from error
-    api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
     delete_machine_objects(api, cluster, _member_ip(matches[0]), _member_machine_name(matches[0]))
+
+
+def _has_api_servers(api: ApiClient, cluster: Cluster, ip: str) -> bool:
+    """Whether the API lists an API server of the machine with this address. Raises ClusterError."""
+    try:
+        slices = api.get(SLICES)["items"]
+    except (OSError, http.client.HTTPException) as error:
+        raise ClusterError(f"{ip} has no member of the store, and the API does not respond: {error}") from error
+    addresses = [address for obj in slices for address in obj["endpoints"][0]["addresses"]]
+    # The first machine's API servers have an address that is not its own.
+    return ip != cluster.edge_ip and any(_is_on_machine(cluster, ip, address) for address in addresses)
+
+
+def _is_on_machine(cluster: Cluster, ip: str, address: str) -> bool:
+    """Whether the address of a node or a server belongs to the machine with the address `ip`."""
+    edge = IPv4Network(f"{cluster.edge_ip}/24", strict=False)  # The first machine's nodes and servers are there.
+    is_first = ip == (cluster.gateway if cluster.machine else cluster.advertise_address)
+    return address == ip or (is_first and IPv4Address(address) in edge)
 
 
 def delete_machine_objects(api: ApiClient, cluster: Cluster, ip: str, machine: str) -> None:
     """Delete a machine from the API: the addresses of its API servers and its DNS server, and its nodes."""
-    edge = IPv4Network(f"{cluster.edge_ip}/24", strict=False)  # The first machine's nodes and servers are there.
-    is_first = ip == (cluster.gateway if cluster.machine else cluster.advertise_address)
-
-    def is_there(address: str) -> bool:
-        return address == ip or (is_first and IPv4Address(address) in edge)
-
+    is_there = partial(_is_on_machine, cluster, ip)
     try:
-        for path in (SLICES, _DNS_SLICES):
-            for obj in api.get(path)["items"]:
-                if any(map(is_there, obj["endpoints"][0]["addresses"])):
-                    api.delete(f"{path.partition('?')[0]}/{obj['metadata']['name']}")
         for node in api.get(_NODES)["items"]:
             name, addresses = node["metadata"]["name"], node.get("status", {}).get("addresses", ())
             if name == machine or any(is_there(item["address"]) for item in addresses if item["type"] == "InternalIP"):
                 api.delete(f"{_NODES}/{name}")
+        for path in (_DNS_SLICES, SLICES):  # By the last of these, a repeated command finds the machine.
+            for obj in api.get(path)["items"]:
+                if any(map(is_there, obj["endpoints"][0]["addresses"])):
+                    api.delete(f"{path.partition('?')[0]}/{obj['metadata']['name']}")
     except (OSError, http.client.HTTPException) as error:
         raise ClusterError(
-            f"the API does not respond, and still contains {ip}: run the command again ({error})"
+            f"{ip} has left the store, but the API does not respond, and still contains it ({error}). When it "
+            f"responds, run on a machine of the control plane: minik8s remove-machine {ip}"
         ) from error
 
 

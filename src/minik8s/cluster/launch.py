@@ -22,6 +22,7 @@ from minik8s.cluster.directory.certificate_renewal import clock_error, renew_due
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path, requested_kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
 from minik8s.cluster.directory.requested_settings import (
@@ -38,7 +39,7 @@ from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.startup import degraded_components, service_network
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.wait_until_ready import StartupError, StartupWaiter, wait_for
+from minik8s.cluster.startup.wait_until_ready import StartupError, StartupTimeoutError, StartupWaiter, wait_for
 from minik8s.cluster.teardown import ClusterTeardown, stop_cluster
 from minik8s.kit.net.proxy_bypass import proxy_warning
 from minik8s.kit.time.clock import MachineClock, SystemClock
@@ -46,6 +47,7 @@ from minik8s.kubectl.connection import kubeconfig
 
 _DNS_S = 10.0  # how long `up` waits for the Service kube-dns, after its server and the proxy are ready
 _MANY_NODES = 100  # From this size on, the short lifecycle of simulated pods is suggested.
+_KEEPS_RUNNING = "This machine keeps running, and serves as soon as more than half of the members do"
 
 
 def start_cluster(
@@ -109,28 +111,45 @@ class ClusterLauncher:
         self, cluster: Cluster, directory: Path, progress: StartupProgress, *, stores: int | None = None
     ) -> None:
         """`stores` is the requested number of stores, if it should change."""
-        self.cluster, self._directory, self._progress, self._stores = cluster, directory, progress, stores
+        self.cluster = with_known_members(cluster, directory)
+        self._directory, self._progress, self._stores = directory, progress, stores
         self._kubeconfig = kubeconfig_path(cluster, directory)
 
     def is_running(self) -> bool:
         """Whether the cluster has a running supervisor."""
         return is_running(self._directory)
 
-    def ensure_ready(self, wait_s: float) -> None:
+    def ensure_ready(self, wait_s: float, *, selects_context: bool = True) -> None:
         """Wait until a running cluster is ready, and create missing default objects. Raises StartupError if it does not
-        get ready."""
-        certificates = ClusterCertificates(self.cluster, self._directory / "pki")
-        if error := clock_error(certificates.directory, MachineClock().now_s()):
-            raise StartupError(error)
-        self._wait_until_ready(certificates, self.is_running, wait_s)
-        self._write_kubeconfig_and_report(certificates)
+        get ready.
+
+        Without `selects_context`, only the credentials in the kubeconfig change.
+        """
+        certificates = self._renew_certificates()
+        self._check_membership()
+        try:
+            self._wait_until_ready(certificates, self.is_running, wait_s)
+        except StartupTimeoutError as error:
+            if missing := self._missing_majority_error():
+                raise StartupError(f"{error}\n{missing}. {_KEEPS_RUNNING}") from error
+            raise
+        if selects_context:
+            self._write_kubeconfig_and_report(certificates)
+        else:
+            entries = kubeconfig.admin_kubeconfig(
+                self.cluster.context, self.cluster.api_url, certificates.admin_identity()
+            )
+            kubeconfig.refresh_entries(self._kubeconfig, entries)
         self._resize_store(wait_s)
 
-    def start(self, wait_s: float, *, follow_parent: bool, keep_supervisor: bool = False) -> "subprocess.Popen[bytes]":
+    def start(
+        self, wait_s: float, *, follow_parent: bool, keep_supervisor: bool = False, waits_for_others: bool = True
+    ) -> "subprocess.Popen[bytes]":
         """Start the cluster, and wait until it is ready. Returns its supervisor.
 
         Raises StartupError, after stopping what was started; ClusterError if another process is starting the cluster or
-        has just done so.
+        has just done so. With `waits_for_others`, a machine keeps running if the store lacks other machines for its
+        majority.
 
         With `follow_parent` the cluster ends with the thread that called this. With `keep_supervisor` the supervisor
         can run another cluster afterwards; return it to `supervisor_pool`.
@@ -138,12 +157,14 @@ class ClusterLauncher:
         with lock_cluster(self._directory):
             if self.is_running():
                 raise ClusterError(f"cluster {self.cluster.name} was started meanwhile by another process")
-            supervisor = self._start_and_wait(wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor)
+            supervisor = self._start_and_wait(
+                wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor, waits_for_others=waits_for_others
+            )
         self._resize_store(wait_s)
         return supervisor
 
     def _start_and_wait(
-        self, wait_s: float, *, follow_parent: bool, keep_supervisor: bool
+        self, wait_s: float, *, follow_parent: bool, keep_supervisor: bool, waits_for_others: bool
     ) -> "subprocess.Popen[bytes]":
         cluster, directory = self.cluster, self._directory
         if cluster.advertise_address and not is_local_address(cluster.advertise_address):
@@ -155,6 +176,8 @@ class ClusterLauncher:
             )
         if cluster.has_networks and (error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts())):
             raise StartupError(f"--engine oci cannot run here: {error}")
+        if error := store_data_loss_guard.unsaved_fork_error(directory, "store-0"):
+            raise StartupError(error)
         size = f"{len(cluster.store_names)} stores" if not cluster.store else f"store {','.join(cluster.store_urls)}"
         size += f", {cluster.apiservers} API servers, {'copied' if cluster.is_copy else cluster.nodes} nodes"
         self._progress.print_line(f"starting cluster {cluster.name} ({size}) in {directory}")
@@ -165,12 +188,9 @@ class ClusterLauncher:
         supervisor = supervisor_pool.acquire_supervisor(directory)
         assert supervisor.stdin is not None
         try:
-            certificates = ClusterCertificates(cluster, directory / "pki")
-            if error := clock_error(certificates.directory, MachineClock().now_s()):
-                raise StartupError(error)
-            if renewed := renew_due_certificates(certificates.directory, SystemClock().now_s()):
-                self._progress.print_line(f"renewed certificates that were about to expire: {', '.join(renewed)}")
+            certificates = self._renew_certificates()
             certificates.issue_all()
+            self._check_membership()
             if cluster.has_networks:
                 network.write_node_cni_configs(cluster, directory)
             plan = supervisor_plan.build_supervisor_plan(
@@ -182,15 +202,51 @@ class ClusterLauncher:
             else:
                 supervisor.stdin.close()
             self._wait_until_ready(certificates, lambda: supervisor.poll() is None, wait_s)
+            self._check_membership()  # The other machines may have started meanwhile.
             self._write_kubeconfig_and_report(certificates)
+        except StartupTimeoutError as error:
+            missing = self._missing_majority_error()
+            if missing and waits_for_others and not follow_parent:
+                self._add_context(certificates)
+                raise StartupError(f"{error}\n{missing}. {_KEEPS_RUNNING}") from error
+            self._stop(supervisor)
+            raise StartupError("\n".join(filter(None, (str(error), missing)))) from error
         except BaseException:
-            with suppress(OSError):
-                supervisor.stdin.close()  # Let it end with its cluster.
-            supervisor.terminate()
-            supervisor.wait()
-            stop_cluster(directory)
+            self._stop(supervisor)
             raise
         return supervisor
+
+    def _stop(self, supervisor: "subprocess.Popen[bytes]") -> None:
+        assert supervisor.stdin is not None
+        with suppress(OSError):
+            supervisor.stdin.close()  # Let it end with its cluster.
+        supervisor.terminate()
+        supervisor.wait()
+        stop_cluster(self._directory)
+
+    def _renew_certificates(self) -> ClusterCertificates:
+        """Renew the certificates that are due. Raises StartupError if the machine's clock is wrong."""
+        certificates = ClusterCertificates(self.cluster, self._directory / "pki")
+        if error := clock_error(certificates.directory, MachineClock().now_s()):
+            raise StartupError(error)
+        if renewed := renew_due_certificates(certificates.directory, MachineClock().now_s()):
+            self._progress.print_line(f"renewed certificates that were about to expire: {', '.join(renewed)}")
+        return certificates
+
+    def _check_membership(self) -> None:
+        """Raise StartupError if the other machines of the control plane have removed this one."""
+        if self.cluster.others:
+            from minik8s.cluster.startup import own_membership  # It speaks to the store, which takes gRPC.
+
+            if error := own_membership.removal_error(self.cluster, self._directory):
+                raise StartupError(error)
+
+    def _missing_majority_error(self) -> str:
+        if not self.cluster.others:
+            return ""
+        from minik8s.cluster.startup import own_membership
+
+        return own_membership.missing_majority_error(self.cluster, self._directory)
 
     def install_gateway_api(self, wait_s: float) -> None:
         """Install the kinds of the Gateway API in the running cluster, unless it has them. Raises StartupError."""
@@ -258,14 +314,14 @@ class ClusterLauncher:
                 "see `kubectl -n kube-system describe service kube-dns`"
             )
 
+    def _add_context(self, certificates: ClusterCertificates) -> None:
+        url = self._url_for_users(certificates)
+        entries = kubeconfig.admin_kubeconfig(self.cluster.context, url, certificates.admin_identity())
+        kubeconfig.add_entries(self._kubeconfig, entries)
+
     def _write_kubeconfig_and_report(self, certificates: ClusterCertificates) -> None:
         cluster, file = self.cluster, self._kubeconfig
-        kubeconfig.add_entries(
-            file,
-            kubeconfig.admin_kubeconfig(
-                cluster.context, self._url_for_users(certificates), certificates.admin_identity()
-            ),
-        )
+        self._add_context(certificates)
         option = f" --name {cluster.name}" if cluster.name != "default" else ""
         self._progress.print_line(f"ready in {self._progress.elapsed_s:.2f} s: context {cluster.context} in {file}")
         if cluster.engine == "process":

@@ -29,11 +29,13 @@ from minik8s.cluster.directory.cluster import (
     load_cluster,
     save_cluster,
 )
+from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member
 from minik8s.cluster.member_repair import MemberRepair
 from minik8s.cluster.processes import store_data_loss_guard
 from minik8s.cluster.processes.component_locks import hold_shared_lock, lock_data_directory, no_restart_lock_path
 from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.cluster.startup.own_membership import describe_removal
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.kit.time.clock import SystemClock
@@ -128,6 +130,11 @@ class StoreReplicas:
         cluster, state = self.cluster, read_state(self._directory)
         if state is None or not state.supervisor.is_alive():
             raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
+        if state.is_fork:
+            raise ClusterError(
+                f"cluster {cluster.name} is a fork, whose store cannot change: minik8s down --name {cluster.name}, "
+                "then up again"
+            )
         if not state.follows_plans:
             raise ClusterError(
                 f"cluster {cluster.name} runs an earlier release, which cannot change its stores: "
@@ -138,7 +145,7 @@ class StoreReplicas:
                 f"an upgrade of cluster {cluster.name} was interrupted: continue it with minik8s upgrade"
             )
         with lock_data_directory(self._directory / "run"):
-            self.cluster = load_cluster(self._directory) or self.cluster
+            self.cluster = with_known_members(load_cluster(self._directory) or self.cluster, self._directory)
             if self.cluster.changing != except_for:
                 self._finish_interrupted_change()
             if self.cluster.advertise_address:
@@ -157,8 +164,8 @@ class StoreReplicas:
             for member in members
             if member.clientURLs and member.peerURLs[0] not in own
         }
-        if remote_members != self.cluster.others:
-            self.cluster = msgspec.structs.replace(self.cluster, others=remote_members)
+        self.cluster = msgspec.structs.replace(self.cluster, others=remote_members)
+        if self.cluster != load_cluster(self._directory):
             save_cluster(self.cluster, self._directory)
 
     def _add_member(self) -> str:
@@ -213,6 +220,8 @@ class StoreReplicas:
             if name not in self.cluster.store_names:
                 if member:
                     self._membership_client().remove(member.ID)
+            elif member is None and self.cluster.store_names == [name]:
+                raise ClusterError(describe_removal(self.cluster))
             elif member is None:
                 self._stop_and_delete_member(name)
             elif member.isLearner:

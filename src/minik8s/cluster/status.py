@@ -16,8 +16,10 @@ from minik8s.cluster.clients import health
 from minik8s.cluster.clients.api import ApiClient, read_node_readiness
 from minik8s.cluster.clients.membership import member_urls
 from minik8s.cluster.clients.store_members import StoreMemberStatus, fetch_member_status
+from minik8s.cluster.directory.certificate_renewal import is_expired
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.node_record import NodeRecord
 from minik8s.cluster.machines.node_components import KUBELET_HEALTH_PORT
 from minik8s.cluster.processes.component_process import STEADY_S
@@ -25,6 +27,8 @@ from minik8s.cluster.processes.failure_diagnosis import append_remedy, full_disk
 from minik8s.cluster.processes.leftover_resources import find_supervisors
 from minik8s.cluster.processes.process_identity import cpu_s, memory_kib, uptime_s
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, TaskState, read_state
+from minik8s.cluster.startup.own_membership import removal_error
+from minik8s.kit.time.clock import MachineClock
 
 _ASKED_AT_ONCE = 32
 _ELECTED = {"controller-manager": "controllers", "scheduler": "scheduler"}  # ComponentStatus → command
@@ -71,6 +75,7 @@ def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
     state = read_state(directory)
     if state is None or not state.supervisor.is_alive():
         return _status_without_supervisor(cluster.name, cluster.api_url, directory)
+    cluster = with_known_members(cluster, directory)
     certificates = ClusterCertificates(cluster, directory / "pki")
     identity = certificates.store_client_identity()
     members = member_urls(cluster, identity)
@@ -80,8 +85,10 @@ def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
         of_components = pool.map(lambda task: _component_status(task, cluster.ports, ask_health), state.tasks)
         of_members = pool.map(lambda name: fetch_member_status(members[name], identity, name=name), members)
         of_nodes = pool.submit(_fetch_node_statuses, cluster, certificates)
+        of_membership = pool.submit(removal_error, cluster, directory)
         components, store_members, nodes = list(of_components), list(of_members), of_nodes.result()
     errors = ["an upgrade was interrupted: continue it with minik8s upgrade"] if state.successor else []
+    errors += filter(None, [of_membership.result(), _expired_certificates_error(cluster, directory)])
     errors += _component_problems(directory, state.tasks, components)
     unhealthy = {component.name for component in components if component.health != "ok"}
     errors += [f"{each.name}: {each.error}" for each in store_members if each.error and each.name not in unhealthy]
@@ -130,6 +137,14 @@ def _status_without_supervisor(name: str, api_url: str, directory: Path) -> Clus
     return ClusterStatus(
         name=name, running=is_running, api_url=api_url, faults=[*filter(None, (error, full_disk_message(directory)))]
     )
+
+
+def _expired_certificates_error(cluster: Cluster, directory: Path) -> str:
+    """Return the remedy if the certificates for the API have expired, as while the machine was suspended."""
+    files = (directory / "pki" / name for name in ("apiserver.crt", "admin.crt"))
+    if any(file.exists() and is_expired(file, MachineClock().now_s()) for file in files):
+        return f"its certificates have expired: minik8s up --name {cluster.name} renews them"
+    return ""
 
 
 def _component_problems(directory: Path, tasks: list[TaskState], components: list[ComponentStatus]) -> list[str]:

@@ -4,7 +4,8 @@
     ─▶ the first supervisor ends
 
 The order is: stores (the leader last), API servers, their clients, and nodes without their pods. If an upgrade is
-interrupted, each component belongs to one of the two supervisors, and the next call continues.
+interrupted, each component belongs to one of the two supervisors, and the next call continues. It first checks that
+the components which were replaced are healthy.
 """
 
 import signal
@@ -22,8 +23,10 @@ from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.membership import member_urls
 from minik8s.cluster.clients.store_members import StoreMemberStatus, fetch_member_status, stable_leader
 from minik8s.cluster.directory import node_record
+from minik8s.cluster.directory.certificate_renewal import renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.node_record import NodeRecord
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.cluster.launch import ClusterLauncher
@@ -46,6 +49,7 @@ from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.kit.time.clock import SystemClock
 
 _IMPORTS = 5  # times the limit for a component: all components still run while the new supervisor imports modules
+_STARTED_FILE = "run/successor.started"  # its time is that of the new supervisor's start
 _KEEP_CONTAINERS = ("minik8s.cli.runtime", "minik8s.cli.nodes")
 """On SIGTERM these components stop their containers. So they are killed, and the next process takes over the
 containers."""
@@ -60,6 +64,11 @@ def upgrade_cluster(directory: Path, progress: StartupProgress, wait_s: float) -
     if state is None or not state.supervisor.is_alive():
         name = directory.name
         raise ClusterError(f"cluster {name} is not running: minik8s up --name {name} starts it with this release")
+    if state.is_fork:
+        raise ClusterError(
+            f"cluster {directory.name} is a fork, whose components cannot be replaced one by one: minik8s down --name "
+            f"{directory.name}, then up again"
+        )
     if caller := _foreground_up_command_pid(state.supervisor):
         raise ClusterError(
             f"the cluster ends with process {caller}, which started it: stop that process, then start it again"
@@ -91,13 +100,30 @@ class MachineUpgrade(ABC):
         return tasks
 
     def upgrade(self) -> None:
+        if self._is_handover_in_progress() and _is_installation_newer_than(self.directory / _STARTED_FILE):
+            # It has the modules of the version that failed, and cannot be replaced before it has all components.
+            self._replace_components(uses_new_interpreters=True)
+        self._replace_components(uses_new_interpreters=False)
+
+    def _replace_components(self, *, uses_new_interpreters: bool) -> None:
         state = self._start_new_supervisor()
         assert state.successor
         plan = self.build_final_plan(state.successor.pid)
+        if uses_new_interpreters:
+            tasks = [msgspec.structs.replace(task, uses_new_interpreter=True) for task in plan.tasks]
+            plan = msgspec.structs.replace(plan, tasks=tasks)
         taking = msgspec.structs.replace(plan, predecessor=state.supervisor)
         names = {name for task in plan.tasks for name in task.component_names}
         taken = {task.name for task in plan.tasks if {*task.component_names} <= {*state.taken}}
         obsolete = [task.name for task in state.tasks if task.name not in names]
+        replaced = msgspec.structs.replace(taking, tasks=[task for task in plan.tasks if task.name in taken])
+        if replaced.tasks:
+            supervisor_state.send_new_plan(self.directory, replaced)
+        for task in replaced.tasks:
+            if uses_new_interpreters and not self._is_task_replaced_and_healthy(task):
+                self._replace_process(task, replaced)
+            else:
+                self._hand_back_on_failure(task, replaced, partial(self._wait_until_healthy, task))
         with ExitStack() as held:
             for task in self.replacement_order([task for task in plan.tasks if task.name not in taken]):
                 while obsolete and task.stage == STAGE_CLIENT:
@@ -112,26 +138,40 @@ class MachineUpgrade(ABC):
 
     def _replace_process(self, task: SupervisedTask, plan: SupervisorPlan) -> None:
         """Stop the old process of a task, and let the new supervisor start another one."""
+        self._hand_back_on_failure(task, plan, partial(self._start_in_new_supervisor, task, plan))
+        self.progress.report_phase_done(task.name)
+
+    def _start_in_new_supervisor(self, task: SupervisedTask, plan: SupervisorPlan) -> None:
         with ExitStack() as held:
             for name in task.component_names:
                 held.enter_context(hold_shared_lock(no_restart_lock_path(self.directory, name)))
             for name in task.component_names:
                 self._stop_component(name, signal.SIGKILL if task.module in _KEEP_CONTAINERS else signal.SIGTERM)
             supervisor_state.send_new_plan(self.directory, plan)
-            is_well = partial(self._is_task_replaced_and_healthy, task)
+            self._wait_until_healthy(task)
+
+    def _wait_until_healthy(self, task: SupervisedTask) -> None:
+        is_well = partial(self._is_task_replaced_and_healthy, task)
+        what = f"{task.name} to be healthy"
+        self._wait_until(is_well, what, self._is_handover_in_progress, components=task.component_names)
+
+    def _hand_back_on_failure(self, task: SupervisedTask, plan: SupervisorPlan, step: Callable[[], None]) -> None:
+        """Run a step. If it fails, let the old supervisor start the task again, and add to the error what came of
+        that."""
+        try:
+            step()
+        except StartupError as error:
+            tasks = [each for each in plan.tasks if each != task]
+            supervisor_state.send_new_plan(self.directory, msgspec.structs.replace(plan, tasks=tasks))
             try:
-                self._wait_until(
-                    is_well,
-                    f"{task.name} to be healthy",
-                    self._is_handover_in_progress,
-                    components=task.component_names,
-                )
-            except StartupError:
-                # Return to the component of the old release, which was healthy.
-                tasks = [each for each in plan.tasks if each != task]
-                supervisor_state.send_new_plan(self.directory, msgspec.structs.replace(plan, tasks=tasks))
-                raise
-        self.progress.report_phase_done(task.name)
+                what = "it to be healthy"
+                self._wait_until(partial(self._is_task_handed_back_and_healthy, task), what)
+            except StartupError as second:
+                raise StartupError(
+                    f"{error}\nThe old version of {task.name} has not come back either: {second}. Install a version "
+                    "that works, and run minik8s upgrade again, or minik8s down and minik8s up"
+                ) from error
+            raise StartupError(f"{error}\n{task.name} runs its old version again") from error
 
     def _start_new_supervisor(self) -> SupervisorState:
         """Start the new supervisor, unless there is one from an interrupted upgrade."""
@@ -146,6 +186,7 @@ class MachineUpgrade(ABC):
             raise ClusterError(f"nothing runs in the network of {', '.join(sorted(missing))}: see minik8s status")
         first = msgspec.structs.replace(plan, tasks=[], networks=[], predecessor=state.supervisor, places=places)
         names = [name for task in plan.tasks for name in (task.module, *task.imports)]
+        (self.directory / _STARTED_FILE).touch()
         successor = spawn_supervisor(self.directory, dict.fromkeys(names))
         assert successor.stdin is not None
         successor.stdin.write(msgspec.json.encode(first))
@@ -170,12 +211,18 @@ class MachineUpgrade(ABC):
             wait_for_exit([stubborn], GRACE_S)
 
     def _is_task_replaced_and_healthy(self, task: SupervisedTask) -> bool:
+        return {*task.component_names} <= {*self._read_supervisor_state().taken} and self._is_task_healthy(task)
+
+    def _is_task_handed_back_and_healthy(self, task: SupervisedTask) -> bool:
+        state = self._read_supervisor_state()
+        if not {*task.component_names}.isdisjoint(state.taken):
+            return False
+        is_new = all(each.name not in task.component_names for each in state.tasks)
+        return is_new or self._is_task_healthy(task)
+
+    def _is_task_healthy(self, task: SupervisedTask) -> bool:
         process = self._component_process(task.component_names[0])
-        return (
-            process is not None
-            and {*task.component_names} <= {*self._read_supervisor_state().taken}
-            and self.is_component_healthy(task, process)
-        )
+        return process is not None and self.is_component_healthy(task, process)
 
     def _is_handover_in_progress(self) -> bool:
         return self._read_supervisor_state().successor is not None
@@ -218,20 +265,27 @@ class _ControlPlaneUpgrade(MachineUpgrade):
         if cluster.is_rootless:
             again = f"minik8s down --name {cluster.name}, then up again"
             raise ClusterError(f"cluster {cluster.name} runs in namespaces that end with its supervisor: {again}")
-        self._cluster = resolve_settings(directory, RequestedSettings(name=cluster.name))
+        self._cluster = with_known_members(resolve_settings(directory, RequestedSettings(name=cluster.name)), directory)
         self._certificates = ClusterCertificates(self._cluster, directory / "pki")
 
     def build_final_plan(self, supervisor: int) -> SupervisorPlan:
         return supervisor_plan.build_supervisor_plan(self._cluster, self.directory, supervisor)
 
     def upgrade(self) -> None:
+        renew_due_certificates(self._certificates.directory, SystemClock().now_s())
         self._certificates.issue_all()  # Certificates that only this release needs.
         if self._cluster.has_networks:
             network.write_node_cni_configs(self._cluster, self.directory)
         super().upgrade()
-        ClusterLauncher(self._cluster, self.directory, self.progress).ensure_ready(self.wait_s)
+        ClusterLauncher(self._cluster, self.directory, self.progress).ensure_ready(self.wait_s, selects_context=False)
 
     def replacement_order(self, tasks: list[SupervisedTask]) -> list[SupervisedTask]:
+        # While an API server is down, the others must keep running.
+        down = [
+            task for task in tasks if task.name in self._cluster.apiserver_names and not self._is_task_healthy(task)
+        ]
+        first = next((number for number, task in enumerate(tasks) if task.name in self._cluster.apiserver_names), 0)
+        tasks = [*tasks[:first], *down, *(task for task in tasks[first:] if task not in down)]
         if self._cluster.store:
             return tasks
         self._wait_until(self._store_has_stable_leader, "all members of the store to be up to date")
@@ -278,6 +332,12 @@ class _NodeUpgrade(MachineUpgrade):
 
     def is_component_healthy(self, task: SupervisedTask, process: Process) -> bool:
         return task.name != "kubelet" or health.check_readyz(node_components.KUBELET_HEALTH_PORT) == "ok"
+
+
+def _is_installation_newer_than(file: Path) -> bool:
+    """Whether a module of minik8s was written after a file, or the file is missing."""
+    written_s = file.stat().st_mtime if file.exists() else 0.0
+    return any(module.stat().st_mtime > written_s for module in Path(__file__).parents[1].rglob("*.py"))
 
 
 def _foreground_up_command_pid(supervisor: Process) -> int:

@@ -26,12 +26,13 @@ class Cluster:
         self.directory = directory
         self.process: subprocess.Popen[bytes] | None = None
 
-    def start(self, tasks: list[SupervisedTask], **options: object) -> None:
+    def start(self, tasks: list[SupervisedTask], path: Path = HERE, **options: object) -> None:
+        """The modules of the tasks are in `path`."""
         plan = SupervisorPlan(directory=str(self.directory), tasks=tasks, **options)
         self.process = subprocess.Popen(
             [sys.executable, "-m", "minik8s.cluster.processes.supervisor"],
             stdin=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": str(HERE), "PYTHONUNBUFFERED": ""},
+            env={**os.environ, "PYTHONPATH": str(path), "PYTHONUNBUFFERED": ""},
         )
         self.process.stdin.write(msgspec.json.encode(plan))
         self.process.stdin.close()

@@ -44,8 +44,7 @@ def test_forked_component_is_a_child_of_the_supervisor_and_restarts_after_a_kill
     # It has the same descriptors as a component that the supervisor forked itself.
     kinds = [sorted(str(fd.readlink()).partition(":")[0] for fd in descriptors(each)) for each in before[::2]]
     assert [kind.replace("steady-0", "steady-2") for kind in kinds[0]] == kinds[1]
-    # Only a program that starts several clusters keeps it.
-    wait_until(lambda: len(fork_servers(supervisor)) == follow_parent)
+    (fork_server,) = fork_servers(supervisor)
     before[0].kill(signal.SIGKILL)
     wait_until(lambda: cluster.state.tasks[0].process not in (None, before[0]))
     assert cluster.state.tasks[0].restarts == 1
@@ -53,6 +52,7 @@ def test_forked_component_is_a_child_of_the_supervisor_and_restarts_after_a_kill
     cluster.process.terminate()
     cluster.process.wait()
     assert not any(process.is_alive() for process in after)
+    assert not Path(f"/proc/{fork_server}").exists()
 
 
 @pytest.mark.slow
@@ -64,6 +64,10 @@ def test_components_still_restart_after_the_fork_server_is_killed(cluster: Clust
     before.kill(signal.SIGKILL)
     wait_until(lambda: cluster.state.tasks[0].process not in (None, before))
     assert "the fork server has ended" in cluster.log()
+    (after,) = cluster.pids()
+    cluster.until_log("steady-0", f"toy {after.pid} steady")
+    # It has none of the supervisor's modules, which may be those of another version.
+    assert b"processes.supervisor" not in Path(f"/proc/{after.pid}/cmdline").read_bytes()
 
 
 @pytest.mark.slow

@@ -20,6 +20,7 @@ from minik8s.cluster.startup.wait_until_ready import StartupError, StartupWaiter
 from tests.clocks import HandClock
 
 PORT = 4443
+UNCHECKED_KUBELETS = {"kubelet.health-port": "0"}
 NOT_READY, UNINITIALIZED = "node.kubernetes.io/not-ready", "node.cloudprovider.kubernetes.io/uninitialized"
 
 
@@ -34,7 +35,9 @@ class Api:
     def is_ready(self) -> bool:
         return True
 
-    def get(self, path: str) -> dict[str, Any]:
+    def get(self, path: str, timeout_s: float = 5.0) -> dict[str, Any]:
+        if path.startswith("/api/v1/nodes?"):
+            return {"metadata": {"resourceVersion": "1"}, "items": []}
         if path == PATH:
             raise ConnectionRefusedError
         return {
@@ -93,7 +96,7 @@ def test_startup_waits_for_the_kube_system_pods_of_the_components(tmp_path: Path
                 return {"items": listed.pop(0)}
             return {"items": [{}]} if path == PATH else super().get(path)
 
-    cluster = msgspec.structs.replace(small_cluster(), nodes=1)
+    cluster = msgspec.structs.replace(small_cluster(), nodes=1, extra_config=UNCHECKED_KUBELETS)
     StartupWaiter(
         cluster, tmp_path, Later(), StartupProgress(io.StringIO()), lambda: True, 60.0, b"", HandClock()
     ).wait()
@@ -133,6 +136,7 @@ def test_startup_waits_for_the_taints_of_new_nodes(
         return True
 
     cluster = msgspec.structs.replace(small_cluster(), nodes=1, **settings)
+    cluster = msgspec.structs.replace(cluster, extra_config=cluster.extra_config | UNCHECKED_KUBELETS)
     output = io.StringIO()
     StartupWaiter(cluster, tmp_path, Tainted(), StartupProgress(output), is_supervised, 60.0, b"", clock).wait()
     assert len(requests) == 1 + lists
@@ -228,6 +232,29 @@ def test_the_wait_for_nodes_reads_all_pages_and_ends_in_time_while_nodes_keep_ch
     assert len(events) < 10
 
 
+@pytest.mark.parametrize(("engine", "component"), [("fake", "nodes"), ("process", "kubelet-node-0")])
+def test_start_fails_if_the_kubelet_of_a_node_that_is_stored_as_ready_cannot_start(
+    tmp_path: Path, engine: str, component: str
+) -> None:
+    task = TaskState(name=component, failures=9, last_exit="exit code 1")
+    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[task])
+    (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(state))
+
+    class Stored(Api):
+        def get(self, path: str, timeout_s: float = 5.0) -> dict[str, Any]:
+            if not path.startswith("/api/v1/nodes?"):
+                return {"items": []} if path == PATH or path.endswith("/pods") else super().get(path)
+            ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+            node = {"metadata": {"name": "node-0"}, "spec": {}, "status": ready}
+            return {"metadata": {"resourceVersion": "1"}, "items": [node]}
+
+    cluster = msgspec.structs.replace(small_cluster(), nodes=1, engine=engine)
+    printed = io.StringIO()
+    with pytest.raises(StartupError, match=f"{component} exits repeatedly"):
+        StartupWaiter(cluster, tmp_path, Stored(), StartupProgress(printed), lambda: True, 60.0, b"").wait()
+    assert "nodes Ready" not in printed.getvalue()
+
+
 def test_nodes_that_were_ready_before_down_count_only_when_their_kubelets_have_started(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -263,7 +290,7 @@ def test_timeout_names_the_whole_wait_and_not_what_earlier_steps_left_of_it(tmp_
             clock.at_s += 61
             return True
 
-        def get(self, path: str) -> dict[str, Any]:
+        def get(self, path: str, timeout_s: float = 5.0) -> dict[str, Any]:
             if path.endswith("/serviceaccounts/default"):
                 raise ConnectionRefusedError
             return super().get(path)

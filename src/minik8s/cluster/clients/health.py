@@ -26,6 +26,11 @@ def check_component_health(cluster: Cluster, certificates: ClusterCertificates, 
             f"https://{cluster.outer_ip}:{cluster.ports[f'{component}/rest']}", certificates.admin_identity()
         )
         return "ok" if api.is_ready() else "/readyz fails"
+    return check_health_port(cluster, port, pid)
+
+
+def check_health_port(cluster: Cluster, port: int, pid: int) -> str:
+    """Return `ok`, or the problem that a process reports at this port of its loopback."""
     # Each network namespace has its own loopback.
     if cluster.is_rootless:
         is_passed_on = f"127.0.0.1:{port}" in cluster.forwards()
@@ -34,7 +39,12 @@ def check_component_health(cluster: Cluster, certificates: ClusterCertificates, 
             if is_passed_on
             else check_readyz(port, lambda: connect_into_namespace.connect(pid, port))
         )
-    return call_in_network_namespace(pid, lambda: check_readyz(port)) if cluster.has_networks else check_readyz(port)
+    if not cluster.has_networks:
+        return check_readyz(port)
+    try:
+        return call_in_network_namespace(pid, lambda: check_readyz(port))
+    except (FileNotFoundError, ProcessLookupError):
+        return "it has ended"
 
 
 def check_readyz(port: int, connect: Callable[[], socket.socket] | None = None, *, timeout_s: float = 2.0) -> str:

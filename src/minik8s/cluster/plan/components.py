@@ -110,13 +110,14 @@ def _add_faults_flag(tasks: Iterable[SupervisedTask], directory: Path) -> Iterat
 def certificate_renewal_task(directory: Path) -> SupervisedTask:
     """Return the periodic task that renews certificates while the cluster runs."""
     arguments = ["renew", "--due", "--name", directory.name, "--data-dir", str(directory.parent)]
-    return SupervisedTask(name="certs", module="minik8s.cli.certs", args=arguments)
+    return SupervisedTask(name="certs", module="minik8s.cli.certs", args=arguments, uses_new_interpreter=True)
 
 
 def history_recorder_task(directory: Path) -> SupervisedTask:
     """Return the periodic task that saves the versions of objects before the store is compacted."""
     arguments = ["--name", directory.name, "--data-dir", str(directory.parent)]
-    return SupervisedTask(name="history", module="minik8s.cli.history_recorder", args=arguments, every_s=_HISTORY_S)
+    module = "minik8s.cli.history_recorder"
+    return SupervisedTask(name="history", module=module, args=arguments, every_s=_HISTORY_S, uses_new_interpreter=True)
 
 
 class _TaskBuilder:
@@ -264,6 +265,7 @@ class _TaskBuilder:
             flags["concurrent-starts"] = math.ceil(_STARTING_NODES_MAX / max(4, processes))  # at most 30
             flags["concurrent-requests"] = math.ceil(_NODE_REQUESTS_MAX / processes)
         imports = ["minik8s.node.kubelet", "minik8s.node.runtime.server", "minik8s.wire.cri"]
+        imports += ["minik8s.node.simulation", "minik8s.client.injected_cuts", nodes.HOST_COMPONENTS]
         return build_task(name, "nodes", flags, stage=STAGE_KUBELET, imports=imports)
 
     def _controller_manager_task(self, name: str) -> SupervisedTask:
@@ -283,7 +285,7 @@ class _TaskBuilder:
         if self._cluster.advertise_address:
             flags |= {"cluster-cidr": self._cluster.joined_pod_cidr, "server-monitor-grace-period": _SERVER_GRACE}
             flags |= {"apiserver-cert-file": self._certificates.apiserver_identity().cert_file}
-        imports = ["minik8s.control.controllers"]
+        imports = ["minik8s.control.controllers", *(["minik8s.cli.disks"] if "local-disks-dir" in flags else [])]
         return build_task(name, "controllers", flags, stage=STAGE_CLIENT, imports=imports)
 
     def _volume_controllers_task(self) -> SupervisedTask:
@@ -295,7 +297,8 @@ class _TaskBuilder:
             "health-port": self._site.listener_port("volumes/health"),
         }
         flags |= self._local_volume_flags()
-        return build_task("volumes", "controllers", flags, stage=STAGE_CLIENT, imports=["minik8s.control.controllers"])
+        imports = ["minik8s.control.controllers", "minik8s.cli.disks"]
+        return build_task("volumes", "controllers", flags, stage=STAGE_CLIENT, imports=imports)
 
     def _local_volume_flags(self) -> Flags:
         """Return the flags for controllers that create volumes on this machine."""

@@ -14,6 +14,8 @@ from minik8s.cluster.plan.tasks import STAGE_CLIENT, STAGE_KUBELET, STAGE_RUNTIM
 from minik8s.cluster.processes.supervisor_state import SupervisedTask
 from minik8s.kit.crypto.tls import Identity
 
+HOST_COMPONENTS = "minik8s.cluster.processes.host_components"  # Kubelets import it at their start.
+
 
 class PlannedNode(msgspec.Struct, frozen=True, kw_only=True):
     """The settings of one node, from which the flags of its components are generated."""
@@ -71,7 +73,9 @@ def kubelet_task(node: PlannedNode) -> SupervisedTask:
         flags["pod-cidr"] = node.pod_cidr
     else:
         flags["no-memory-volumes"] = None  # Pods are programs of this machine, and can read its disk anyway.
-    return _node_component_task(node, "kubelet", flags, stage=STAGE_KUBELET)
+    return _node_component_task(
+        node, "kubelet", flags, stage=STAGE_KUBELET, imports=["minik8s.node.kubelet", HOST_COMPONENTS]
+    )
 
 
 BETWEEN_MACHINES: Flags = {"skip-silent-nodes": "true"}

@@ -5,6 +5,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.directory.certificates import FRONT_PROXY
+from minik8s.cluster.directory.known_members import members_file
 from minik8s.cluster.plan.shared_flags import SharedFlagBuilder
 from minik8s.cluster.plan.tasks import CRYPTOGRAPHY, STAGE_APISERVER, STAGE_CLIENT, STAGE_STORE, Flags, build_task
 from minik8s.cluster.processes.component_locks import api_faults_directory, audit_log_path
@@ -46,7 +47,6 @@ def store_member_task(site: SharedFlagBuilder, name: str, *, keeps_fork_server: 
         "listen-metrics-urls": f"http://127.0.0.1:{site.listener_port(f'{name}/health')}",
     }
     member = build_task(name, "store", flags, stage=STAGE_STORE, imports=["minik8s.store.member"])
-    # A restart after the fork server has ended would import the store again, perhaps from a newer version of minik8s.
     return msgspec.structs.replace(
         member, uses_fork_server=keeps_fork_server, is_first_member=name in initial_store_members
     )
@@ -71,6 +71,8 @@ def apiserver_task(site: SharedFlagBuilder, name: str) -> SupervisedTask:
     flags: Flags = {"etcd-servers": ",".join(stores or site.cluster.store_urls)}
     if stores:
         flags["etcd-servers-follow-members"] = None
+    if stores and site.cluster.store_ip == site.cluster.advertise_address:
+        flags["etcd-members-file"] = members_file(site.cluster, site.directory)
     if store := certificates.store_client_identity():
         flags |= {"etcd-cafile": store.ca_file, "etcd-certfile": store.cert_file, "etcd-keyfile": store.key_file}
     flags |= {
@@ -109,8 +111,13 @@ def apiserver_task(site: SharedFlagBuilder, name: str) -> SupervisedTask:
         flags["enable-bootstrap-token-auth"] = None
     if site.cluster.kubernetes_version:
         flags["kubernetes-version"] = site.cluster.kubernetes_version
-    # Otherwise CEL is imported with the first expression, when another version of minik8s may have been installed.
-    imports = ["minik8s.control.apiserver.cel", CRYPTOGRAPHY]
+    # Otherwise these are imported when they are needed, and another version of minik8s may have been installed.
+    imports = ["minik8s.control.apiserver.cel", "minik8s.kit.crypto.csr_signing", CRYPTOGRAPHY]
+    imports += ["minik8s.api.encoding.yaml_writer"]
+    if site.cluster.kubernetes_version:
+        imports += ["minik8s.control.apiserver.removed_versions"]
+    if any(flag.startswith("apiserver.") for flag in site.cluster.extra_config):
+        imports += [f"minik8s.control.apiserver.{package}" for package in ("authn", "audit", "encryption")]
     server = build_task(name, "apiserver", flags, stage=STAGE_APISERVER, imports=imports)
     return msgspec.structs.replace(server, uses_fork_server=True)
 

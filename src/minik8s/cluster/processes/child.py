@@ -16,6 +16,7 @@ from minik8s.cluster.processes import store_data_loss_guard
 from minik8s.cluster.processes.namespaces import enter_network_namespace
 from minik8s.cluster.processes.supervisor_state import SupervisedTask
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import rootless_namespaces
 
 log = get_logger("minik8s.supervisor")
@@ -23,6 +24,10 @@ log = get_logger("minik8s.supervisor")
 PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 _PR_SET_NAME = 15
 _LATER = "encodings.idna"  # Python imports it for the first connection of a process
+_RUN_COMMAND = (
+    "import importlib, sys; "
+    "importlib.import_module(sys.argv[2]).command.main(args=sys.argv[3:], prog_name='minik8s ' + sys.argv[1])"
+)
 _preloaded: set[str] = set()
 
 
@@ -87,6 +92,8 @@ def run_component_in_child(
         gc.enable()
         if task.is_first_member:
             _exit_if_store_data_lost(log_file.parents[1], task.name)
+        if task.uses_new_interpreter:
+            os.execv(PYTHON[0], [*PYTHON, "-c", _RUN_COMMAND, task.name, task.module, *task.args])  # noqa: S606
         command = importlib.import_module(task.module).command
         command.main(args=task.args, prog_name=f"minik8s {task.name}")
         code = 0

@@ -3,7 +3,8 @@
     supervisor ── task ─▶ fork server ─ fork ─▶ helper ─ fork ─▶ component
         ▲                      └──────── pid ──────┘ exits, so that the component becomes a child of the supervisor
 
-The fork server starts with the modules that the supervisor has already imported, and shares their memory.
+The fork server starts with the modules that the supervisor has already imported, and shares their memory. It stays, so
+that a component restarts with the version of minik8s that it had, also after another one was installed.
 """
 
 import gc
@@ -71,8 +72,10 @@ class ForkServer:
     def stop(self) -> None:
         """End the fork server. The processes that it started continue."""
         self._requests.close()
-        os.kill(self.pid, signal.SIGKILL)
-        os.waitpid(self.pid, 0)
+        with suppress(ChildProcessError):  # It has ended before, and its pid may belong to another process.
+            if os.waitpid(self.pid, os.WNOHANG)[0] == 0:
+                os.kill(self.pid, signal.SIGKILL)
+                os.waitpid(self.pid, 0)
 
 
 def _serve_fork_requests(requests: socket.socket, supervisor: int) -> NoReturn:

@@ -7,12 +7,30 @@ create an empty store. So a file outside of the member's directory records that 
 from contextlib import suppress
 from pathlib import Path
 
+_FORKED = "forked"
+
 
 def mark_member_has_data(directory: Path, member: str) -> None:
     """Record that a member of the cluster in `directory` has data, if it does."""
     if any((directory / member).glob("wal/*.wal")):
         with suppress(OSError):  # The next start records it.
-            _marker_file(directory, member).touch()
+            _marker_file(directory, member).write_text("")
+
+
+def mark_member_as_forked(directory: Path, member: str) -> None:
+    """Record that a member has data, which is only in memory until it is stopped. Raises OSError."""
+    _marker_file(directory, member).write_text(_FORKED)
+
+
+def unsaved_fork_error(directory: Path, member: str) -> str:
+    """Return the error and its remedy if a fork has ended without saving its data; otherwise ""."""
+    marker = _marker_file(directory, member)
+    if _has_data(directory / member) or not marker.exists() or marker.read_text() != _FORKED:
+        return ""
+    return (
+        f"cluster {directory.name} has lost its data: it is a fork, which only saves its data when it is stopped, "
+        f"and it was killed or lost power. Run minik8s down --name {directory.name} --delete, and fork it again"
+    )
 
 
 def forget_member_data(directory: Path, member: str) -> None:

@@ -4,8 +4,10 @@ It reads its plan from standard input, writes its state to the cluster's directo
 SIGUSR1 it reads a new plan from a file there (supervisor_state.py). It consists of blocking code and never starts a
 thread, an event loop or gRPC. So it can fork at any time, and a restart is as fast as the first start. It imports the
 modules of one component and forks it before the next one, so the store elects a leader while other modules are
-imported. API servers are started by the fork server (fork_server.py). If that has ended, the supervisor imports their
-modules when it first restarts one.
+imported. API servers are started by the fork server (fork_server.py).
+
+Another version of minik8s may be installed at any time, so nothing is imported after the start. A task whose modules
+are not loaded, because the fork server has ended or because it is periodic, runs in a new interpreter.
 """
 
 import contextlib
@@ -241,7 +243,8 @@ class Supervisor:
 
     def _preload_task_modules(self, task: SupervisedTask) -> None:
         """Import the modules of a task before its fork, so that processes share memory."""
-        preload_modules([task.module, *task.imports])
+        if not task.uses_new_interpreter:
+            preload_modules([task.module, *task.imports])
 
     def _start_all(self) -> None:
         """Start all tasks, and import modules while the fork server imports others."""
@@ -251,9 +254,6 @@ class Supervisor:
                 self._start_component(slot)
         for slot in requested.values():
             self._record_process_start(slot, self._wait_for_forked_pid(slot.task))
-        if self.fork_server and not self.plan.follow_parent:
-            self.fork_server.stop()  # Only programs with several clusters need its memory again.
-            self.fork_server = None
 
     def _start_component(self, slot: ComponentProcess) -> None:
         if self._succession:
@@ -279,8 +279,7 @@ class Supervisor:
         if pid := self.fork_server.wait_for_next_pid():
             return pid
         log.warning("the fork server has ended; starting a component without it", component=task.name)
-        self._preload_task_modules(task)
-        return self._fork_component(task, self._confinement)
+        return self._fork_component(msgspec.structs.replace(task, uses_new_interpreter=True), self._confinement)
 
     def _record_process_start(self, slot: ComponentProcess, pid: int) -> None:
         slot.due_s, slot.started_s = None, self.clock.monotonic_s()
@@ -426,13 +425,13 @@ def main() -> int:
             _enter_cluster_directory(Path(plan.directory))
             if fork_server is None and can_use_fork_server(plan):
                 fork_server = ForkServer()
-            supervisor = Supervisor(plan, parent, fork_server)
-            supervisor.run()
-            fork_server = supervisor.fork_server
+            Supervisor(plan, parent, fork_server).run()
         except (StartError, OSError) as error:
             log.error("cannot supervise", directory=plan.directory, error=str(error))
             return 1
         signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
+    if fork_server:
+        fork_server.stop()
     return 0
 
 

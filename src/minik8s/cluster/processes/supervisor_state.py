@@ -34,6 +34,7 @@ class SupervisedTask(msgspec.Struct, frozen=True, kw_only=True):
     parts: list[str] = []  # the components in this process, if there are several
     every_s: float = 0.0  # of a periodic task; 0: that of the plan
     uses_fork_server: bool = False  # its modules are imported at the same time as those of other tasks
+    uses_new_interpreter: bool = False  # it imports the installed version of minik8s, and shares no memory
     is_first_member: bool = (
         False  # of the store, which would start a new one without its data (store_data_loss_guard.py)
     )
@@ -91,6 +92,11 @@ class SupervisorState(msgspec.Struct, frozen=True, kw_only=True):
     follows_plans: bool = False  # False for the first release, which `send_new_plan` would end
     successor: Process | None = None  # in an upgrade: the new supervisor (supervisor_handover.py)
     taken: list[str] = []  # the tasks that it has taken over
+
+    @property
+    def is_fork(self) -> bool:
+        """Whether the cluster was forked from a snapshot: one process runs all components, without a supervisor."""
+        return any(task.process == self.supervisor for task in self.tasks)
 
 
 def read_state(directory: Path) -> SupervisorState | None:

@@ -22,6 +22,7 @@ from minik8s.cluster.plan.copies import OMITTED_COMMANDS
 from minik8s.cluster.processes.child import PR_SET_PDEATHSIG, prctl
 from minik8s.cluster.processes.component_locks import clock_offset_directory
 from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.store_data_loss_guard import mark_member_as_forked
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, create_state_directories
 from minik8s.cluster.snapshots.fork_requests import SOCKET, ForkRequest, ForkResponse, read_request
 from minik8s.cluster.snapshots.plan import PARTS
@@ -106,6 +107,7 @@ def _report_failure_and_exit(connection: socket.socket, why: str) -> NoReturn:
 def _copy_cluster_files(old: Path, new: Path) -> None:
     new.mkdir(mode=0o700, parents=True)
     create_state_directories(new)
+    mark_member_as_forked(new, "store-0")
     for name in (NODES, "pki"):
         copy_tree(old / name, new / name)
     clock_offset.write_offset(clock_offset_directory(new), SystemClock.moved_s)

@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.clients import store_members
+from minik8s.cluster.directory.certificate_renewal import renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import NODES_PER_PROCESS, Cluster, ClusterError, new_store_token, save_cluster
 from minik8s.cluster.processes import supervisor_pool
@@ -16,7 +17,7 @@ from minik8s.cluster.snapshots.fork_requests import SOCKET
 from minik8s.cluster.snapshots.plan import build_snapshot_plan
 from minik8s.cluster.startup.wait_until_ready import wait_for
 from minik8s.kit.time import clock_offset
-from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.time.clock import MachineClock, SystemClock
 from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri.api_pb2 import PodSandboxConfig
 
@@ -76,6 +77,7 @@ def start_snapshot_process(
 ) -> "subprocess.Popen[bytes]":
     """Start the snapshot in `directory`, and return its supervisor once it can be forked. Raises StartupError."""
     certificates = ClusterCertificates(cluster, directory / "pki")
+    renew_due_certificates(certificates.directory, MachineClock().now_s())
     certificates.issue_all()
     (directory / SOCKET).unlink(missing_ok=True)
     supervisor = supervisor_pool.acquire_supervisor(directory)

@@ -23,13 +23,14 @@ from minik8s.cluster.addons.default_objects import (
     is_metrics_api_provided,
 )
 from minik8s.cluster.clients.api import ApiClient, read_node_readiness
-from minik8s.cluster.clients.health import check_readyz
+from minik8s.cluster.clients.health import check_health_port, check_readyz
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.component_process import STEADY_S
 from minik8s.cluster.processes.failure_diagnosis import append_remedy, full_disk_message, last_error, last_log_lines
 from minik8s.cluster.processes.host_components import pod_name
 from minik8s.cluster.processes.process_identity import uptime_s
 from minik8s.cluster.processes.supervisor_state import TaskState, log_path, read_state
+from minik8s.cluster.startup.former_nodes import report_former_nodes_lost
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.kit.time.clock import Clock, SystemClock
 from minik8s.node.disks import loop_devices
@@ -48,6 +49,10 @@ _KUBELETS_TIMEOUT_S, _KUBELETS_PAUSE_S = 10.0, 1.0  # A check of a thousand kube
 
 class StartupError(Exception):
     """The cluster did not start. The message contains the component and the last lines of its log."""
+
+
+class StartupTimeoutError(StartupError):
+    """The cluster did not get ready in time, although no component has failed."""
 
 
 @dataclass(slots=True)
@@ -94,10 +99,11 @@ class StartupWaiter:
         else:
             expected = f"nodes Ready ({self.cluster.nodes} expected)"
             self._wait_until(lambda: self._watch_until_nodes_ready(ready), deadline_s, expected)
-        has_known_ports = not {"nodes.health-port", "kubelet.health-port"} & self.cluster.extra_config.keys()
-        if self.cluster.engine == "fake" and self.cluster.nodes > _STARTED_AT_ONCE_MAX and has_known_ports:
-            # They start in turn. After `down`, the API shows nodes as Ready whose kubelets have not started yet.
-            for agent in self.cluster.node_agents:
+            # After `down`, the API shows nodes as Ready whose kubelets have not started yet, or never will.
+            report = functools.partial(report_former_nodes_lost, self.api, self.cluster, ready)
+            self._wait_until(report, deadline_s, "the API to accept that former nodes are lost")
+            ready &= set(self.cluster.node_names)
+            for agent in self._kubelet_components():
                 has_started = functools.partial(self._have_kubelets_started, agent)
                 self._wait_until(has_started, deadline_s, f"the kubelets of the component {agent}")
         self.progress.report_phase_done(
@@ -126,8 +132,23 @@ class StartupWaiter:
             self.progress.print_line(f"volumes are directories without a size limit, as disks are not available: {why}")
         return why
 
+    def _kubelet_components(self) -> list[str]:
+        """Return the components that run kubelets, unless the user has moved their health ports."""
+        cluster = self.cluster
+        if not cluster.nodes or {"nodes.health-port", "kubelet.health-port"} & cluster.extra_config.keys():
+            return []
+        if (state := read_state(self.directory)) and state.is_fork:
+            return []  # Its kubelets have no health ports, and were ready when it was forked.
+        return [agent for agent in cluster.node_agents if not agent.startswith("runtime-")]
+
     def _have_kubelets_started(self, agent: str) -> bool:
-        """Whether all simulated nodes of a component are ready."""
+        """Whether all kubelets of a component are ready."""
+        if self.cluster.engine != "fake" or self.cluster.nodes <= _STARTED_AT_ONCE_MAX:
+            state = read_state(self.directory)
+            process = next((task.process for task in state.tasks if task.name == agent), None) if state else None
+            if process is None:
+                return False
+            return check_health_port(self.cluster, self.cluster.ports[f"{agent}/health"], process.pid) == "ok"
         if check_readyz(self.cluster.ports[f"{agent}/health"], timeout_s=_KUBELETS_TIMEOUT_S) == "ok":
             return True
         sleep(_KUBELETS_PAUSE_S)
@@ -191,7 +212,7 @@ class StartupWaiter:
         The next call continues there, as a list of a thousand nodes takes long.
         """
         expected = set(self.cluster.node_names)
-        if expected <= ready:
+        if ready and expected <= ready:
             return True
         try:
             if not self._nodes_revision:
@@ -279,9 +300,8 @@ def wait_for(
                     directory, append_remedy(f"{task.name} exits repeatedly ({task.last_exit}):\n{last}")
                 )
         if clock.monotonic_s() > deadline_s:
-            raise _build_startup_error(
-                directory, f"waited {round(wait_s, 1):g} s for {what}; logs: {directory / 'logs'}"
-            )
+            message = f"waited {round(wait_s, 1):g} s for {what}; logs: {directory / 'logs'}"
+            raise _build_startup_error(directory, message, StartupTimeoutError)
         sleep(pause_s)
         pause_s = min(2 * pause_s, _LOOK_EVERY_S)
 
@@ -299,9 +319,9 @@ def _is_crash_looping(task: TaskState) -> bool:
     return task.failures >= _FAILURES_MAX and (task.process is None or uptime_s(task.process) < STEADY_S)
 
 
-def _build_startup_error(directory: Path, message: str) -> StartupError:
+def _build_startup_error(directory: Path, message: str, kind: type[StartupError] = StartupError) -> StartupError:
     """Return the error. It names a full disk, which the logs cannot do."""
-    return StartupError("\n".join(filter(None, (message, full_disk_message(directory)))))
+    return kind("\n".join(filter(None, (message, full_disk_message(directory)))))
 
 
 def format_log_tail(path: Path, lines: int = _LOG_LINES) -> str:

@@ -22,6 +22,7 @@ import msgspec
 from google.protobuf.message import Message
 
 from minik8s.control.apiserver.storage.leader_changes import HEALTH_READ, StalledCallDetector
+from minik8s.control.apiserver.storage.members_file import MembersFile
 from minik8s.kit.crypto import tls
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
@@ -159,6 +160,7 @@ class EtcdConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     attempt_timeout_s: float = 3.0  # of one attempt of a read at one endpoint
     follows_members: bool = False  # whether to replace `endpoints` by the client URLs of all members
     follow_every_s: float = _FOLLOW_EVERY_S
+    members_file: MembersFile | None = None  # gets the members that are followed
 
 
 class EtcdStore:
@@ -235,6 +237,8 @@ class EtcdStore:
                 response = rpc.MemberListResponse.FromString(data)
                 await self._record_raft_term(response.header.raft_term)
                 self._update_endpoints(member_endpoints(response.members, self._config.endpoints))
+                if self._config.members_file:
+                    await self._config.members_file.save(response.members)
             if self._current and await is_healthy(self._channels[0]):
                 self._current = 0  # Prefer the first endpoint: others may be on machines that disappear without notice.
 

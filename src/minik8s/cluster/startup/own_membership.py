@@ -1,0 +1,66 @@
+"""Asks the other machines of a control plane whether they have a majority, and whether this one is still a member."""
+
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from minik8s.cluster.clients.store_members import StoreCallError, call_any_member
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.wire.etcd import rpc_pb2
+
+_ANSWER_S = 3.0
+
+
+def removal_error(cluster: Cluster, directory: Path) -> str:
+    """Return the error and its remedy if a majority says that this machine has no member; otherwise ""."""
+    if any((directory / f"{name}.repair").exists() for name in cluster.store_names):
+        return ""  # A repair removes the member for a while, and can only be repeated in a running cluster.
+    members = _agreed_members(cluster, directory, [member.client for member in cluster.others.values()])
+    if members is None:
+        return ""
+    own = {cluster.linked_url(f"{name}/peer") for name in cluster.store_names}
+    return "" if any(own.intersection(member.peerURLs) for member in members) else describe_removal(cluster)
+
+
+def describe_removal(cluster: Cluster) -> str:
+    """Return the error for a machine that has no member of the store."""
+    was_interrupted = cluster.changing or not cluster.store_names
+    why = "its join or leave was interrupted" if was_interrupted else "it was removed"
+    return (
+        f"this machine is not part of the control plane of cluster {cluster.name}, as {why}. To use it again, run "
+        f"minik8s leave --name {cluster.name}, then join"
+    )
+
+
+def missing_majority_error(cluster: Cluster, directory: Path) -> str:
+    """Return which machines the store waits for, if it has no majority; otherwise ""."""
+    others = [member.client for member in cluster.others.values()]
+    if not others or _agreed_members(cluster, directory, [*cluster.store_urls, *others]) is not None:
+        return ""
+    hosts = sorted({urlsplit(url).hostname or "" for url in others})
+    return (
+        f"the store has no majority of its {len(cluster.store_names) + len(others)} members: run minik8s up on the "
+        f"other machines ({', '.join(hosts)})"
+    )
+
+
+def _agreed_members(cluster: Cluster, directory: Path, urls: Sequence[str]) -> list[rpc_pb2.Member] | None:
+    """Return the members that a majority agrees on; None if no URL leads to one. All are asked at the same time."""
+    if not urls:
+        return None
+    identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
+    request = rpc_pb2.MemberListRequest(linearizable=True)
+
+    def ask(url: str) -> list[rpc_pb2.Member] | None:
+        try:
+            response = call_any_member(
+                [url], identity, "Cluster/MemberList", request, rpc_pb2.MemberListResponse, timeout_s=_ANSWER_S
+            )
+        except StoreCallError:
+            return None
+        return list(response.members)
+
+    with ThreadPoolExecutor(len(urls)) as threads:
+        return next((members for members in threads.map(ask, urls) if members), None)
