@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from minik8s.cluster.backups.contents import read_backup_contents
 from minik8s.cluster.clients.membership import StoreMembership
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -198,11 +199,16 @@ def test_three_machine_control_plane_survives_losing_the_first_machine_under_loa
 
 def test_machines_know_each_other_return_in_any_order_and_stay_out_once_removed(machines: list[Machine]) -> None:
     first, second, third = machines
-    first.minik8s("up", "--engine", "oci", "--advertise-address", FIRST, *SMALL)
+    first.minik8s("up", "--engine", "oci", "--advertise-address", FIRST, *SMALL, "--nodes", "1")
     join, *invitation = invite(first)
     second.minik8s(join, *invitation, "--node-name", "b")
     third.minik8s(join, *invitation, "--node-name", "c")
     wait_until(lambda: len(with_known_members(load_cluster(first.directory), first.directory).others) == 2)
+
+    file = second.data_directory / "backup"
+    second.minik8s("backup", str(file))
+    with file.open("rb") as source:
+        assert read_backup_contents(source).cluster.nodes == 1
 
     # A power cut, in which the first machine's member loses its data.
     for machine in machines:

@@ -46,3 +46,20 @@ def test_data_of_a_damaged_member_is_kept(tmp_path: Path) -> None:
 def test_missing_member_data_cannot_start_a_new_cluster(tmp_path: Path) -> None:
     with pytest.raises(ClusterError, match="cluster a is not on this machine"):
         force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_stopped_members)
+
+
+@pytest.mark.usefixtures("planned_as_root")
+def test_new_store_gets_a_new_address_only_if_the_machine_has_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(force_new_cluster, "is_local_address", "192.0.2.9".__eq__)
+    directory, from_members = tmp_path / "a", restore_member_data.create_from_stopped_members
+    made = resolve_settings(directory, wanted(stores=1, engine="oci", advertise_address="192.0.2.1"))
+    restore_member_data.write_member_data(StoreStateMachine(), directory / "store-0")
+    for address in ("", "192.0.2.8"):
+        with pytest.raises(ClusterError, match=r"does not have the address .*, and nothing was changed"):
+            force_new_cluster.rebuild_store_locally(directory, from_members, address)
+    assert load_cluster(directory) == made
+    force_new_cluster.rebuild_store_locally(directory, from_members, "192.0.2.9")
+    moved = load_cluster(directory)
+    assert (moved.advertise_address, moved.store_ip) == ("192.0.2.9", "192.0.2.9")

@@ -24,7 +24,7 @@ def test_changed_machine_address_is_reported_with_a_remedy(tmp_path: Path) -> No
         start_cluster(tmp_path / "a", known, StartupProgress(), 1.0, follow_parent=True)
     assert not (tmp_path / "a").exists()
     resolve_settings(tmp_path / "a", known)
-    with pytest.raises(StartupError, match=r"does not have the address 192\.0\.2\.1, .* or run minik8s remove-machine"):
+    with pytest.raises(StartupError, match=r"does not have the address 192\.0\.2\.1, .* --advertise-address NEW"):
         start_cluster(tmp_path / "a", known, StartupProgress(), 1.0, follow_parent=True)
     assert list_entries(tmp_path / "a") == [CLAIM, "cluster.json"]
 

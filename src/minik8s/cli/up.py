@@ -178,8 +178,9 @@ _SUMMARIES = {
     "--advertise-address",
     metavar="IP",
     help="IPv4 address of this machine at which other machines reach the API, so that they can join. Needs root and "
-    "--engine oci. Refused with --no-cloud and with --ip-families ipv4,ipv6. You cannot change this later.  [default: "
-    "other machines cannot join; an existing cluster keeps its address]",
+    "--engine oci. Refused with --no-cloud and with --ip-families ipv4,ipv6. You cannot add it later, and "
+    "changing it needs --force-new-cluster.  [default: other machines cannot join; an existing cluster keeps its "
+    "address]",
 )
 @click.option(
     "--control-plane-endpoint",
@@ -348,6 +349,10 @@ def command(
             wait_s = _COPY_STARTUP_S
         if wait_s is None:
             wait_s = _startup_timeout_s(nodes if nodes is not None or existing is None else existing.nodes)
+        new_address = ""
+        if force_new_cluster and advertise_address and existing and existing.advertise_address:
+            new_address = advertise_address  # The new store gets it, and so it is no change for the start.
+            settings = msgspec.structs.replace(settings, advertise_address=None)
         start = start_cluster
         if dump or source_context:
             from minik8s.cli import up_copy
@@ -371,7 +376,7 @@ def command(
                 launch.install_gateway_api(wait_s)
             _install_operator(installation, directory, progress)
             return
-        lost = _restart_store(directory, progress) if force_new_cluster else None
+        lost = _restart_store(directory, new_address, progress) if force_new_cluster else None
         try:
             launch, supervisor = start(directory, settings, progress, wait_s, follow_parent=foreground)
             record_latest_start(directory)
@@ -410,11 +415,11 @@ def _startup_timeout_s(nodes: int | None) -> float:
     return 60.0 + 0.3 * max(0, (nodes or 0) - 100)
 
 
-def _restart_store(directory: Path, progress: StartupProgress) -> "ForceNewClusterResult":
+def _restart_store(directory: Path, address: str, progress: StartupProgress) -> "ForceNewClusterResult":
     from minik8s.cluster import force_new_cluster
     from minik8s.store.backups import restore_member_data
 
-    lost = force_new_cluster.rebuild_store_locally(directory, restore_member_data.create_from_stopped_members)
+    lost = force_new_cluster.rebuild_store_locally(directory, restore_member_data.create_from_stopped_members, address)
     progress.print_line(f"the store starts with the data of {lost.best}; data that only other members had is lost")
     progress.print_line(f"the old data is kept in {directory}/store-*{force_new_cluster.REPLACED}, until you delete it")
     return lost

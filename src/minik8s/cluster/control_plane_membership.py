@@ -254,7 +254,9 @@ def _has_api_servers(api: ApiClient, cluster: Cluster, ip: str) -> bool:
         slices = api.get(SLICES)["items"]
     except (OSError, http.client.HTTPException) as error:
         raise ClusterError(f"{ip} has no member of the store, and the API does not respond: {error}") from error
-    addresses = [address for obj in slices for address in obj["endpoints"][0]["addresses"]]
+    addresses = []
+    for obj in slices:
+        addresses += obj["endpoints"][0]["addresses"]
     # The first machine's API servers have an address that is not its own.
     return ip != cluster.edge_ip and any(_is_on_machine(cluster, ip, address) for address in addresses)
 

@@ -17,8 +17,11 @@ from minik8s.cluster import control_plane_membership
 from minik8s.cluster.backups import keys_dropped_on_restore
 from minik8s.cluster.backups.keys_dropped_on_restore import Selector
 from minik8s.cluster.clients.api import ApiClient
+from minik8s.cluster.directory import node_record
+from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, new_store_token, save_cluster
+from minik8s.cluster.directory.requested_settings import check_advertise_address
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.teardown import stop_cluster
 from minik8s.kit.linux.file_trees import delete_tree
@@ -40,19 +43,22 @@ class ForceNewClusterResult(msgspec.Struct, frozen=True):
     machines: dict[str, str]  # machines that were removed from the control plane, with their addresses
 
 
-def rebuild_store_locally(directory: Path, from_members: FromMembers) -> ForceNewClusterResult:
-    """Create a new store from the data on this machine, with the same number of members here. Raises ClusterError,
-    StartError, OSError."""
+def rebuild_store_locally(directory: Path, from_members: FromMembers, address: str = "") -> ForceNewClusterResult:
+    """Create a new store from the data on this machine, with the same number of members here.
+
+    `address` replaces the advertised one. Raises ClusterError, StartError, OSError.
+    """
     old = load_cluster(directory)
     if old is None or old.store:
         what = "uses an external store, which has its own tools" if old else "is not on this machine"
         raise ClusterError(f"--force-new-cluster: cluster {directory.name} {what}")
     if is_running(directory):
         raise ClusterError(f"cluster {old.name} is running: minik8s down --name {old.name} first")
+    moved = _with_address(old, address or old.advertise_address)
     stop_cluster(directory)
     numbers = [int(name.rpartition("-")[2]) for name in {*old.initial_store_members, *old.store_names}]
     new = msgspec.structs.replace(
-        old,
+        moved,
         stores=len(old.store_names),
         first=max(numbers) + 1,
         members=[],
@@ -73,6 +79,8 @@ def rebuild_store_locally(directory: Path, from_members: FromMembers) -> ForceNe
         for name, ip in members.items()
         if name not in old.store_names
     }
+    if address and (node := node_record.load(directory)):
+        node_record.save(msgspec.structs.replace(node, ip=address), directory)
     save_cluster(msgspec.structs.replace(new, gateway="" if old.gateway in lost.values() else old.gateway), directory)
     for name in old.store_names:
         with suppress(OSError):  # It is missing, or a mount point.
@@ -80,8 +88,22 @@ def rebuild_store_locally(directory: Path, from_members: FromMembers) -> ForceNe
     return ForceNewClusterResult(old, best, lost)
 
 
+def _with_address(cluster: Cluster, address: str) -> Cluster:
+    """Return the record with this advertised address. Raises ClusterError if the cluster cannot start with it."""
+    store_ip = address if cluster.store_ip == cluster.advertise_address else cluster.store_ip
+    moved = msgspec.structs.replace(cluster, advertise_address=address, store_ip=store_ip)
+    check_advertise_address(moved, moved.nodes)
+    if address and not is_local_address(address):
+        raise ClusterError(
+            f"this machine does not have the address {address}, and nothing was changed: give one of its own with "
+            "--advertise-address"
+        )
+    return moved
+
+
 def delete_lost_machines(loss: ForceNewClusterResult, cluster: Cluster, directory: Path) -> None:
     """Delete the lost machines from the API of the running cluster. Raises ClusterError, OSError."""
     api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
     for name, ip in loss.machines.items():
-        control_plane_membership.delete_machine_objects(api, loss.before, ip, name)
+        if ip != cluster.advertise_address:  # Otherwise this machine has taken the address of the lost one.
+            control_plane_membership.delete_machine_objects(api, loss.before, ip, name)

@@ -104,6 +104,20 @@ def _prepare_first_start(cluster: Cluster, directory: Path, fill_store: Callable
         raise
 
 
+def _lost_address_error(cluster: Cluster) -> str:
+    move = f"minik8s up --name {cluster.name} --force-new-cluster --advertise-address NEW"
+    remedy = f"{move}, which keeps the data"
+    if cluster.others:
+        remedy = (
+            f"minik8s remove-machine {cluster.machine or cluster.advertise_address} on another machine of the control "
+            f"plane, minik8s down --name {cluster.name} --delete here, and join again. If the others are lost: {move}"
+        )
+    return (
+        f"this machine does not have the address {cluster.advertise_address}, at which other machines reach it. "
+        f"Restore it, or run {remedy}"
+    )
+
+
 class ClusterLauncher:
     """Starts a cluster that has a record, or checks one that is running."""
 
@@ -168,12 +182,7 @@ class ClusterLauncher:
     ) -> "subprocess.Popen[bytes]":
         cluster, directory = self.cluster, self._directory
         if cluster.advertise_address and not is_local_address(cluster.advertise_address):
-            raise StartupError(
-                f"this machine does not have the address {cluster.advertise_address}, at which other machines reach "
-                f"it. Restore it, or run minik8s remove-machine {cluster.machine or cluster.advertise_address} "
-                f"on another machine of the control plane, minik8s down --name {cluster.name} --delete here, and join "
-                f"again"
-            )
+            raise StartupError(_lost_address_error(cluster))
         if cluster.has_networks and (error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts())):
             raise StartupError(f"--engine oci cannot run here: {error}")
         if error := store_data_loss_guard.unsaved_fork_error(directory, "store-0"):
@@ -204,13 +213,13 @@ class ClusterLauncher:
             self._wait_until_ready(certificates, lambda: supervisor.poll() is None, wait_s)
             self._check_membership()  # The other machines may have started meanwhile.
             self._write_kubeconfig_and_report(certificates)
-        except StartupTimeoutError as error:
+        except StartupTimeoutError as timeout:
             missing = self._missing_majority_error()
             if missing and waits_for_others and not follow_parent:
                 self._add_context(certificates)
-                raise StartupError(f"{error}\n{missing}. {_KEEPS_RUNNING}") from error
+                raise StartupError(f"{timeout}\n{missing}. {_KEEPS_RUNNING}") from timeout
             self._stop(supervisor)
-            raise StartupError("\n".join(filter(None, (str(error), missing)))) from error
+            raise StartupError("\n".join(filter(None, (str(timeout), missing)))) from timeout
         except BaseException:
             self._stop(supervisor)
             raise

@@ -8,7 +8,6 @@ is interrupted, the next one reads this entry, asks the store for the result, an
 (`_finish_interrupted_change`).
 """
 
-import shutil
 import signal
 import time
 from collections.abc import Iterator
@@ -38,6 +37,7 @@ from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.startup.own_membership import describe_removal
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
+from minik8s.kit.linux.file_trees import delete_tree_or_raise
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2
 
@@ -266,8 +266,7 @@ class StoreReplicas:
         """Stop a member that was removed from the store, and delete its data."""
         self._save_cluster_record(members=[member for member in self.cluster.store_names if member != name])
         supervisor_plan.apply_plan(self.cluster, self._directory)
-        if (self._directory / name).exists():
-            shutil.rmtree(self._directory / name)
+        delete_tree_or_raise(self._directory / name)
         self._progress.report_phase_done(name, "removed")
 
     def _find_member(self, name: str) -> rpc_pb2.Member | None:

@@ -183,8 +183,8 @@ def test_orphaned_child_of_a_killed_component_is_stopped_with_the_cluster(cluste
 def test_stop_ends_orphaned_containers_of_this_cluster_only(cluster: Cluster) -> None:
     cluster.start(toys("steady"))
     cluster.until_running(1)
-    inside = {"MINIK8S_CONTAINER": f"{cluster.directory}/runtime/containers/c"}
-    outside = {"MINIK8S_CONTAINER": f"{cluster.directory}-other/runtime/containers/c"}
+    inside = {"MINIK8S_CONTAINER": f"{cluster.directory}/runtime-node/containers/c"}
+    outside = {"MINIK8S_CONTAINER": f"{cluster.directory}-other/runtime-node/containers/c"}
     with (
         subprocess.Popen(["sleep", "600"], env=inside) as ours,
         subprocess.Popen(["sleep", "600"], env=outside) as other,

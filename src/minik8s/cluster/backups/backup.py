@@ -21,9 +21,11 @@ from minik8s.cluster.backups import contents, volumes
 from minik8s.cluster.backups.archive import ArchiveError, ArchiveWriter
 from minik8s.cluster.backups.bound_claims import BoundClaim, join_claim_names, read_bound_claims
 from minik8s.cluster.backups.contents import BackupMetadata
+from minik8s.cluster.backups.first_machine_nodes import with_first_machine_nodes
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
 from minik8s.cluster.directory.cluster import RECORD, Cluster, ClusterError
+from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.kit.linux import durable_files
 from minik8s.kit.time.clock import SystemClock, rfc3339
 
@@ -59,6 +61,7 @@ def save_backup(
     """Save a cluster. Raises ClusterError, ArchiveError, StoreCallError, VolumesError, and then creates no file."""
     if cluster.store:
         raise ClusterError(f"cluster {cluster.name} uses an external store: back it up with the tools of that store")
+    cluster = with_known_members(cluster, directory)
     part = file.with_name(f"{file.name}.part")
     claims = read_bound_claims(cluster, directory, _store_urls(cluster)) if has_volumes else set()
     try:
@@ -156,7 +159,7 @@ def _write_entries(writer: ArchiveWriter, cluster: Cluster, directory: Path) -> 
     now = datetime.fromtimestamp(SystemClock().now_s(), UTC)
     about = BackupMetadata(made=rfc3339(now.timestamp()), release=metadata.version("minik8s"))
     writer.add_entry(contents.ABOUT, [msgspec.json.encode(about)])
-    writer.add_entry(RECORD, [msgspec.json.encode(cluster)])
+    writer.add_entry(RECORD, [msgspec.json.encode(with_first_machine_nodes(cluster, directory))])
     pki = directory / "pki"
     for name in AUTHORITIES:
         writer.add_entry(f"{contents.KEYS}{name}", [(pki / name).read_bytes()])

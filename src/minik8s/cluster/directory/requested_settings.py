@@ -358,7 +358,9 @@ def _check_immutable_settings(previous: Cluster | None, settings: RequestedSetti
         raise ClusterError(f"cluster {settings.name} was created with cloud controllers: {again}")
     if settings.advertise_address not in (None, previous.advertise_address):
         has = f"the address {previous.advertise_address}" if previous.advertise_address else "no address for others"
-        raise ClusterError(f"cluster {settings.name} has {has}, not {settings.advertise_address}: {again}")
+        move = "to change it, add --force-new-cluster. That keeps the data, but other machines have to join again"
+        remedy = move if previous.advertise_address else again
+        raise ClusterError(f"cluster {settings.name} has {has}, not {settings.advertise_address}: {remedy}")
     if (previous.store is None) != (settings.store is None) and settings.store is not None:
         raise ClusterError(f"cluster {settings.name} has its own store, not --store-endpoints: {again}")
 

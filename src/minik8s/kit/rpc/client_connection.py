@@ -180,7 +180,6 @@ class ClientConnection(BufferedConnection):
         """Accepts no more calls, and closes the connection after the running ones."""
         if self.is_open:
             self.is_open = False
-            self._why = "the connection was replaced"
             self._wake_waiting_callers()
             self._close_if_no_active_calls()
 
