@@ -51,3 +51,8 @@ def test_invalid_delete_options_have_upstream_messages(given, message):
     with pytest.raises(StatusError) as caught:
         parse({"kind": "DeleteOptions", **given})
     assert caught.value.message == f'DeleteOptions.meta.k8s.io "" is invalid: {message}'
+
+
+@pytest.mark.parametrize(("text", "orphans"), [("True", True), ("", True), ("False", False), ("0", False)])
+def test_dependents_are_orphaned_unless_the_query_says_false_or_zero(text, orphans):
+    assert parse(orphanDependents=text).orphanDependents is orphans

@@ -1,11 +1,14 @@
 """Options of writes that make no sense are refused in upstream's words."""
 
+import contextlib
+import json
+
 import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import APPLY_PATCH, MERGE_PATCH, Request
 from minik8s.control.apiserver.request.options import validate_write_options
-from tests.control.apiserver.harness import local_api, scenario
+from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.apiserver.writes.client import Client, refused
 
 
@@ -50,3 +53,19 @@ async def test_get_with_the_removed_parameter_export_is_refused():
 def test_force_does_not_hide_that_the_type_of_a_patch_is_unsupported():
     query = {"fieldManager": "me", "force": "true"}
     validate_write_options(Request("patch", "", "v1", "pods", query=query, content_type="application/apply-patch+cbor"))
+
+
+@pytest.mark.parametrize(("force", "is_forced"), [("True", True), ("False", False)])
+@scenario
+async def test_force_is_read_as_every_other_boolean(force, is_forced):
+    async with local_api() as api:
+
+        async def apply(manager):
+            document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"key": manager}}
+            fields = {"query": {"fieldManager": manager, "force": force}, "body": json.dumps(document).encode()}
+            request = Request("patch", "", "v1", "configmaps", "default", "a", content_type=APPLY_PATCH, **fields)
+            await api.as_user(ADMIN).call(request)
+
+        await apply("first")
+        with contextlib.nullcontext() if is_forced else pytest.raises(StatusError, match="conflict"):
+            await apply("second")

@@ -7,6 +7,7 @@ import math
 from collections.abc import Mapping
 
 from minik8s.api.request import Request
+from minik8s.control.apiserver.request.options import is_true
 
 SEATS_MAX = 100
 _SEAT_BYTES = 100_000
@@ -19,7 +20,7 @@ def needs_seat_estimate(request: Request) -> bool:
         return False
     if request.verb != "watch":
         return request.verb == "list"
-    return request.query.get("sendInitialEvents") == "true" or request.query.get("resourceVersion", "") in ("", "0")
+    return is_true(request.query, "sendInitialEvents") or request.query.get("resourceVersion", "") in ("", "0")
 
 
 def estimate_seats(request: Request, *, objects: int, object_bytes: float, most: int) -> int:

@@ -13,6 +13,7 @@ from minik8s.control.apiserver.handler import UserRequestHandler
 from minik8s.control.apiserver.reads.reader import INITIAL_EVENTS_END
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher, bookmark_event
+from minik8s.control.apiserver.request.options import is_true
 
 _NOT_FOR_LISTS = ("allowWatchBookmarks", "sendInitialEvents", "timeoutSeconds", "watch")
 _INITIAL = ("sendInitialEvents", "resourceVersionMatch")
@@ -48,7 +49,7 @@ async def open_stale_watch(handler: UserRequestHandler, request: Request, fault:
     )
     kind = listed.kind.removesuffix("List")
     initial = [WatchEvent("ADDED", bytes(item), fault.revision) for item in listed.items]
-    if request.query.get("allowWatchBookmarks") == "true":
+    if is_true(request.query, "allowWatchBookmarks"):
         initial.append(bookmark_event(kind, listed.apiVersion, fault.revision, INITIAL_EVENTS_END))
     later = {name: value for name, value in request.query.items() if name not in _INITIAL}
     later["resourceVersion"] = str(fault.revision)

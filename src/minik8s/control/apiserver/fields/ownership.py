@@ -17,7 +17,7 @@ from minik8s.control.apiserver.fields import managed_fields, topology_builtin, t
 from minik8s.control.apiserver.fields.field_set import FieldSet
 from minik8s.control.apiserver.fields.managed_fields import Entry, FieldManager, FieldTrackingRules
 from minik8s.control.apiserver.fields.topology import ObjectTopology
-from minik8s.control.apiserver.request.options import MANAGER_LENGTH_MAX
+from minik8s.control.apiserver.request.options import MANAGER_LENGTH_MAX, is_true
 from minik8s.control.apiserver.resource import FieldPath, Resource
 
 
@@ -68,7 +68,7 @@ def run_server_side_apply(
         config,
         _field_manager(requested, request, managed_fields.APPLY),
         _build_field_tracking_rules(stored, requested, request.subresource, versions, is_new=False),
-        force=request.query.get("force") in ("true", "1", ""),
+        force=is_true(request.query, "force"),
         now=now,
         told_version="autoscaling/v1" if request.subresource == "scale" else "",
     )

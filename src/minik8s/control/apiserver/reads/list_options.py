@@ -12,6 +12,7 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause, StatusError
+from minik8s.control.apiserver.request.options import parse_boolean_parameter
 
 NEWEST = -1
 """The revision in a token that replaces an expired one: the list continues at the newest revision."""
@@ -130,11 +131,6 @@ def decode_continue_token(text: str) -> ContinueToken:
     if any(step in ("", ".", "..") for step in document.start.split("/")):
         raise _bad_token_error(document.start)
     return ContinueToken(document.rv, document.start)
-
-
-def parse_boolean_parameter(text: str) -> bool:
-    """Parses a boolean parameter. As upstream, every value except `false` and `0` is true."""
-    return text.lower() != "false" and text != "0"
 
 
 _MATCH = "resourceVersionMatch"

@@ -11,6 +11,7 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.request import Request
 from minik8s.control.apiserver.bodies import decoding
+from minik8s.control.apiserver.request.options import parse_boolean_parameter
 
 ORPHAN = "orphan"
 FOREGROUND = "foregroundDeletion"
@@ -78,7 +79,7 @@ def _options_of_query(request: Request) -> DeleteOptions:
     return DeleteOptions(
         gracePeriodSeconds=int(grace) if grace is not None else None,
         propagationPolicy=query.get("propagationPolicy"),
-        orphanDependents=None if orphan is None else orphan in ("1", "true"),
+        orphanDependents=None if orphan is None else parse_boolean_parameter(orphan),
     )
 
 

@@ -5,7 +5,7 @@ options (`delete_options`).
 """
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause
@@ -16,6 +16,16 @@ _VALIDATIONS = ("", "Ignore", "Strict", "Warn")
 # Other types get the status 415 later, on which client-go falls back from CBOR to YAML.
 _PLAIN_PATCHES = (JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH)
 _KINDS = {"create": "CreateOptions", "update": "UpdateOptions", "patch": "PatchOptions"}
+
+
+def parse_boolean_parameter(text: str) -> bool:
+    """Parses a boolean parameter. As upstream, every value except `false` and `0` is true."""
+    return text.lower() != "false" and text != "0"
+
+
+def is_true(query: Mapping[str, str], name: str) -> bool:
+    """Whether a query has this boolean parameter, and it is true."""
+    return name in query and parse_boolean_parameter(query[name])
 
 
 def is_apply(request: Request) -> bool:
@@ -67,5 +77,5 @@ def _unsupported_value_errors(
 
 def refuse_export(request: Request) -> None:
     """Raises StatusError BadRequest if a get has the parameter `export`, whose clients expect a cleaned object."""
-    if request.query.get("export", "false").lower() not in ("0", "false"):
+    if is_true(request.query, "export"):
         raise errors.bad_request("the export parameter, deprecated since v1.14, is no longer supported")

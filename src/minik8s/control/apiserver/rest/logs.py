@@ -14,7 +14,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.handler import UserRequestHandler
-from minik8s.control.apiserver.reads.list_options import parse_boolean_parameter
+from minik8s.control.apiserver.request.options import parse_boolean_parameter
 from minik8s.control.apiserver.streams.kubelet_lookup import (
     CONNECT_TIMEOUT_S,
     KubeletTls,

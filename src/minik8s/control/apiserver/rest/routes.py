@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, Request
-from minik8s.control.apiserver.reads.list_options import parse_boolean_parameter
 from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
+from minik8s.control.apiserver.request.options import parse_boolean_parameter
 from minik8s.control.apiserver.request.users import ANONYMOUS
 from minik8s.control.apiserver.resources import is_builtin_group
 

@@ -10,7 +10,7 @@ from multidict import MultiMapping
 
 from minik8s.api import errors
 from minik8s.api.documents import Document
-from minik8s.control.apiserver.reads.list_options import parse_boolean_parameter
+from minik8s.control.apiserver.request.options import parse_boolean_parameter
 
 PORTS_MAX = 40  # Each port needs two channels, whose numbers must fit in one character.
 _KINDS = {"attach": "PodAttachOptions", "exec": "PodExecOptions", "portforward": "PodPortForwardOptions"}
