@@ -3,4 +3,5 @@
 machine      socket_broker ──────── sockets ───────────────────┐   connect_into_namespace: connections from outside
 ────────────────────────────────────────────────────────────── │ ─────────────────────────────────────────────────
 namespaces   supervisor ─fork─▶ components   proxy and egress      run_as_namespace_root: commands as root
+                                                                   files_of_other_users: deletes what only they may
 """

@@ -24,6 +24,7 @@ class FakeRegistry:
         self.misbehave: Misbehave | None = None  # its answer for a blob; None: the right one
         self.token = ""  # that is asked for
         self.challenge = 'Bearer realm="{}",service="here",scope="repository:a:pull"'  # with the URL of tokens
+        self.token_answer: dict[str, str | None] = {}  # for everybody, in place of the usual one
         self.first: list[web.Response] = []  # answers before all others
         self.tokens_at = ""  # another URL, to which who wants one is redirected
         self.sent_digest: str | None = None  # for tags, in place of the right one
@@ -55,6 +56,8 @@ class FakeRegistry:
 
     async def _give_token(self, request: web.Request) -> web.StreamResponse:
         self.requests["token"] += 1
+        if self.token_answer:
+            return web.json_response(self.token_answer)
         if self.tokens_at:
             return web.Response(status=307, headers={"Location": self.tokens_at})
         asked = dict(request.query) if request.method == "GET" else dict(await request.post())

@@ -252,3 +252,14 @@ def test_pax_global_headers_are_ignored(tmp_path):
     root = unpack_layer(buffer.getvalue(), tmp_path / "l")
     assert [(root / name).stat().st_mtime for name in ("a", "b")] == [5, 5]
     assert os.listxattr(root / "a") == []
+
+
+@pytest.mark.parametrize("padding", [0, 1, 506])
+def test_layer_may_end_in_the_padding_of_its_last_file(tmp_path, padding):
+    layer = unpack_layer(tar(entry("a", b"whole"))[: 512 + 5 + padding], tmp_path / "layer")
+    assert (layer / "a").read_bytes() == b"whole"
+
+
+def test_layer_may_not_end_within_its_last_file(tmp_path):
+    with pytest.raises(CriCallError, match="damaged"):
+        unpack_layer(tar(entry("a", b"whole"))[: 512 + 4], tmp_path / "layer")

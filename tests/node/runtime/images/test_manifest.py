@@ -126,3 +126,14 @@ def test_arbitrary_manifest_or_config_is_parsed_or_rejected_without_a_crash(data
 def test_chain_id_covers_a_layer_and_all_below_it():
     assert chain_ids([A, B]) == [A, digest_of(f"{A} {B}".encode())]
     assert chain_ids([B, A])[1] != chain_ids([A, B])[1]
+
+
+def test_null_and_names_in_another_case_are_read_as_go_reads_them():
+    platform = {"os": "linux", "architecture": "amd64", "variant": None}
+    entries = [{"digest": A, "size": 1, "mediaType": None, "platform": platform, "annotations": {"a": None}}]
+    found = read_manifest(json.dumps({"manifests": entries}).encode())
+    assert isinstance(found, Index)
+    assert select_for_platform(found, "x86_64").digest == A
+    run = {"Labels": {"a": None, "B": "c"}, "cmd": ["sh"], "Volumes": {"/v": None}}
+    config, layers = read_config(json.dumps({"variant": None, "config": run, "rootfs": {"diff_ids": None}}).encode())
+    assert (config.labels, config.cmd, config.volumes, layers) == ({"a": "", "B": "c"}, ("sh",), ("/v",), [])

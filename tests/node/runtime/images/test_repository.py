@@ -1,6 +1,7 @@
 """Registries in all their ways to answer, and what a pull says of those that do not."""
 
 import asyncio
+import gzip
 from pathlib import Path
 
 import pytest
@@ -8,6 +9,7 @@ from aiohttp import web
 
 from minik8s.kit.crypto.tls import CertificateAuthority, server_context
 from minik8s.node.runtime.errors import CriCallError
+from minik8s.node.runtime.images import repository
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.limits import ImageLimits
 from minik8s.node.runtime.images.logins import RegistryCredentials
@@ -159,6 +161,101 @@ def test_password_is_not_sent_on_a_redirect_to_another_server(tmp_path):
             blobs.put("1", manifest, found)
             await ImageStore(tmp_path).pull(f"{registry.host}/a:1", RegistryCredentials("name", "password"))
             assert reported == [None, None]
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(
+    "credentials", [RegistryCredentials("name", "password"), RegistryCredentials(identity_token="identity")]
+)
+@pytest.mark.parametrize("challenge", ['Bearer realm="{}",service="here"', "Basic"])
+def test_target_of_a_redirect_that_asks_for_a_login_gets_none(tmp_path, credentials, challenge):
+    async def scenario() -> None:
+        async with fake_registry() as registry, fake_registry() as other:
+
+            async def redirect(request: web.Request, data: bytes) -> web.StreamResponse:
+                return web.Response(status=307, headers={"Location": f"http://{other.host}{request.path}"})
+
+            registry.misbehave, registry.token = redirect, "secret"
+            other.token, other.challenge = "other", challenge
+            registry.put("1", *image([LAYER]))
+            with pytest.raises(CriCallError, match=r"failed to fetch anonymous token|no basic auth credentials"):
+                await ImageStore(tmp_path).pull(f"{registry.host}/a:1", credentials)
+
+    run(scenario)
+
+
+def test_target_of_a_redirect_gets_its_own_anonymous_token(tmp_path):
+    async def scenario() -> None:
+        async with fake_registry() as registry, fake_registry() as other:
+
+            async def redirect(request: web.Request, data: bytes) -> web.StreamResponse:
+                return web.Response(status=307, headers={"Location": f"http://{other.host}{request.path}"})
+
+            registry.misbehave, registry.token = redirect, "secret"
+            other.token, other.token_answer = "other", {"token": "other"}
+            for server in (registry, other):
+                server.put("1", *image([LAYER]))
+            assert await ImageStore(tmp_path).pull(f"{registry.host}/a:1", RegistryCredentials("name", "password"))
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(
+    "answer", [{"token": "t", "access_token": None}, {"Token": "t"}, {"token": None, "access_token": "t"}]
+)
+def test_token_is_read_as_go_reads_it(tmp_path, answer):
+    async def scenario() -> None:
+        async with fake_registry() as registry:
+            registry.token, registry.token_answer = "t", answer
+            assert await pull(tmp_path, registry)
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("how", ["by a proxy", "by a proxy, and cut", "as it is stored"])
+def test_blob_with_content_encoding_gzip_is_accepted(tmp_path, how):
+    packed = gzip.compress(LAYER) if how == "as it is stored" else LAYER
+    manifest, blobs = image([LAYER], packed=[packed])
+
+    async def scenario() -> None:
+        async with fake_registry() as registry:
+
+            async def encode(request: web.Request, data: bytes) -> web.StreamResponse | None:
+                if how == "as it is stored" and data != packed:
+                    return None
+                body = data if how == "as it is stored" else gzip.compress(data)
+                is_cut = "cut" in how and registry.requests[digest(data)] == 1
+                assert "Range" not in request.headers
+                return web.Response(
+                    body=body[: len(body) // 2] if is_cut else body, headers={"Content-Encoding": "gzip"}
+                )
+
+            registry.misbehave = encode
+            registry.put("1", manifest, blobs)
+            pulled = await ImageStore(tmp_path).pull(f"{registry.host}/a:1")
+            assert (pulled.layers[0] / "a").read_bytes() == b"base" * 50_000
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("is_advancing", [True, False])
+def test_download_that_is_cut_again_and_again_continues_while_it_advances(tmp_path, monkeypatch, is_advancing):
+    monkeypatch.setattr(repository, "WAITS_S", (0, 0, 0, 0))
+
+    async def send_a_part(request: web.Request, data: bytes) -> web.StreamResponse:
+        start = (request.http_range.start or 0) if is_advancing else 0
+        return web.Response(status=206 if start else 200, body=data[start : start + 20_000])
+
+    async def scenario() -> None:
+        async with fake_registry() as registry:
+            registry.misbehave = send_a_part
+            if is_advancing:
+                assert await pull(tmp_path, registry)
+            else:
+                with pytest.raises(CriCallError, match="unexpected EOF after 20000"):
+                    await pull(tmp_path, registry)
+            assert registry.requests[digest(LAYER)] == (11 if is_advancing else 5)
 
     run(scenario)
 

@@ -1,6 +1,7 @@
 """A store that pulls from a registry on loopback, loads archives, shares, holds and deletes."""
 
 import asyncio
+import contextlib
 import gzip
 import json
 import os
@@ -326,6 +327,26 @@ def test_full_disk_is_reported_and_the_space_is_freed(tmp_path):
         store = ImageStore(tmp_path / "disk/store")
         with pytest.raises(OSError, match="No space left on device"):
             asyncio.run(store.load(archive))
+        assert left_over(store) == []
+    finally:
+        subprocess.run(["umount", tmp_path / "disk"], check=True)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")
+def test_image_is_removed_from_a_disk_that_has_no_room_for_a_directory(tmp_path):
+    (tmp_path / "disk").mkdir()
+    archive = oci_archive(tmp_path / "a.tar", *image([BASE, TOP]))
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1m,nr_inodes=60", "tmpfs", tmp_path / "disk"], check=True)
+    try:
+        store = ImageStore(tmp_path / "disk/store")
+        (loaded,) = asyncio.run(store.load(archive))
+        store.hold_image(loaded.id, "container")
+        asyncio.run(store.remove(loaded.id))
+        (store.root / "holds/container").unlink()
+        with contextlib.suppress(OSError):
+            for number in range(60):
+                (tmp_path / "disk" / str(number)).touch()
+        asyncio.run(store.collect_garbage())
         assert left_over(store) == []
     finally:
         subprocess.run(["umount", tmp_path / "disk"], check=True)

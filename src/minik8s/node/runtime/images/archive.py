@@ -16,6 +16,7 @@ from typing import BinaryIO, Protocol, cast
 import msgspec
 
 from minik8s.node.runtime.errors import CriCallError, invalid_argument, operation_failed
+from minik8s.node.runtime.images import go_json
 from minik8s.node.runtime.images.compression import OF_ARCHIVES, DecompressedStream, decompressing_reader
 from minik8s.node.runtime.images.layer_stream import CHUNK_BYTES, CheckedTarEntry
 from minik8s.node.runtime.images.manifest import (
@@ -166,8 +167,8 @@ class ImageArchive:
 
     def _docker_images(self) -> Iterator[tuple[str, list[str]]]:
         try:
-            images = msgspec.json.decode(self._read_file("manifest.json"), type=list[_DockerImage])
-        except msgspec.DecodeError as error:
+            images = go_json.decode(self._read_file("manifest.json"), list[_DockerImage])
+        except ValueError as error:
             raise operation_failed(f"the archive's manifest.json is not valid: {error}") from error
         for image in images:
             config = self._read_file(image.config)

@@ -8,6 +8,7 @@ As with containerd, layers are uncompressed, gzip (including eStargz) or zstd. A
 
 import bz2
 import gzip
+import io
 import lzma
 import sys
 import zlib
@@ -68,6 +69,9 @@ OF_ARCHIVES: Mapping[Magic, Unpack] = {**OF_LAYERS, b"BZh": _bzip2_reader, b"\xf
 
 def decompressing_reader(data: BinaryIO, formats: Mapping[Magic, Unpack]) -> DecompressedStream:
     """Returns a decompressing reader for `data`, which must be at its start; `data` itself if the format is unknown."""
-    start = data.read(6)
-    data.seek(0)
+    if isinstance(data, io.BufferedReader) and not data.seekable():
+        start = data.peek(6)
+    else:
+        start = data.read(6)
+        data.seek(0)
     return next((unpack(data) for magic, unpack in formats.items() if start.startswith(magic)), data)

@@ -1,6 +1,6 @@
 """Stores the content of images by digest: unpacked layers, manifests and configurations. Image stores can share it.
 
-    ROOT/layers/HEX/        an unpacked layer, by its chain ID: the digest of it and all layers below it
+    ROOT/layers/HEX/        an unpacked layer, by a digest of it and all layers below it (layer_fetcher.py)
     ROOT/documents/HEX      a manifest, index or configuration
     ROOT/stores/HASH        links to the image stores that use this content
     ROOT/work/              unfinished or deleted content; can be removed after a crash
@@ -83,10 +83,7 @@ class ContentStore:
             yield
 
     def make_scratch_directory(self) -> Path:
-        """Returns a new directory for unfinished work.
-
-        Call it within `prevent_garbage_collection` or `try_garbage_collection_lock`.
-        """
+        """Returns a new directory for unfinished work. Call it within `prevent_garbage_collection`."""
         return Path(tempfile.mkdtemp(dir=self.root / "work"))
 
     @contextlib.contextmanager
@@ -119,14 +116,16 @@ class ContentStore:
     def move_garbage_to_scratch(self, needed: Collection[str]) -> list[Path]:
         """Moves all content except `needed` (file names) away, within `try_garbage_collection_lock`.
 
-        The caller deletes the returned paths.
+        The caller deletes the returned paths. This creates no file or directory, so that it works on a full disk.
         """
-        for kind in ("layers", "documents"):
-            for path in (self.root / kind).glob("*"):
-                if path.name not in needed:
-                    path.rename(self.make_scratch_directory() / path.name)
         for path in (self.root / "making").glob("*"):
             path.unlink()
+        for path in (self.root / "documents").glob("*"):
+            if path.name not in needed:
+                path.unlink()
+        for path in (self.root / "layers").glob("*"):
+            if path.name not in needed:
+                path.rename(self.root / "work" / f"layer-{path.lstat().st_ino}")
         return list((self.root / "work").iterdir())
 
 
@@ -136,7 +135,7 @@ def current_user_subdirectory(pool: Path) -> Path:
 
 
 def subdirectory_name(user: int, uid_map: str) -> str:
-    """Returns the subdirectory by the owners of files: as in the image, IDs of a user namespace, or a single owner."""
+    """Returns the subdirectory by who unpacks layers: root, root of a user namespace, or a user with one ID."""
     spans = [tuple(map(int, line.split())) for line in uid_map.splitlines()]
     if user != 0 or sum(count for *_, count in spans) == 1:
         return "one-owner"

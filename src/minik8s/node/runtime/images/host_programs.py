@@ -98,7 +98,7 @@ def choose_program(
     if is_of_system and not word.is_argument:
         return ProgramChoice.MACHINE
     if image is not None:
-        return ProgramChoice.MACHINE if is_of_system and not image.entrypoint else ProgramChoice.IMAGE
+        return ProgramChoice.MACHINE if is_of_system and not any(image.entrypoint) else ProgramChoice.IMAGE
     name = _short_name(image_name)
     if name == NO_IMAGE or (is_of_system and name in _WITHOUT_ENTRY_POINT):
         return ProgramChoice.MACHINE

@@ -8,17 +8,19 @@ it waits for a lower one, but not the reverse.
 import asyncio
 import tempfile
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
+import msgspec
+
 from minik8s.kit.time.shielded_wait import await_shielded
+from minik8s.node.runtime.images import layer_unpacking, namespace_unpacking
 from minik8s.node.runtime.images.content_store import ContentStore
-from minik8s.node.runtime.images.layer_unpacking import unpack
 from minik8s.node.runtime.images.limits import ImageLimits
-from minik8s.node.runtime.images.manifest import Descriptor, chain_ids
+from minik8s.node.runtime.images.manifest import Descriptor, chain_ids, digest_of
 from minik8s.node.runtime.images.progress import PullProgress
 
 UNPACKERS_MAX = 2  # threads, each of which can use a whole core
@@ -51,8 +53,16 @@ class LayerFetcher:
         scratch: Path,
         progress: PullProgress,
     ) -> list[str]:
-        """Adds all layers of an image. Returns their chain IDs, lowest first. Raises CriCallError and OSError."""
+        """Adds all layers of an image. Returns their names, lowest first. Raises CriCallError and OSError.
+
+        A name is the layer's chain ID. If its owners are subordinate IDs, the chain begins with their mapping, so that
+        the layer is not mistaken for one that was unpacked without them.
+        """
         chain = chain_ids(diff_ids)
+        unpack: Callable[..., None] = layer_unpacking.unpack
+        if mappings := await asyncio.to_thread(namespace_unpacking.usable_id_mappings):
+            chain = chain_ids([digest_of(msgspec.json.encode(mappings)), *diff_ids])[1:]
+            unpack = namespace_unpacking.unpack
         missing = [
             blob for blob, layer in zip(blobs, chain, strict=True) if not self._content.layer_path(layer).exists()
         ]
@@ -63,7 +73,7 @@ class LayerFetcher:
         try:
             async with asyncio.TaskGroup() as group:
                 for height, (blob, diff_id) in enumerate(zip(blobs, diff_ids, strict=True), 1):
-                    work = self._fetch_layer(source, blob, chain[:height], diff_id, below, scratch, progress)
+                    work = self._fetch_layer(source, blob, chain[:height], diff_id, below, scratch, progress, unpack)
                     below = group.create_task(work)
         except BaseExceptionGroup as errors:
             raise errors.exceptions[0] from None
@@ -78,6 +88,7 @@ class LayerFetcher:
         below: asyncio.Task[None] | None,
         scratch: Path,
         progress: PullProgress,
+        unpack: Callable[..., None],
     ) -> None:
         path = self._content.layer_path(chain[-1])
         if path.exists():
@@ -92,15 +103,14 @@ class LayerFetcher:
                 if below:
                     await below
                 tree = Path(tempfile.mkdtemp(dir=scratch))
-                await self._unpack_layer(
-                    packed, tree, [self._content.layer_path(each) for each in reversed(chain[:-1])], diff_id
-                )
+                lower_layers = [self._content.layer_path(name) for name in reversed(chain[:-1])]
+                await self._unpack_in_thread(partial(unpack, packed, tree, lower_layers, diff_id))
             tree.rename(path)
 
-    async def _unpack_layer(self, packed: BinaryIO, tree: Path, below: Sequence[Path], diff_id: str) -> None:
+    async def _unpack_in_thread(self, unpack: Callable[..., None]) -> None:
         """Unpacks a layer in a thread. If the call is cancelled, it returns after the thread has stopped writing."""
         cancelled = threading.Event()
-        call = partial(unpack, packed, tree, below, diff_id, cancelled, limits=self._limits)
+        call = partial(unpack, cancelled, limits=self._limits)
         work = asyncio.get_running_loop().run_in_executor(self._unpackers, call)
         try:
             await await_shielded(work)

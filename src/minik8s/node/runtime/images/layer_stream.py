@@ -71,7 +71,7 @@ class LayerStream:
             raise
         with opened as tar:
             count = size_bytes = 0
-            while entry := tar.next():
+            while entry := self._next_entry(tar):
                 tar.members.clear()  # type: ignore[attr-defined]  # otherwise tarfile keeps all entries in memory
                 count += 1
                 size_bytes += entry.size  # a sparse file can be larger than the tar file
@@ -83,6 +83,15 @@ class LayerStream:
                     yield entry, tar
         while self.read(CHUNK_BYTES):
             pass  # the digest includes data after the end marker
+
+    def _next_entry(self, tar: tarfile.TarFile) -> tarfile.TarInfo | None:
+        try:
+            return tar.next()
+        except tarfile.ReadError:
+            # As in Go, the data may end in the padding of the last file. Some builders have written such layers.
+            if 0 < tar.offset - (self._limits.layer_bytes - self._left_bytes) < tarfile.BLOCKSIZE:
+                return None
+            raise
 
     def read(self, size: int) -> bytes:
         """Returns decompressed data. tarfile calls it."""

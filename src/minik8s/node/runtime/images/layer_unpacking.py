@@ -17,6 +17,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import BinaryIO
 
+from minik8s.kit.linux.file_trees import delete_tree_or_raise
 from minik8s.node.runtime.errors import operation_failed
 from minik8s.node.runtime.images.layer_stream import CHUNK_BYTES, LayerStream
 from minik8s.node.runtime.images.limits import LIMITS, ImageLimits
@@ -37,7 +38,7 @@ Owners = Callable[[int, int], tuple[int, int] | None]
 def owner_from_image(uid: int, gid: int) -> tuple[int, int] | None:
     """Returns the owner that the image specifies.
 
-    Without root, all files belong to the current user, who is root in the user namespace of containers.
+    Without root, all files belong to the current user. namespace_unpacking.py avoids that if there are other users.
     """
     return (uid, gid) if os.geteuid() == 0 else None
 
@@ -156,7 +157,7 @@ class _LayerWriter:
             return False
         if stat.S_ISDIR(old.st_mode):
             if not entry.isdir():
-                shutil.rmtree(path)
+                delete_tree_or_raise(path)
             return False
         path.unlink()
         return _is_whiteout(old)

@@ -17,6 +17,7 @@ import msgspec
 from minik8s.api.syntax.docker_auth import decode_auth_field
 from minik8s.api.syntax.image_names import DEFAULT_DOMAIN
 from minik8s.kit.process.log import get_logger
+from minik8s.node.runtime.images import go_json
 
 log = get_logger(__name__)
 
@@ -100,10 +101,10 @@ def registry_host_of(address: str) -> str:
 
 def _read_config(file: Path) -> _DockerConfig:
     try:
-        return msgspec.json.decode(file.read_bytes(), type=_DockerConfig)
+        return go_json.decode(file.read_bytes(), _DockerConfig)
     except FileNotFoundError:
         return _DockerConfig()
-    except (OSError, msgspec.DecodeError) as error:
+    except (OSError, ValueError) as error:
         log.warning("registry logins cannot be read", file=str(file), error=str(error))
         return _DockerConfig()
 
@@ -148,10 +149,10 @@ def _run_credential_helper(helper: str, address: str) -> RegistryCredentials:
             message = (done.stdout or done.stderr).decode(errors="replace").strip()[:200]
             is_unknown = "credentials not found" in message  # the message of all helpers
             return ANONYMOUS if is_unknown else RegistryCredentials(error=f"{program}: {message or done.returncode}")
-        answer = msgspec.json.decode(done.stdout, type=_CredentialHelperOutput)
+        answer = go_json.decode(done.stdout, _CredentialHelperOutput)
     except FileNotFoundError:
         return RegistryCredentials(error=f"{program}: executable file not found in $PATH")
-    except (OSError, subprocess.TimeoutExpired, msgspec.DecodeError) as error:
+    except (OSError, subprocess.TimeoutExpired, ValueError) as error:
         return RegistryCredentials(error=f"{program}: {error}")
     if answer.username == "<token>":
         return RegistryCredentials(identity_token=answer.secret)

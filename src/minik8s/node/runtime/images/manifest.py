@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from minik8s.node.runtime.errors import CriCallError, operation_failed
+from minik8s.node.runtime.images import go_json
 from minik8s.node.runtime.images.image import ImageConfig
 
 DOCUMENT_BYTES_MAX = 4 * 1024 * 1024  # the limit for manifests and configurations, as in registries
@@ -126,8 +127,8 @@ def digest_of(data: bytes) -> str:
 
 def read_manifest(data: bytes) -> Manifest | Index:
     """Parses a manifest or an index. The fields tell them apart, as Docker's archives contain no media type."""
-    kind = _decode_document(data, dict[str, msgspec.Raw], "manifest")
-    if "manifests" in kind:
+    kind = _decode_document(data, dict[str, Any], "manifest")
+    if "manifests" in kind and not (kind["manifests"] is None and "config" in kind):
         index = _decode_document(data, Index, "image index")
         _check_descriptors(index.manifests)
         return index
@@ -209,8 +210,8 @@ def _check_descriptors(descriptors: list[Descriptor]) -> None:
 
 def _decode_document(data: bytes, kind: type[T], what: str) -> T:
     try:
-        return msgspec.json.decode(data, type=kind)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        return go_json.decode(data, kind)
+    except ValueError as error:
         raise operation_failed(f"the image's {what} is not valid: {error}") from error
 
 

@@ -11,7 +11,6 @@ Several processes can use it.
 
 import contextlib
 import hashlib
-import shutil
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import TypeVar
@@ -19,8 +18,12 @@ from typing import TypeVar
 import msgspec
 
 from minik8s.kit.process import format_versions
+from minik8s.kit.process.log import get_logger
+from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
 from minik8s.node.runtime.images.content_store import ContentStore, digest_hex, relative_link_target, write_atomically
 from minik8s.node.runtime.images.image import Image, ImageConfig
+
+log = get_logger(__name__)
 
 FORMAT = 1
 _DIRECTORIES = ("images", "names", "holds")
@@ -32,7 +35,7 @@ class _ImageRecord(msgspec.Struct):
     """An image as it is stored on disk."""
 
     size_bytes: int
-    layers: list[str]  # chain IDs, lowest first
+    layers: list[str]  # their names (layer_fetcher.py), lowest first
     config: ImageConfig
     documents: list[str] = []  # digests of its manifest, indexes and configuration
 
@@ -124,7 +127,8 @@ class ImageRecords:
                 return
             surplus = self.content.move_garbage_to_scratch(needed)
         for path in surplus:
-            shutil.rmtree(path, ignore_errors=True)
+            if leftovers := delete_tree_of_any_owner(path):
+                log.warning("unused image content cannot be deleted", error=str(leftovers[0]))
 
     def needed_content(self) -> set[str]:
         """Returns the file names of the content that this store's images and containers need."""

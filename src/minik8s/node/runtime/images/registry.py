@@ -11,26 +11,27 @@ from typing import BinaryIO
 
 import aiohttp
 import msgspec
+from yarl import URL
 
 from minik8s.api.syntax.image_names import ImageReference
 from minik8s.kit.net import retry_after
 from minik8s.kit.net.connection_errors import go_error_message
-from minik8s.kit.net.http_client import BodyTooLarge, open_session, read_body_prefix, read_whole_body
+from minik8s.kit.net.http_client import open_session, read_body_prefix
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.node.runtime.errors import operation_failed
-from minik8s.node.runtime.images import auth_challenges
+from minik8s.node.runtime.images import auth_challenges, content_encoding, go_json
 from minik8s.node.runtime.images.auth_challenges import AuthChallenge
-from minik8s.node.runtime.images.logins import RegistryCredentials
+from minik8s.node.runtime.images.logins import ANONYMOUS, RegistryCredentials
 from minik8s.node.runtime.images.manifest import DIGEST, DOCUMENT_BYTES_MAX, INDEXES, MANIFESTS, Descriptor
 from minik8s.node.runtime.images.registry_hosts import RegistryHost, is_loopback
-from minik8s.node.runtime.images.registry_requests import RegistryHttpSession
+from minik8s.node.runtime.images.registry_requests import RegistryHttpSession, origin_of
 
 CONNECT_TIMEOUT_S = 30.0
 SILENCE_TIMEOUT_S = 60.0  # without any data; a slow registry is accepted
 PATIENCE_S = 30.0  # the longest accepted `Retry-After`; beyond it the pull fails, and the kubelet retries
-_CHUNK_BYTES = 256 * 1024
 _ANSWER_BYTES_MAX = 64 * 1024  # the limit for error responses, as in containerd
 _TOKEN_BYTES_MAX = 256 * 1024
+_CHALLENGES_MAX = 2  # of the registry, and of the target of its redirect
 _DENIED = "pull access denied, repository does not exist or may require authorization"
 
 UNANSWERED, MISSING, REFUSED = 1, 2, 3  # severity of errors: the highest is reported, as in containerd
@@ -98,7 +99,8 @@ class RegistryClient:
         self._requests = requests
         self._reference = reference
         self._login = login
-        self._authorization = ""
+        self._authorizations: dict[URL, str] = {}  # for this server, and for those to which it redirects
+        self._is_compressing = False  # A range would then refer to the compressed data.
 
     async def resolve_tag(self, tag: str) -> str:
         """Returns the digest of a tag; "" if the server only returns it with the manifest itself."""
@@ -114,19 +116,25 @@ class RegistryClient:
     async def fetch_manifest(self, reference: str) -> bytes:
         """Returns the manifest for a tag or digest."""
         async with self._request("GET", f"manifests/{reference}", _ACCEPTED) as response:
-            try:
-                return await read_whole_body(response, DOCUMENT_BYTES_MAX)
-            except BodyTooLarge as error:
-                raise operation_failed(f"the image's manifest is larger than {DOCUMENT_BYTES_MAX} bytes") from error
+            manifest = await content_encoding.read_document(response, DOCUMENT_BYTES_MAX)
+        if manifest is None:
+            raise operation_failed(f"the image's manifest is larger than {DOCUMENT_BYTES_MAX} bytes")
+        return manifest
 
     async def download_blob(self, blob: Descriptor, file: BinaryIO, update: Callable[[bytes], None]) -> None:
         """Downloads the missing part of a blob to `file`, and passes each chunk to `update`."""
         had = file.tell()
         if 0 < had == blob.size:
             return  # the previous attempt failed after the last byte
-        async with self._request("GET", f"blobs/{blob.digest}", {"Range": f"bytes={had}-"} if had else {}) as response:
+        headers = {"Range": f"bytes={had}-"} if had and not self._is_compressing else {}
+        async with self._request("GET", f"blobs/{blob.digest}", headers) as response:
             skip = 0 if response.status == HTTPStatus.PARTIAL_CONTENT else had
-            async for received in response.content.iter_chunked(_CHUNK_BYTES):
+            chunks: AsyncIterator[bytes] = response.content.iter_chunked(content_encoding.CHUNK_BYTES)
+            # Object stores may send this header with a compressed layer as it is stored. Then the length is the blob's.
+            if content_encoding.is_gzip(response) and response.content_length != blob.size - had + skip:
+                self._is_compressing = True
+                chunks = content_encoding.decompressed_chunks(response)
+            async for received in chunks:
                 chunk, skip = received[skip:], max(0, skip - len(received))
                 if file.tell() + len(chunk) > blob.size:
                     raise operation_failed(f"the registry sent more than the {blob.size} bytes of {blob.digest}")
@@ -145,18 +153,21 @@ class RegistryClient:
         query = {} if self.host.is_own else {"ns": self._reference.domain}
         headers = {**self.host.headers, **headers}
         with _convert_http_errors(f'{method.title()} "{url}"'):
-            for is_known in (False, True):
-                sent = {**headers, "Authorization": self._authorization} if self._authorization else headers
-                async with self._requests.get(url, method=method, headers=sent, query=query) as response:
-                    if response.status == HTTPStatus.UNAUTHORIZED:
-                        requested_schemes = auth_challenges.parse(response.headers.getall("WWW-Authenticate", []))
-                        if is_known:
-                            raise _denied_error(requested_schemes)
-                        self._authorization = await self._authorization_header(requested_schemes)
-                        continue
-                    await self._check_response(response, url)
-                    yield response
-                    return
+            answered: list[URL] = []  # the servers whose challenges have been answered
+            while True:
+                async with self._requests.get(
+                    url, method=method, headers=headers, query=query, authorizations=self._authorizations
+                ) as response:
+                    if response.status != HTTPStatus.UNAUTHORIZED:
+                        await self._check_response(response, url)
+                        yield response
+                        return
+                    server = origin_of(response.url)
+                    requested_schemes = auth_challenges.parse(response.headers.getall("WWW-Authenticate", []))
+                if server in answered or len(answered) == _CHALLENGES_MAX:
+                    raise _denied_error(requested_schemes)
+                answered.append(server)
+                self._authorizations[server] = await self._authorization_header(server, requested_schemes)
 
     async def _check_response(self, response: aiohttp.ClientResponse, url: str) -> None:
         status = response.status
@@ -170,9 +181,9 @@ class RegistryClient:
         kind = TooManyRequests if status == HTTPStatus.TOO_MANY_REQUESTS else RegistryError
         raise kind(await _error_message(response, url), weight=REFUSED, wait_s=_retry_delay_s(response))
 
-    async def _authorization_header(self, offered: Sequence[AuthChallenge]) -> str:
-        """Returns the Authorization header that the registry requires."""
-        credentials = await self._login()
+    async def _authorization_header(self, server: URL, offered: Sequence[AuthChallenge]) -> str:
+        """Returns the Authorization header that a server requires. The target of a redirect is asked anonymously."""
+        credentials = await self._login() if server == origin_of(self.host.url) else ANONYMOUS
         if credentials.registry_token:
             return f"Bearer {credentials.registry_token}"
         for challenge in offered:
@@ -197,8 +208,8 @@ class RegistryClient:
             grant = {"grant_type": "refresh_token", "refresh_token": credentials.identity_token, "client_id": "minik8s"}
             request = self._requests.post(realm, query | grant)
         else:
-            headers = {"Authorization": _basic_auth_header(credentials)} if credentials.username else {}
-            request = self._requests.get(realm, headers=headers, query=query)
+            password = {origin_of(realm): _basic_auth_header(credentials)} if credentials.username else {}
+            request = self._requests.get(realm, headers={}, query=query, authorizations=password)
         async with request as response:
             if response.status != HTTPStatus.OK:
                 kind = "oauth" if credentials.identity_token or credentials.username else "anonymous"
@@ -206,10 +217,13 @@ class RegistryClient:
                 if credentials.error:
                     message = f"{message}: {credentials.error}"
                 raise AccessDenied(message, wait_s=_retry_delay_s(response))
-            try:
-                answer = msgspec.json.decode(await read_whole_body(response, _TOKEN_BYTES_MAX), type=_TokenResponse)
-            except (msgspec.DecodeError, BodyTooLarge) as error:
-                raise operation_failed(f"{realm}: not a token: {error}") from error
+            body = await content_encoding.read_document(response, _TOKEN_BYTES_MAX)
+        if body is None:
+            raise operation_failed(f"{realm}: not a token: it is larger than {_TOKEN_BYTES_MAX} bytes")
+        try:
+            answer = go_json.decode(body, _TokenResponse)
+        except ValueError as error:
+            raise operation_failed(f"{realm}: not a token: {error}") from error
         return answer.token or answer.access_token
 
 
@@ -252,8 +266,8 @@ def _denied_error(offered: Sequence[AuthChallenge], reason: str = "") -> Registr
 async def _error_message(response: aiohttp.ClientResponse, url: str) -> str:
     """Returns the message for an unexpected response, with the registry's own error."""
     message = f"unexpected status from {response.method} request to {url}: {response.status} {response.reason}"
-    with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError):
-        refusals = msgspec.json.decode(await read_body_prefix(response, _ANSWER_BYTES_MAX), type=_ErrorResponse)
+    with contextlib.suppress(ValueError):
+        refusals = go_json.decode(await read_body_prefix(response, _ANSWER_BYTES_MAX), _ErrorResponse)
         message = ": ".join((message, *(f"{each.code.lower()}: {each.message}" for each in refusals.errors[:1])))
     return message
 

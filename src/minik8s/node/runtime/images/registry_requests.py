@@ -12,6 +12,13 @@ from minik8s.kit.net.proxies import ProxySettings
 
 _REDIRECTS = frozenset({301, 302, 303, 307, 308})
 _REDIRECTS_MAX = 10  # the limit of Go's clients
+_CREDENTIALS = ("authorization", "cookie")
+
+
+def origin_of(url: URL | str) -> URL:
+    """Returns the scheme, host and port of a URL, which identify a server. Raises ValueError."""
+    place = URL(url)
+    return URL.build(scheme=place.scheme, host=place.origin().raw_host or "", port=place.port)
 
 
 class RegistryHttpSession:
@@ -24,23 +31,32 @@ class RegistryHttpSession:
 
     @contextlib.asynccontextmanager
     async def get(
-        self, url: str, *, method: str = "GET", headers: Mapping[str, str], query: Mapping[str, str]
+        self,
+        url: str,
+        *,
+        method: str = "GET",
+        headers: Mapping[str, str],
+        query: Mapping[str, str],
+        authorizations: Mapping[URL, str],
     ) -> AsyncIterator[aiohttp.ClientResponse]:
         """Sends a GET or HEAD request and yields the final response. Redirects to other servers get no credentials.
 
+        `authorizations` has the Authorization header for each server, by its `origin_of`.
         Raises ClientError, TimeoutError, ValueError.
         """
         place = URL(url).update_query(query)
         for _ in range(_REDIRECTS_MAX):
-            async with self._send(method, place, headers=headers) as response:
+            authorization = authorizations.get(origin_of(place))
+            sent = {**headers, "Authorization": authorization} if authorization else headers
+            async with self._send(method, place, headers=sent) as response:
                 target = response.headers.get("Location")
                 if response.status not in _REDIRECTS or not target:
                     yield response
                     return
             # Signed URLs must not be re-encoded.
             following = place.join(URL(target, encoded=True))
-            if following.origin() != place.origin():
-                headers = {name: value for name, value in headers.items() if name.lower() != "authorization"}
+            if origin_of(following) != origin_of(place):
+                headers = {name: value for name, value in headers.items() if name.lower() not in _CREDENTIALS}
             place = following
         raise ValueError(f"stopped after {_REDIRECTS_MAX} redirects")
 

@@ -87,7 +87,9 @@ class RepositoryDownloader:
 
         with contextlib.ExitStack() as undo:
             file = undo.enter_context(tempfile.TemporaryFile(dir=self._scratch))
-            await self._try_registries(lambda registry: registry.download_blob(descriptor, file, update))
+            await self._try_registries(
+                lambda registry: registry.download_blob(descriptor, file, update), position=file.tell
+            )
             digest = f"sha256:{hasher.hexdigest()}"
             if digest != descriptor.digest:
                 raise operation_failed(
@@ -101,11 +103,17 @@ class RepositoryDownloader:
         self,
         attempt: Callable[[RegistryClient], Awaitable[T]],
         has: Callable[[RegistryHost], bool] = lambda host: host.pulls,
+        position: Callable[[], int] = lambda: 0,
     ) -> T:
-        """Returns the first successful response. Retries servers that may succeed later."""
+        """Returns the first successful response. Retries servers that may succeed later.
+
+        Attempts are counted anew whenever `position` has advanced, so a download that makes progress continues.
+        """
         registries = [registry for registry in self._registries if has(registry.host)]
         worst = RegistryError("no server is configured for this request", weight=0)
-        for wait_s in (*WAITS_S, None):
+        waits_s = iter(WAITS_S)
+        while True:
+            position_before = position()
             later: list[tuple[RegistryClient, float]] = []
             has_answered = False
             for registry in registries:
@@ -127,6 +135,9 @@ class RepositoryDownloader:
             # On loopback a registry is tried with HTTP and HTTPS, and closes connections of the wrong kind.
             if has_answered:
                 later = [(registry, asked_s) for registry, asked_s in later if not registry.host.is_own]
+            if position() > position_before:
+                waits_s = iter(WAITS_S)
+            wait_s = next(waits_s, None)
             if not later or wait_s is None:
                 break
             await asyncio.sleep(max(wait_s, min(asked_s for _, asked_s in later)))

@@ -9,13 +9,13 @@ import builtins
 import contextlib
 import itertools
 import os
-import shutil
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import BinaryIO
 
+from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
 from minik8s.node.runtime.errors import CriCallError, invalid_argument, not_found, operation_failed
 from minik8s.node.runtime.id_prefixes import expand_prefix
 from minik8s.node.runtime.images.archive import open_archive
@@ -177,7 +177,7 @@ class ImageStore:
                 try:
                     yield scratch
                 finally:
-                    await asyncio.to_thread(shutil.rmtree, scratch, ignore_errors=True)
+                    await asyncio.to_thread(delete_tree_of_any_owner, scratch)
         finally:
             await self.collect_garbage()
 
@@ -242,7 +242,7 @@ def _measure_disk_usage(roots: Iterable[Path]) -> tuple[int, int]:
     inodes: dict[int, int] = {}
     for directory, _, names in itertools.chain.from_iterable(map(os.walk, roots)):
         for path in (Path(directory), *(Path(directory, name) for name in names)):
-            with contextlib.suppress(FileNotFoundError):  # deleted meanwhile
+            with contextlib.suppress(OSError):  # It was deleted meanwhile, or belongs to another user of the image.
                 looks = path.lstat()
                 inodes[looks.st_ino] = looks.st_blocks * 512
     return sum(inodes.values()), len(inodes)

@@ -1,0 +1,63 @@
+"""The images of an ordinary user keep their owners if the user has subordinate IDs."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from minik8s.kit.linux.file_trees import delete_tree_or_raise
+from minik8s.node.runtime.images.store import ImageStore
+from tests.e2e.harness import NOBODY, granting_ids, interpreter_of_anyone
+from tests.node.runtime.images.tars import directory, entry, image, oci_archive, tar
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(os.getuid() != 0, reason="needs root: becomes another user"),
+    pytest.mark.skipif(not shutil.which("newuidmap"), reason="needs newuidmap (Debian: uidmap)"),
+]
+
+NAME = "test.local/a:1"
+LAYER = tar(directory("data", 0o700, uid=1000, gid=2000), entry("data/key", uid=1000, gid=2000))
+
+
+@pytest.fixture
+def home() -> Iterator[Path]:
+    path = Path(tempfile.mkdtemp(prefix="m8s-"))
+    os.chown(path, NOBODY, NOBODY)
+    yield path
+    delete_tree_or_raise(path)
+
+
+def image_command(home: Path, *words: str, has_ids: bool = True) -> subprocess.CompletedProcess[str]:
+    interpreter = interpreter_of_anyone()
+    if interpreter is None:
+        pytest.skip("no interpreter and packages here that another user can read")
+    line = [*(granting_ids(home) if has_ids else []), *interpreter[0], "image", *words, "--root", str(home)]
+    return subprocess.run(line, env=interpreter[1], cwd=home, capture_output=True, text=True, check=False)
+
+
+def owner_of_data(home: Path) -> tuple[int, int]:
+    stored = ImageStore(home / "images").find(NAME)
+    assert stored
+    status = (stored.layers[0] / "data").stat()
+    return status.st_uid, status.st_gid
+
+
+def test_image_without_owners_gets_them_when_it_is_loaded_again_and_can_be_removed(home: Path) -> None:
+    archive = oci_archive(home / "a.tar", *image([LAYER]))
+    assert image_command(home, "load", str(archive), has_ids=False).returncode == 0
+    assert owner_of_data(home) == (NOBODY, NOBODY)
+    assert image_command(home, "load", str(archive)).returncode == 0
+    assert owner_of_data(home) == (300_999, 301_999)
+    assert image_command(home, "remove", NAME).returncode == 0
+    assert [*home.glob("images/layers/*"), *home.glob("images/work/*")] == []
+
+
+def test_damaged_layer_is_reported_and_leaves_nothing(home: Path) -> None:
+    archive = oci_archive(home / "a.tar", *image([LAYER[:1024] + b"x" * 3_000_000]))
+    assert "a layer is damaged" in image_command(home, "load", str(archive)).stderr
+    assert [*home.glob("images/layers/*"), *home.glob("images/work/*")] == []
