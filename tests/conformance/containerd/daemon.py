@@ -6,7 +6,7 @@ import os
 import shutil
 import signal
 from asyncio.subprocess import DEVNULL, STDOUT
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
 import pytest
@@ -72,15 +72,17 @@ class Containerd(Runtime):
 
 
 @contextlib.asynccontextmanager
-async def running_containerd(home: Path, snapshotter: str = "native") -> AsyncIterator[Containerd]:
-    """Below `home`, whose path must be short. At the end no pod is left."""
+async def running_containerd(
+    home: Path, snapshotter: str = "native", prefix: Sequence[str] = ()
+) -> AsyncIterator[Containerd]:
+    """Below `home`, whose path must be short. `prefix` is a command that runs it. At the end no pod is left."""
     write_network(home)
     (home / "config.toml").write_text(_CONFIG.format(home=home, image=IMAGE, snapshotter=snapshotter))
     write_busybox(home / "image.tar", IMAGE, Path(shutil.which("busybox") or ""))
     containerd = Containerd(home, "127.0.0.0/8")
     with (home / "log").open("wb") as log:
         process = await asyncio.create_subprocess_exec(
-            "containerd", "--config", str(home / "config.toml"), stdout=log, stderr=STDOUT
+            *prefix, "containerd", "--config", str(home / "config.toml"), stdout=log, stderr=STDOUT
         )
     try:
         await until(lambda: _import(containerd.socket, home / "image.tar", snapshotter))

@@ -204,10 +204,10 @@ def test_port_forward_is_refused_after_the_sandbox_is_stopped(tmp_path):
         sandbox = await caller.run_sandbox()
         caller.service.port_forward(cri.PortForwardRequest(pod_sandbox_id=sandbox))
         ((_, session),) = caller.streams._offers.values()
-        session._open_socket()[0].close()
+        next(session._open_sockets())[0].close()
         await caller.stop_sandbox(sandbox)
         with pytest.raises(ConnectionRefusedError):
-            session._open_socket()
+            next(session._open_sockets())
 
     asyncio.run(main())
 

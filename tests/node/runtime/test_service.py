@@ -9,6 +9,7 @@ import pytest
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.pods.cri_configs import sandbox_config
+from minik8s.node.kubelet.runtime.cri import CriError
 from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.engines.oci.sandbox import OciSandbox
 from minik8s.node.runtime.engines.process import ProcessEngine
@@ -18,6 +19,7 @@ from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
 from tests.node.kubelet.factories import make_pod
+from tests.node.runtime.process import runtime_in_process
 from tests.waiting import until
 
 
@@ -165,5 +167,62 @@ def test_container_with_an_unavailable_localhost_security_profile_is_rejected(tm
         getattr(config.linux.security_context, kind).CopyFrom(profile)
         with pytest.raises(CriCallError, match='profile "web"'):
             await service.create_container(cri.CreateContainerRequest(pod_sandbox_id=sandbox, config=config))
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("mount", "message"),
+    [
+        ({"readonly": False}, "conflicts with a writable mount"),
+        ({"readonly": True, "propagation": "PROPAGATION_HOST_TO_CONTAINER"}, "needs private propagation"),
+        ({"readonly": True}, "is not supported on this node"),
+    ],
+)
+def test_recursive_readonly_mount_is_neither_announced_nor_accepted_where_it_cannot_work(tmp_path, mount, message):
+    async def main() -> None:
+        service, engine = make_service(tmp_path)  # It has no mount namespaces.
+        engine.may_end.set()
+        sandbox = (await service.run_pod_sandbox(cri.RunPodSandboxRequest(config=POD))).pod_sandbox_id
+        mounts = [{"container_path": "/v", "host_path": str(tmp_path), "recursive_read_only": True, **mount}]
+        config = cri.ContainerConfig(metadata={"name": "m"}, command=["true"], mounts=mounts)
+        with pytest.raises(CriCallError, match=message):
+            await service.create_container(cri.CreateContainerRequest(pod_sandbox_id=sandbox, config=config))
+        handlers = service.status(cri.StatusRequest()).runtime_handlers
+        assert [handler.features.recursive_read_only_mounts for handler in handlers] == [False, False]
+
+    asyncio.run(main())
+
+
+def test_sandbox_that_cannot_be_adopted_is_not_ready_and_the_others_are(tmp_path):
+    async def main() -> None:
+        service, engine = make_service(tmp_path)
+        engine.may_end.set()
+        for name in ("broken", "whole"):
+            pod = cri.PodSandboxConfig(metadata={"name": name, "uid": name})
+            await service.run_pod_sandbox(cri.RunPodSandboxRequest(config=pod))
+
+        async def adopt_sandbox(record) -> bool:
+            return {"whole": True}[cri.PodSandboxConfig.FromString(record.config).metadata.name]
+
+        service, engine = make_service(tmp_path)
+        engine.adopt_sandbox = adopt_sandbox
+        await service.restore_state(asyncio.create_task)
+        states = {pod.metadata.name: pod.state for pod in service.list_pod_sandbox(cri.ListPodSandboxRequest()).items}
+        assert states == {"broken": cri.SANDBOX_NOTREADY, "whole": cri.SANDBOX_READY}
+
+    asyncio.run(main())
+
+
+def test_unforeseen_exception_fails_its_call_with_the_reason_and_leaves_no_container(tmp_path):
+    async def main() -> None:
+        async with runtime_in_process(tmp_path) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            mounts = [cri.Mount(container_path="/a\0b", host_path=str(tmp_path))]
+            with pytest.raises(CriError, match="null"):
+                await runtime.launch(sandbox, pod, "m", "true", mounts=mounts)
+            assert list(tmp_path.glob("root/containers/*")) == []
+            assert (await runtime.ended("uid-web", await runtime.launch(sandbox, pod, "m", "true"))).exit_code == 0
 
     asyncio.run(main())

@@ -43,9 +43,9 @@ class SocketBroker:
         """
         return self._request_socket({"kind": int(kind), "address": address})
 
-    def create_socket(self, kind: socket.SocketKind) -> socket.socket:
+    def create_socket(self, kind: socket.SocketKind, family: socket.AddressFamily = socket.AF_INET) -> socket.socket:
         """Returns an unconnected socket that can reach everything that this machine reaches. Raises OSError."""
-        return self._request_socket({"kind": int(kind)})
+        return self._request_socket({"kind": int(kind), "family": int(family)})
 
     def nameservers(self) -> list[str]:
         """Returns the DNS servers that this machine uses now. Raises OSError."""
@@ -147,7 +147,9 @@ def _handle_request(channel: socket.socket, carrier: UserspaceNetwork) -> None:
         channel.sendall(json.dumps({"nameservers": resolv.parse(text).nameservers}).encode())
         return
     try:
-        new_socket = _create_socket(socket.SocketKind(request["kind"]), request.get("address"))
+        kind = socket.SocketKind(request["kind"])
+        family = socket.AF_INET6 if request.get("family") == socket.AF_INET6 else socket.AF_INET
+        new_socket = _create_socket(family, kind, request.get("address"))
     except OSError as error:
         channel.sendall(_encode_error(error))
         return
@@ -159,8 +161,8 @@ def _encode_error(error: OSError) -> bytes:
     return json.dumps({"errno": error.errno, "error": error.strerror}).encode()
 
 
-def _create_socket(kind: socket.SocketKind, address: list[Any] | None) -> socket.socket:
-    new_socket = socket.socket(socket.AF_INET, kind)
+def _create_socket(family: socket.AddressFamily, kind: socket.SocketKind, address: list[Any] | None) -> socket.socket:
+    new_socket = socket.socket(family, kind)
     try:
         if address:
             if kind == socket.SOCK_STREAM:

@@ -49,6 +49,7 @@ log = get_logger(__name__)
 _METHODS = [method for service in cri.DESCRIPTOR.services_by_name.values() for method in service.methods]
 _METHODS_BY_PATH = {method_path(method): method for method in _METHODS}
 _METHODS_BY_REQUEST = {method.input_type.full_name: method for method in _METHODS}
+_MESSAGE_LENGTH_MAX = 2000
 _STREAMING_OPERATIONS = frozenset({"Exec", "Attach", "PortForward"})  # They return a URL of the stream server.
 
 
@@ -159,7 +160,7 @@ class RuntimeServer:
                     await self._streams.start()
                 result = call(request)
                 return result if isinstance(result, Message) else await result
-            except (CriCallError, OSError) as error:
+            except Exception as error:
                 raise self._record_failure(operation, error) from error
 
         return answer
@@ -179,7 +180,9 @@ class RuntimeServer:
                     async with contextlib.aclosing(call(decode_message(request, data))) as messages:
                         async for message in messages:
                             await stream.write(message.SerializeToString())
-            except (CriCallError, OSError) as error:
+            except RpcError:
+                raise
+            except Exception as error:
                 raise self._record_failure(method.name, error) from error
 
         return StreamingMethod(serve)
@@ -188,14 +191,22 @@ class RuntimeServer:
         if self._meters:
             self._meters.count_call(operation)
 
-    def _record_failure(self, operation: str, error: CriCallError | OSError) -> RpcError:
-        """Counts a failed call, and returns its gRPC error."""
+    def _record_failure(self, operation: str, error: Exception) -> RpcError:
+        """Counts a failed call, and returns its gRPC error. Any exception fails only its own call."""
         if self._meters:
             self._meters.failures.labels(operation).inc()
         if isinstance(error, CriCallError):
-            return RpcError(StatusCode[error.code], error.message)
-        log.warning("CRI call failed", operation=operation, error=str(error))
-        return RpcError(StatusCode.UNKNOWN, f"{operation}: {error}")
+            return RpcError(StatusCode[error.code], _printable(error.message))
+        if isinstance(error, OSError):
+            log.warning("CRI call failed", operation=operation, error=str(error))
+            return RpcError(StatusCode.UNKNOWN, _printable(f"{operation}: {error}"))
+        log.error("CRI call failed", operation=operation, exc_info=True)
+        return RpcError(StatusCode.INTERNAL, _printable(f"{operation}: {type(error).__name__}: {error}"))
+
+
+def _printable(message: str) -> str:
+    """Returns a message that can be sent: it may quote a file name that is not UTF-8, or a huge value."""
+    return message[:_MESSAGE_LENGTH_MAX].encode(errors="backslashreplace").decode()
 
 
 def _lock_root_directory(config: Config) -> int:

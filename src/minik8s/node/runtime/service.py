@@ -5,11 +5,12 @@ CRI requires, stopping or removing a missing sandbox or container succeeds.
 """
 
 import asyncio
+import contextlib
 import errno
 import json
 import random
 import socket
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from functools import cache
 from importlib import metadata
 from pathlib import Path
@@ -72,11 +73,12 @@ class RuntimeService:
             if home is None:
                 self._state.drop_container(record.id)
                 continue
-            container = self._new_container(record, home)
-            self._all.add_container(container)
-            if container.adopt():
-                spawn(container.run())
-                log.info("container adopted", container=record.id, name=container.config.metadata.name)
+            with _logging_failure("failed to adopt container", container=record.id):
+                container = self._new_container(record, home)
+                self._all.add_container(container)
+                if container.adopt():
+                    spawn(container.run())
+                    log.info("container adopted", container=record.id, name=container.config.metadata.name)
         self._engine.remove_orphans(self._all.containers)
 
     async def stop_all(self, grace_s: float) -> None:
@@ -114,13 +116,13 @@ class RuntimeService:
             for reason, message in self._engine.warnings.items()
         ]
         info = {"engine": self._engine.name, **self._engine.info} if request.verbose else {}
-        features = cri.RuntimeHandlerFeatures(recursive_read_only_mounts=True)
+        handlers = [cri.RuntimeHandler(name=name) for name in ("", *self._engine.handlers)]
+        for handler in handlers:
+            handler.features.recursive_read_only_mounts = self._engine.has_recursive_readonly(handler.name)
         return cri.StatusResponse(
             status=cri.RuntimeStatus(conditions=conditions),
             info=info,
-            runtime_handlers=[
-                cri.RuntimeHandler(name=name, features=features) for name in ("", *self._engine.handlers)
-            ],
+            runtime_handlers=handlers,
             features=cri.RuntimeFeatures(supplemental_groups_policy=True),
         )
 
@@ -161,7 +163,7 @@ class RuntimeService:
         sandbox.starting = asyncio.ensure_future(self._engine.start_sandbox(record, config))
         try:
             addresses = await await_shielded(sandbox.starting)
-        except (OSError, CriCallError):
+        except Exception:
             if await self._try_stop_sandbox(sandbox):
                 await self.remove_pod_sandbox(cri.RemovePodSandboxRequest(pod_sandbox_id=record.id))
             raise
@@ -220,6 +222,9 @@ class RuntimeService:
         _check_sandbox_ready(sandbox)
         if not config.metadata.name:
             raise invalid_argument("container metadata must have a name")
+        for mount in config.mounts:
+            if mount.recursive_read_only:
+                self._check_recursive_readonly(mount, sandbox.record.runtime_handler)
         if any(
             container.config.metadata == config.metadata
             for container in self._all.sandbox_containers(sandbox.record.id)
@@ -237,11 +242,11 @@ class RuntimeService:
         container = self._new_container(record, sandbox)
         try:
             container.prepare(edits)
-        except (OSError, CriCallError) as error:
+        except Exception as error:
             await container.delete_files()
             # The pod's shared resources may have been removed; then the kubelet has to create a new sandbox.
             await self._adopt_sandbox(sandbox)
-            if isinstance(error, CriCallError):
+            if not isinstance(error, OSError):
                 raise
             raise operation_failed(f"cannot prepare the container's directory: {error}") from error
         self._all.add_container(container)
@@ -343,20 +348,34 @@ class RuntimeService:
         sandbox = self._all.get_sandbox(request.pod_sandbox_id)
         _check_sandbox_ready(sandbox)
 
-        def open_socket() -> tuple[socket.socket, str]:
+        def open_sockets() -> Iterator[tuple[socket.socket, str]]:
             if sandbox.is_ending:  # its address may belong to another pod by now, or to this machine
                 raise ConnectionRefusedError(errno.ECONNREFUSED, "the pod has ended")
-            return self._engine.open_pod_socket(sandbox.record)
+            yield from self._engine.open_pod_sockets(sandbox.record)
 
-        session = PortForwardSession(sandbox.record.id, open_socket)
+        session = PortForwardSession(sandbox.record.id, open_sockets)
         return cri.PortForwardResponse(url=self._streams.register_session("portforward", session))
 
     def get_container_events(self, request: cri.GetEventsRequest) -> AsyncIterator[cri.ContainerEventResponse]:
         return self._events.subscribe()
 
+    def _check_recursive_readonly(self, mount: cri.Mount, handler: str) -> None:
+        """Raises CriCallError if the mount cannot be recursively read-only."""
+        what = f'recursive read-only mount "{mount.container_path}"'
+        if not mount.readonly:
+            raise invalid_argument(f"{what} conflicts with a writable mount")
+        if mount.propagation != cri.MountPropagation.PROPAGATION_PRIVATE:
+            raise invalid_argument(f"{what} needs private propagation")
+        if not self._engine.has_recursive_readonly(handler):
+            raise failed_precondition(f"{what} is not supported on this node")
+
     async def _adopt_sandbox(self, sandbox: Sandbox) -> None:
+        """Checks a ready sandbox. If that fails, it is not ready, so that the kubelet replaces it."""
         if sandbox.record.ready:
-            sandbox.record.ready = await self._engine.adopt_sandbox(sandbox.record)
+            is_ready = False
+            with _logging_failure("failed to adopt sandbox", sandbox=sandbox.record.id):
+                is_ready = await self._engine.adopt_sandbox(sandbox.record)
+            sandbox.record.ready = is_ready
 
     async def _stop_sandbox(self, sandbox: Sandbox) -> None:
         sandbox.is_ending = True
@@ -367,12 +386,10 @@ class RuntimeService:
 
     async def _try_stop_sandbox(self, sandbox: Sandbox) -> bool:
         """Stops a sandbox and returns whether all its resources are removed. If not, the next stop tries again."""
-        try:
+        with _logging_failure("failed to stop sandbox", sandbox=sandbox.record.id):
             await self._stop_sandbox(sandbox)
-        except (OSError, CriCallError) as error:
-            log.warning("failed to stop sandbox", sandbox=sandbox.record.id, error=str(error))
-            return False
-        return True
+            return True
+        return False
 
     def _publish_event(self, container: Container, kind: "cri.ContainerEventType") -> None:
         sandbox = self._all.sandboxes.get(container.record.sandbox_id)
@@ -413,10 +430,19 @@ def _minik8s_version() -> str:
 
 async def _try_stop_container(container: Container, grace_s: float) -> None:
     """Stops one container. A failure is only logged, so that the other containers are stopped, too."""
-    try:
+    with _logging_failure("failed to stop container", container=container.record.id):
         await container.stop(grace_s, waits_for_deaf=False)
+
+
+@contextlib.contextmanager
+def _logging_failure(message: str, **facts: str) -> Iterator[None]:
+    """Logs an exception in the work for one sandbox or container, and lets the work for the others continue."""
+    try:
+        yield
     except (OSError, CriCallError) as error:
-        log.warning("failed to stop container", container=container.record.id, error=str(error))
+        log.warning(message, error=str(error), **facts)
+    except Exception:
+        log.error(message, exc_info=True, **facts)
 
 
 def _check_sandbox_ready(sandbox: Sandbox) -> None:

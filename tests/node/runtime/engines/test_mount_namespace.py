@@ -166,3 +166,28 @@ def test_volumes_fall_back_to_symlinks_without_mount_namespaces_and_status_repor
         assert "this host does not allow mount namespaces" in (tmp_path / "runtime.log").read_text()
 
     asyncio.run(main())
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")
+def test_recursive_readonly_volume_protects_the_mounts_within_it_but_not_other_volumes(who):
+    home, options = who
+    for name in ("volume", "volume/inner", "volume/nested", "nested"):
+        (home / name).mkdir()
+        (home / name).chmod(0o777)
+    prefix = ("unshare", "--mount", "sh", "-c", 'mount -t tmpfs tmpfs "$0" && exec "$@"', str(home / "volume/inner"))
+    mounts = [
+        mount("/v", home / "volume", readonly=True, recursive_read_only=True),
+        mount("/v/nested", home / "nested"),
+    ]
+    script = "for place in /v /v/inner /v/nested; do touch $place/new 2>/dev/null && echo $place; done"
+
+    async def main() -> None:
+        async with running_runtime(home, prefix=prefix, **options) as runtime:
+            pod = runtime.sandbox_config("web")
+            container = await runtime.launch(
+                await runtime.client.run_sandbox(pod), pod, "m", "sh", "-c", script, mounts=mounts
+            )
+            await runtime.ended("uid-web", container)
+            assert runtime.log_text("web") == "stdout F /v/nested\n"
+
+    asyncio.run(main())

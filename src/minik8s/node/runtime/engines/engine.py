@@ -6,7 +6,7 @@ codes survive a restart of the runtime server.
 """
 
 import socket
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from operator import add
 from pathlib import Path
 from typing import Protocol
@@ -148,6 +148,9 @@ class Engine(Protocol):
     def image_service(self) -> object:
         """The CRI ImageService, which server.py serves."""
 
+    def has_recursive_readonly(self, handler: str) -> bool:
+        """Returns whether the containers of a handler can have recursively read-only mounts."""
+
     def network_error(self) -> str:
         """Returns the reason why the pod network is not ready; "" if it is."""
 
@@ -171,8 +174,8 @@ class Engine(Protocol):
     def close(self) -> None:
         """Releases the engine's resources, after the server has stopped all sandboxes."""
 
-    def open_pod_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
-        """Returns a TCP socket in the pod's network, and the address on which the pod's programs listen.
+    def open_pod_sockets(self, record: SandboxRecord) -> Iterator[tuple[socket.socket, str]]:
+        """Yields each address on which the pod's programs may listen, with a new TCP socket in the pod's network.
 
         Raises OSError.
         """

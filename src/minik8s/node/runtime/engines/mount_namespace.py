@@ -20,6 +20,9 @@ from minik8s.node.runtime.engines.oci.etc_files import render_resolv_conf
 from minik8s.node.runtime.errors import invalid_argument
 
 TABLE = "mounts"  # the table of mounts in the container's directory, in the format of fstab(5)
+RECURSIVE = "recursive"
+"""A directory beside it, with a table of its own. Recursively read-only volumes are first mounted there, by number,
+and made read-only. So the pod's other volumes within them stay writable."""
 HOSTNAME = "hostname"  # in the same directory, if the pod has a hostname
 RESOLV_CONF = Path("/etc/resolv.conf")
 PROC = Path("/proc")
@@ -40,6 +43,7 @@ class BindMount(msgspec.Struct, frozen=True):
     target: Path  # with the host's symbolic links resolved: /var/run is /run on most hosts
     is_readonly: bool = False
     restrictions: Sequence[str] = ()  # such as nosuid
+    is_recursive: bool = False  # whether the mounts within it are read-only, too
 
 
 def prepare_rootfs(bundle: EngineContainerSpec, *, has_proc: bool) -> None:
@@ -71,7 +75,9 @@ def prepare_rootfs(bundle: EngineContainerSpec, *, has_proc: bool) -> None:
     for source, place in host:
         is_own = has_proc and source == PROC
         lines += _proc_mount_lines(bundle, place) if is_own else [_fstab_line(source, place, "rbind,nofail")]
-    lines += [_fstab_line(mount.source, Path(f"{root}{mount.target}"), _mount_options(mount)) for mount in mounts]
+    for number, mount in enumerate(mounts):
+        source = _prepare_recursive_mount(bundle.home, mount.source, number) if mount.is_recursive else mount.source
+        lines.append(_fstab_line(source, Path(f"{root}{mount.target}"), _mount_options(mount)))
     (bundle.home / TABLE).write_bytes(b"".join(lines))
 
 
@@ -120,6 +126,15 @@ def mirror_host_directory(source: Path, place: Path, rooms: Mapping[Path, bool])
             yield entry, place / name
 
 
+def _prepare_recursive_mount(home: Path, source: Path, number: int) -> Path:
+    """Returns the path at which the container finds `source` recursively read-only."""
+    place = home / RECURSIVE / str(number)
+    _create_mount_point(place, is_directory=source.is_dir())
+    with (home / RECURSIVE / TABLE).open("ab") as table:
+        table.write(_fstab_line(source, place, "rbind,rprivate"))
+    return place
+
+
 def _sorted_bind_mounts(bundle: EngineContainerSpec) -> list[BindMount]:
     """Returns the mounts of the container, outer ones first."""
     resolver = bundle.home / "resolv.conf"
@@ -127,7 +142,9 @@ def _sorted_bind_mounts(bundle: EngineContainerSpec) -> list[BindMount]:
     for mount in bundle.config.mounts:
         path = Path(os.path.normpath(Path("/", mount.container_path)))
         restrictions = bundle.edits.mount_options.get(str(path), ())
-        mounts[path] = BindMount(Path(mount.host_path), path, path.resolve(), mount.readonly, restrictions)
+        mounts[path] = BindMount(
+            Path(mount.host_path), path, path.resolve(), mount.readonly, restrictions, mount.recursive_read_only
+        )
     return sorted(mounts.values(), key=lambda mount: mount.target)
 
 

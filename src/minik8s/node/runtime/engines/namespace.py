@@ -6,6 +6,7 @@ systems; this right is dropped before the container's program starts. The namesp
 """
 
 import itertools
+import shlex
 import shutil
 import signal
 import subprocess
@@ -14,19 +15,24 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.node.runtime.engines import join_pid_namespace, mount_namespace
+from minik8s.kit.linux.file_trees import delete_tree
+from minik8s.node.runtime.engines import join_pid_namespace, mount_namespace, recursive_readonly
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.shim import TOOLS
 from minik8s.wire.cri.api_pb2 import ContainerConfig, Mount, PodSandboxConfig
 
 PROBE_TIMEOUT_S = 10.0
 
-# Both scripts run as the container's first process; $dir is its directory. -n prevents the tools from recording the
+# The scripts run as the container's first process; $dir is its directory. -n prevents the tools from recording the
 # mounts in the host's /run/mount. The first one applies the mounts of mount_namespace.py and makes them the root
 # directory.
 _VIEW = f"""\
 [ ! -f "$dir/{mount_namespace.HOSTNAME}" ] || hostname -F "$dir/{mount_namespace.HOSTNAME}" || :
 mount -n -a -T "$dir/{mount_namespace.TABLE}" && cd "$dir/rootfs" && pivot_root . . && umount -n -l . || exit 126
+"""
+_RECURSIVE = f"""\
+mount -n -a -T "$dir/{mount_namespace.RECURSIVE}/{mount_namespace.TABLE}" || exit 126
+{shlex.join([sys.executable, "-IS", recursive_readonly.__file__])} "$dir/{mount_namespace.RECURSIVE}"/[0-9]* || exit 126
 """
 _PROC = "mount -n -t proc -o nosuid,nodev,noexec proc /proc || exit 126\n"
 
@@ -59,6 +65,8 @@ class NamespaceSupport(msgspec.Struct, frozen=True):
 
     def mount_setup_script(self, home: Path) -> str:
         """Returns the shell commands that set up the mounts before the container's program starts."""
+        if (home / mount_namespace.RECURSIVE).exists():
+            return _RECURSIVE + _VIEW
         return _VIEW if mount_namespace.uses_mount_namespace(home) else _PROC if self.has_proc else ""
 
     @property
@@ -122,7 +130,7 @@ def _tool_path(name: str) -> str:
 
 def _test_container_error(namespaces: NamespaceSupport, scratch: Path) -> str:
     """Returns the reason why a test container with a volume cannot run in these namespaces; "" if it can."""
-    shutil.rmtree(scratch, ignore_errors=True)
+    delete_tree(scratch)
     scratch.mkdir()
     mounts = [Mount(container_path="/minik8s-probe/here", host_path=str(scratch), readonly=True)]
     sandbox = PodSandboxConfig(hostname="probe")
@@ -151,5 +159,5 @@ def _test_container_error(namespaces: NamespaceSupport, scratch: Path) -> str:
     except (OSError, subprocess.TimeoutExpired) as error:
         return str(error)
     finally:
-        shutil.rmtree(scratch, ignore_errors=True)
+        delete_tree(scratch)
     return done.stderr.strip() or (f"exit code {done.returncode}" if done.returncode else "")

@@ -11,7 +11,7 @@ import contextlib
 import os
 import signal
 import socket
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -21,7 +21,15 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.engines import mount_namespace, namespace, pause, shim, signal_guard, volume_links
+from minik8s.node.runtime.engines import (
+    mount_namespace,
+    namespace,
+    pause,
+    recursive_readonly,
+    shim,
+    signal_guard,
+    volume_links,
+)
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
 from minik8s.node.runtime.engines.container_processes import MARK, list_container_processes
 from minik8s.node.runtime.engines.engine import (
@@ -91,6 +99,9 @@ class ProcessEngine:
         self._cpu: dict[str, tuple[int, int]] = {}
         """The CPU time by container: of its processes at the last measurement, and the total since its start."""
 
+    def has_recursive_readonly(self, handler: str) -> bool:
+        return bool(self._namespaces and self._namespaces.has_view) and recursive_readonly.is_supported()
+
     def network_error(self) -> str:
         return self._addresses.network_error()
 
@@ -119,8 +130,10 @@ class ProcessEngine:
     def close(self) -> None:
         pass
 
-    def open_pod_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
-        return socket.socket(), record.ip or "127.0.0.1"
+    def open_pod_sockets(self, record: SandboxRecord) -> Iterator[tuple[socket.socket, str]]:
+        yield socket.socket(), record.ip or "127.0.0.1"
+        if not record.ip:  # The machine's loopback addresses belong only to pods in its network.
+            yield socket.socket(socket.AF_INET6), "::1"
 
     def remove_orphans(self, container_ids: Collection[str]) -> None:
         pass
@@ -128,13 +141,12 @@ class ProcessEngine:
     def prepare_container(self, bundle: EngineContainerSpec) -> PreparedContainer:
         reject_localhost_profiles(bundle)
         reject_cdi_hooks_and_mounts(bundle)
+        reject_image_volumes(bundle)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         privileges = decide_privileges(bundle, self._user)
         if privileges.options:
             for name in ("out", "err"):  # Another user must be able to open /dev/stdout. The directory is private.
                 (bundle.home / name).chmod(0o666)
-        if any(mount.image.image for mount in bundle.config.mounts):
-            raise unimplemented('ImageVolumeMountFailed: the engine "process" has no images to mount')
         self._pid_namespace_target(bundle)
         if self._namespaces and self._namespaces.has_view:
             mount_namespace.prepare_rootfs(bundle, has_proc=self._namespaces.has_proc)
@@ -264,6 +276,12 @@ def reject_cdi_hooks_and_mounts(bundle: EngineContainerSpec) -> None:
         raise unimplemented(
             f'CDI device injection failed: the engine "process" cannot {what}. Use `minik8s up --engine oci`'
         )
+
+
+def reject_image_volumes(bundle: EngineContainerSpec) -> None:
+    """Raises CriCallError if the container has a volume of the type `image`."""
+    if any(mount.image.image for mount in bundle.config.mounts):
+        raise unimplemented('ImageVolumeMountFailed: the engine "process" has no images to mount')
 
 
 def check_container_has_command(bundle: EngineContainerSpec, path: str = PATH) -> None:

@@ -5,7 +5,7 @@ images/host_programs.py decides which of the two a container runs.
 
 import os
 import socket
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -26,6 +26,7 @@ from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.process import (
     ProcessEngine,
     reject_cdi_hooks_and_mounts,
+    reject_image_volumes,
     reject_localhost_profiles,
 )
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
@@ -68,6 +69,9 @@ class ProcessOrImageEngine:
         self._programs, self._rooted, self._store = programs, RootlessImageEngine(state, store), store
         self._pods: dict[str, PodNetworkSettings] = {}
 
+    def has_recursive_readonly(self, handler: str) -> bool:
+        return self._programs.has_recursive_readonly(handler)
+
     def network_error(self) -> str:
         return self._programs.network_error()
 
@@ -95,10 +99,8 @@ class ProcessOrImageEngine:
     def close(self) -> None:
         self._programs.close()
 
-    def open_pod_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
-        if self._rooted.has_pod(record.id):
-            return self._rooted.open_pod_socket(record.id), record.ip or "127.0.0.1"
-        return self._programs.open_pod_socket(record)
+    def open_pod_sockets(self, record: SandboxRecord) -> Iterator[tuple[socket.socket, str]]:
+        return (self._rooted if self._rooted.has_pod(record.id) else self._programs).open_pod_sockets(record)
 
     def remove_orphans(self, container_ids: Collection[str]) -> None:
         self._rooted.remove_orphans(container_ids)
@@ -107,6 +109,7 @@ class ProcessOrImageEngine:
         if self._is_from_image(bundle):
             reject_localhost_profiles(bundle)
             reject_cdi_hooks_and_mounts(bundle)
+            reject_image_volumes(bundle)
             prepared = self._rooted.prepare_container(bundle, self._pods[bundle.sandbox_id].ip)
             # Without root, the kubelet cannot give the files of volumes to a group.
             fields = [*unenforced_security.BY_IMAGES, *(["fsGroup"] if os.getuid() else [])]

@@ -6,7 +6,7 @@ For each connection the client opens two streams, `error` and `data`, with the s
 import asyncio
 import os
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from minik8s.kit.net.bytestream import half_close, write_and_drain
@@ -28,9 +28,10 @@ class PortForwardSession:
 
     protocols = ("portforward.k8s.io",)
 
-    def __init__(self, sandbox_id: str, open_socket: Callable[[], tuple[socket.socket, str]]) -> None:
+    def __init__(self, sandbox_id: str, open_sockets: Callable[[], Iterator[tuple[socket.socket, str]]]) -> None:
+        """`open_sockets` yields a socket for each address at which a server of the pod may listen."""
         self._sandbox_id = sandbox_id
-        self._open_socket = open_socket
+        self._open_sockets = open_sockets
         self._awaited: dict[str, asyncio.Future[SpdyStream]] = {}
         """The requests whose second stream is still missing."""
 
@@ -66,18 +67,32 @@ class PortForwardSession:
     async def _forward_connection(self, data: SpdyStream, error: SpdyStream) -> None:
         port = int(data.headers["port"])
         with suppress(ConnectionError):
-            address = ""
             try:
-                pod, address = self._open_socket()
-                reader, writer = await _connect(pod, address, port)
+                reader, writer = await _connect_to_any(self._open_sockets(), port)
             except OSError as why:
-                reason = os.strerror(why.errno).lower() if why.errno else "i/o timeout"
-                text = f"dial tcp4 {address}:{port}: connect: {reason}"
-                await error.write(f"error forwarding port {port} to pod {self._sandbox_id}, uid : {text}".encode())
+                await error.write(f"error forwarding port {port} to pod {self._sandbox_id}, uid : {why}".encode())
             else:
                 await _PortRelay(data, error, reader, writer).run()
             await data.half_close()
             await error.half_close()
+
+
+async def _connect_to_any(
+    sockets: Iterator[tuple[socket.socket, str]], port: int
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Connects to the first address that accepts. Raises OSError with the reason for the first address."""
+    failures: list[tuple[str, OSError]] = []
+    try:
+        for pod, address in sockets:
+            try:
+                return await _connect(pod, address, port)
+            except OSError as error:
+                failures.append((address, error))
+    except OSError as error:  # The pod has ended, or the machine has no IPv6.
+        failures.append(("", error))
+    address, first = failures[0]
+    reason = os.strerror(first.errno).lower() if first.errno else "i/o timeout"
+    raise OSError(f"dial tcp4 {address}:{port}: connect: {reason}")
 
 
 async def _connect(pod: socket.socket, address: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:

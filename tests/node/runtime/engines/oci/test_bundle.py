@@ -8,7 +8,7 @@ import pytest
 from minik8s.node.runtime.cdi import DeviceNode, OciContainerEdits
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci import cgroup
-from minik8s.node.runtime.engines.oci.bundle import cgroup_path, make_bundle, signal_number
+from minik8s.node.runtime.engines.oci.bundle import cgroup_path, make_bundle, read_image_file, signal_number
 from minik8s.node.runtime.engines.oci.sandbox import OciSandbox
 from minik8s.node.runtime.engines.oci.spec import HostFeatures
 from minik8s.node.runtime.images.image import Image, ImageConfig
@@ -99,3 +99,32 @@ def test_swap_limit_is_omitted_if_cgroup_v1_does_not_account_it(tmp_path, monkey
 )
 def test_pod_cgroup_may_have_a_systemd_or_cgroupfs_name(parent, path):
     assert cgroup.expand_slice_path(parent) == path
+
+
+@pytest.mark.parametrize(
+    ("is_unified", "is_privileged", "expected"), [(True, False, True), (True, True, False), (False, False, False)]
+)
+def test_container_has_a_cgroup_namespace_as_with_containerd(tmp_path, is_unified, is_privileged, expected):
+    pod, config = cri.PodSandboxConfig(), cri.ContainerConfig(command=["sh"])
+    for part in (pod, config):
+        part.linux.security_context.namespace_options.pid = cri.NamespaceMode.CONTAINER
+        part.linux.security_context.privileged = is_privileged
+    host = HostFeatures("x86_64", (), 0, has_unified_cgroups=is_unified)
+    bundle, image = EngineContainerSpec("c1", tmp_path, config, "s1", pod), Image("", (), (), 0, ImageConfig(), ())
+    make_bundle(bundle, image, OciSandbox("s1", tmp_path, pod), host, target="")
+    namespaces = json.loads((tmp_path / "config.json").read_text())["linux"]["namespaces"]
+    assert ({"type": "cgroup"} in namespaces) is expected
+
+
+@pytest.mark.parametrize(
+    ("target", "expected"),
+    [("/store/passwd", "of the image"), ("../../../store/passwd", "of the image"), ("{}", ""), ("passwd", "")],
+)
+def test_links_in_an_image_are_followed_through_its_layers_and_not_on_the_machine(tmp_path, target, expected):
+    lower, upper = tmp_path / "lower", tmp_path / "upper"
+    (lower / "store").mkdir(parents=True)
+    (lower / "store/passwd").write_text("of the image")
+    (tmp_path / "passwd").write_text("of the machine")
+    (upper / "etc").mkdir(parents=True)
+    (upper / "etc/passwd").symlink_to(target.format(tmp_path / "passwd"))
+    assert read_image_file((lower, upper), "etc/passwd") == expected

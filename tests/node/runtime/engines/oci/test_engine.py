@@ -108,3 +108,12 @@ def test_container_rootfs_is_unmounted_even_if_runc_delete_fails(tmp_path):
         return kernel.is_mounted(home / "rootfs")
 
     assert not kernel.call_in_new_thread(is_left)
+
+
+@pytest.mark.skipif(os.getuid() != 0 or not shutil.which("runc"), reason="needs root and runc")
+@pytest.mark.parametrize(("answer", "expected"), [('{"mountOptions": ["rro"]}', True), ("No help topic", False)])
+def test_handler_has_recursive_readonly_mounts_only_if_its_program_says_so(tmp_path, answer, expected):
+    (tmp_path / "other").write_text(f"#!/bin/sh\necho '{answer}'\n")
+    (tmp_path / "other").chmod(0o755)
+    options = EngineOptions(runtime_handlers={"other": str(tmp_path / "other")})
+    assert OciEngine(RuntimeStateStore(tmp_path), options, SystemClock()).has_recursive_readonly("other") is expected

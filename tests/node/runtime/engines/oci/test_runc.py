@@ -270,6 +270,50 @@ def test_sandbox_is_not_ready_after_its_shared_pid_namespace_has_ended(tmp_path,
     asyncio.run(main())
 
 
+_LEAVES_ITS_CGROUP = """
+own=/sys/fs/cgroup/memory
+[ -d $own ] || own=/sys/fs/cgroup$(grep ^0:: /proc/self/cgroup | busybox cut -c4-)
+mkdir $own/init && echo $$ >$own/init/cgroup.procs && echo moved && exec sleep 1000
+"""
+
+
+def test_container_that_has_moved_into_an_inner_cgroup_is_stopped(tmp_path):
+    async def main() -> None:
+        async with running(tmp_path) as (_, runtime):
+            pod = pod_of(runtime, "web")
+            pod.linux.security_context.privileged = True
+            security = {"privileged": True, "namespace_options": {"pid": "CONTAINER"}}
+            linux = cri.LinuxContainerConfig(security_context=security)
+            sandbox = await runtime.client.run_sandbox(pod)
+            container = await runtime.launch(sandbox, pod, "m", "sh", "-c", _LEAVES_ITS_CGROUP, linux=linux)
+            await until(lambda: "moved" in runtime.log_text("web"))
+            try:
+                await asyncio.wait_for(runtime.client.stop_container(container, 0), 30)
+            finally:
+                subprocess.run(["runc", "--root", tmp_path / "root/runc", "kill", container, "KILL"], check=False)
+            assert (await runtime.status("uid-web", container)).exit_code == 137
+            assert list(Path("/sys/fs/cgroup").glob(f"*/minik8s/{container}")) == []
+
+    asyncio.run(main())
+
+
+def test_debugging_container_is_refused_if_the_pid_of_its_ended_target_is_reused(tmp_path):
+    async def main() -> None:
+        async with running(tmp_path) as (_, runtime):
+            pod = pod_of(runtime, "web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            target = await runtime.launch(sandbox, pod, "m", "true")
+            await runtime.ended("uid-web", target)
+            (tmp_path / "root/containers" / target / "init").write_text(str(os.getpid()))
+            linux = cri.LinuxContainerConfig(
+                security_context={"namespace_options": {"pid": "TARGET", "target_id": target}}
+            )
+            with pytest.raises(CriError, match="is not running"):
+                await runtime.launch(sandbox, pod, "debugger", "true", linux=linux)
+
+    asyncio.run(main())
+
+
 def test_runtime_handler_selects_the_oci_runtime_binary(tmp_path):
     wrapper = tmp_path / "wrapper"
     wrapper.write_text(f'#!/bin/sh\necho "$*" >> {tmp_path}/calls\nexec runc "$@"\n')

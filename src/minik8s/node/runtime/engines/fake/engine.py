@@ -8,7 +8,7 @@ responds to probes.
 
 import asyncio
 import socket
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
@@ -50,6 +50,9 @@ class FakeEngine:
         self._clock = clock
         self._programs: dict[str, _SimulatedProgram] = {}
 
+    def has_recursive_readonly(self, handler: str) -> bool:
+        return True
+
     def network_error(self) -> str:
         return self._addresses.network_error()
 
@@ -69,8 +72,8 @@ class FakeEngine:
     def close(self) -> None:
         pass
 
-    def open_pod_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
-        return socket.socket(), record.ip or "127.0.0.1"
+    def open_pod_sockets(self, record: SandboxRecord) -> Iterator[tuple[socket.socket, str]]:
+        yield socket.socket(), record.ip or "127.0.0.1"
 
     def remove_orphans(self, container_ids: Collection[str]) -> None:
         pass

@@ -5,11 +5,13 @@ import json
 import os
 import re
 import signal
+from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 
 from minik8s.api.documents import Document
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
-from minik8s.node.runtime.engines.oci import devices, overlay, seccomp, users
+from minik8s.node.runtime.engines.oci import devices, image_copies, overlay, seccomp, users
 from minik8s.node.runtime.engines.oci.mounts import TTY_GROUP, render_mounts, with_cdi_edits
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
 from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, granted_capabilities, render_spec
@@ -17,12 +19,12 @@ from minik8s.node.runtime.errors import invalid_argument, operation_failed
 from minik8s.node.runtime.images.image import Image
 from minik8s.wire.cri.api_pb2 import (
     LinuxContainerSecurityContext,
+    Mount,
     NamespaceMode,
     SecurityProfile,
     SupplementalGroupsPolicy,
 )
 
-FILE_BYTES_MAX = 1024 * 1024  # the limit for /etc/passwd and /etc/group
 _REAL_TIME = re.compile(r"(RTMIN|RTMAX)([+-][0-9]{1,2})?")
 STOP_SIGNAL = "org.opencontainers.image.stopSignal"
 
@@ -45,9 +47,6 @@ def make_bundle(
     security = config.linux.security_context
     if security.privileged and not sandbox.config.linux.security_context.privileged:
         raise invalid_argument("no privileged container allowed in sandbox")
-    for volume in config.mounts:
-        if not Path(volume.host_path).exists():  # as in containerd
-            Path(volume.host_path).mkdir(parents=True)
     mounts = render_mounts(
         config.mounts,
         sandbox.etc_files(),
@@ -55,6 +54,7 @@ def make_bundle(
         is_readonly=security.readonly_rootfs,
         has_tty_group=host.has_uid_or_gid(TTY_GROUP),
     )
+    prepare_mounts(config.mounts, image)
     passwd, group = (read_image_file(image.layers, f"etc/{name}") for name in ("passwd", "group"))
     user_name = users.requested_user(security, image.config.user)
     is_strict = security.supplemental_groups_policy == SupplementalGroupsPolicy.Strict
@@ -140,13 +140,17 @@ def _seccomp_profile(
 
 
 def read_image_file(layers: tuple[Path, ...], name: str) -> str:
-    """Returns a text file of an image; "" if it does not exist. Links cannot lead out of their layer."""
-    for layer in reversed(layers):
-        path = layer / name
-        if os.path.lexists(path):
-            inside = Path(os.path.realpath(path)).is_relative_to(layer.resolve()) and path.is_file()
-            if not inside:
-                return ""
-            with path.open("rb") as file:
-                return file.read(FILE_BYTES_MAX).decode(errors="replace")
-    return ""
+    """Returns a text file of an image; "" if it does not exist. Raises OSError."""
+    return image_copies.read_file(layers[::-1], name).decode(errors="replace")
+
+
+def prepare_mounts(mounts: Iterable[Mount], image: Image) -> None:
+    """Creates missing sources of mounts, as containerd does. Raises CriCallError, OSError."""
+    layers = list(reversed(image.layers))
+    for mount in mounts:
+        if not Path(mount.host_path).exists():
+            Path(mount.host_path).mkdir(parents=True)
+        # A volume there would replace the root directory that the engine has checked.
+        with suppress(OSError):
+            if layers and image_copies.find_in_image(layers, mount.container_path) == layers:
+                raise invalid_argument(f'mount path "{mount.container_path}" leads to the container\'s root')

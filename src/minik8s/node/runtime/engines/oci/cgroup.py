@@ -2,6 +2,7 @@
 
 import os
 import signal
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -76,11 +77,17 @@ def usage(path: str) -> ContainerResourceUsage | None:
 
 
 def kill(path: str) -> None:
-    """Sends SIGKILL to every process in the cgroup."""
-    with suppress(OSError):
-        for pid in (_controller_directory("memory", path) / "cgroup.procs").read_text().split():
-            with suppress(ProcessLookupError):
-                os.kill(int(pid), signal.SIGKILL)
+    """Sends SIGKILL to every process in the cgroup and in those below it, which systemd and Docker create."""
+    for group in _cgroup_and_descendants(_controller_directory("memory", path)):
+        with suppress(OSError):
+            # The kernel lists a process of another PID namespace as 0, which would mean our own process group.
+            for pid in filter(None, map(int, (group / "cgroup.procs").read_text().split())):
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+    if not is_unified():  # With version 1, a frozen process ends only after it is thawed.
+        for group in _cgroup_and_descendants(_controller_directory("freezer", path)):
+            with suppress(OSError):
+                (group / "freezer.state").write_text("THAWED")
 
 
 def remove(path: str) -> None:
@@ -88,6 +95,15 @@ def remove(path: str) -> None:
     for place in [ROOT / path.strip("/")] if is_unified() else ROOT.glob(f"*/{path.strip('/')}"):
         with suppress(OSError):
             place.rmdir()
+
+
+def _cgroup_and_descendants(top: Path) -> Iterator[Path]:
+    waiting = [top]
+    while waiting:
+        group = waiting.pop()
+        yield group
+        with suppress(OSError), os.scandir(group) as entries:
+            waiting += [Path(entry.path) for entry in entries if entry.is_dir()]
 
 
 def _controller_directory(controller: str, path: str) -> Path:

@@ -12,8 +12,9 @@ A container's directory is an OCI bundle. Besides the files of the shim it conta
 import asyncio
 import hashlib
 import os
+import signal
 import socket
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -23,7 +24,7 @@ from minik8s.kit.linux import kernel
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.engines import shim, uncancellable_threads, unenforced_security
+from minik8s.node.runtime.engines import recursive_readonly, shim, uncancellable_threads, unenforced_security
 from minik8s.node.runtime.engines.engine import (
     ContainerExit,
     ContainerResourceUsage,
@@ -109,6 +110,9 @@ class OciEngine:
     def image_service(self) -> object:
         return self._images
 
+    def has_recursive_readonly(self, handler: str) -> bool:
+        return self._handlers.get(handler, self._runc).has_recursive_readonly and recursive_readonly.is_supported()
+
     def network_error(self) -> str:
         return self._network.network_error()
 
@@ -149,9 +153,11 @@ class OciEngine:
     def close(self) -> None:
         cgroup.remove(CGROUP_PARENT)
 
-    def open_pod_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
+    def open_pod_sockets(self, record: SandboxRecord) -> Iterator[tuple[socket.socket, str]]:
         network = self._state.sandbox_directory(record.id) / "ns/net"
-        return namespaces.open_socket(network) if network.exists() else socket.socket(), "127.0.0.1"
+        has_own_network = self._oci_sandbox(record.id, PodSandboxConfig.FromString(record.config)).has_network
+        for family, address in ((socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1")):
+            yield namespaces.open_socket(network, family) if has_own_network else socket.socket(family), address
 
     def prepare_container(self, bundle: EngineContainerSpec) -> PreparedContainer:
         image = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id))
@@ -187,6 +193,7 @@ class OciEngine:
         program = None
         try:
             await uncancellable_threads.run_to_completion(self._mount_root, bundle)
+            self._check_pid_namespace(bundle)
             program = await launch(bundle.home, task, has_terminal=bundle.config.tty)
             await _wait_until_started(bundle.home, program)
         except BaseException:
@@ -213,10 +220,14 @@ class OciEngine:
         return True
 
     def kill(self, bundle: EngineContainerSpec) -> None:
+        first = _init_pid(bundle.home)
         if path := cgroup_path(bundle.home):
             cgroup.kill(path)
-        elif first := _init_pid(bundle.home):
+        elif first:
             processes.kill(first)
+        if first and first == _init_pid(bundle.home):  # A privileged program can leave its cgroup.
+            with suppress(ProcessLookupError):
+                os.kill(first, signal.SIGKILL)
 
     def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
         end = read_exit(bundle.home)
@@ -250,6 +261,7 @@ class OciEngine:
         is_fixed = is_fixed and "CAP_SYS_ADMIN" not in granted_capabilities(bundle.config, self._host)
         try:
             overlay.mount(bundle.home, is_fixed=is_fixed)
+            overlay.remove_linked_mount_points(bundle.home)
             image_copies.copy_to_volumes(bundle.home)
         except OSError as error:
             raise ProgramStartError(
@@ -272,10 +284,17 @@ class OciEngine:
         options = config.linux.security_context.namespace_options
         if options.pid != NamespaceMode.TARGET:
             return ""
+        if not (target := _init_pid(self._state.container_directory(options.target_id))):
+            raise failed_precondition(f'target container "{options.target_id}" is not running')
+        return f"/proc/{target}/ns/pid"
+
+    def _check_pid_namespace(self, bundle: EngineContainerSpec) -> None:
+        """Raises ProgramStartError if config.json names the namespace of an ended process, whose PID may be reused."""
         try:
-            return f"/proc/{int((self._state.container_directory(options.target_id) / 'init').read_text())}/ns/pid"
-        except (OSError, ValueError) as error:
-            raise failed_precondition(f'target container "{options.target_id}" is not running') from error
+            self._target_pid_namespace(bundle.config)
+            self._oci_sandbox(bundle.sandbox_id, bundle.sandbox).namespace_paths()
+        except CriCallError as error:
+            raise ProgramStartError(error.message) from error
 
 
 def _init_pid(home: Path) -> int:
@@ -283,7 +302,7 @@ def _init_pid(home: Path) -> int:
     runc = shim.read_process_identity(home / "pid")
     with suppress(OSError, ValueError):
         program = int((home / "init").read_text())
-        if runc and parent_pid(program) == runc.pid:
+        if runc and parent_pid(program) == runc.pid and runc.is_alive():
             return program
     return 0
 
@@ -319,4 +338,5 @@ def _detect_host_features() -> HostFeatures:
     # In a user namespace, the OOM score of a process cannot be decreased.
     is_free = "CAP_SYS_RESOURCE" in have and not kernel.is_in_user_namespace()
     ids = min(map(kernel.mapped_id_count, ("uid", "gid")))
-    return HostFeatures(os.uname().machine, have, -1000 if is_free else own_score, ids, cgroup.missing_controllers())
+    score_min = -1000 if is_free else own_score
+    return HostFeatures(os.uname().machine, have, score_min, ids, cgroup.missing_controllers(), cgroup.is_unified())

@@ -1,7 +1,7 @@
 """Copies files of an image for a container: its root directory, if overlays cannot be mounted, and its VOLUMEs.
 
-`image_copies.py HOME [links]` creates the root directory, `image_copies.py HOME volumes` the volumes. overlay.py has
-prepared HOME.
+`image_copies.py HOME [links]` creates the root directory, `image_copies.py HOME volumes` the volumes, and
+`image_copies.py HOME read PATH` prints the start of one file. overlay.py has prepared HOME.
 
 If the file system supports reflinks (btrfs, xfs), a copy shares its blocks with the original until one is modified.
 Hard links are used only if no process can write to the root directory, as they share later changes, too.
@@ -25,6 +25,8 @@ FINISHED = "copied"
 VOLUMES = "declared"
 """A directory in HOME. Its file `paths` lists the image's VOLUMEs as JSON; each has a numbered directory."""
 
+FILE_BYTES_MAX = 1024 * 1024  # the limit for /etc/passwd and /etc/group
+
 _FICLONE = 0x40049409  # <linux/fs.h>
 _CHUNK_BYTES = 1 << 20
 _LINKS_MAX = 40  # the limit of the kernel
@@ -45,10 +47,20 @@ def copy_to_volumes(home: Path) -> None:
     if not (home / VOLUMES).exists():
         return
     for number, path in enumerate(json.loads((home / VOLUMES / "paths").read_text())):
-        if directories := _merged_directories(_layer_directories(home), path):
+        directories = find_in_image(_layer_directories(home), path)
+        if directories and directories[0].is_dir():
             target = home / VOLUMES / str(number)
             _copy_merged_directory(directories, target, _copy_file, {})
             _copy_attributes(directories[0], target)
+
+
+def read_file(layers: Sequence[Path], path: str) -> bytes:
+    """Returns the start of a file in these layers, highest first; nothing if there is none. Raises OSError."""
+    entries = find_in_image(layers, path)
+    if not entries or not entries[0].is_file():
+        return b""
+    with entries[0].open("rb") as file:
+        return file.read(FILE_BYTES_MAX)
 
 
 def _layer_directories(home: Path) -> list[Path]:
@@ -56,12 +68,12 @@ def _layer_directories(home: Path) -> list[Path]:
     return [link.resolve() for link in sorted((home / "layers").iterdir(), key=lambda link: int(link.name))]
 
 
-def _merged_directories(layers: list[Path], path: str) -> list[Path]:
-    """Returns the directories of all layers that are merged at a path of the image; none if it is not a directory.
+def find_in_image(layers: Sequence[Path], path: str) -> list[Path]:
+    """Returns what the layers, highest first, have at a path: one file, the directories that are merged, or nothing.
 
-    Links cannot leave the image.
+    Links are followed as a container does, so they cannot leave the image. Raises OSError.
     """
-    trail, waiting, links = [layers], path.split("/")[::-1], 0
+    trail, waiting, links = [list(layers)], path.split("/")[::-1], 0
     while waiting:
         part = waiting.pop()
         if part in ("", "."):
@@ -73,12 +85,12 @@ def _merged_directories(layers: list[Path], path: str) -> list[Path]:
         if visible and visible[0].is_symlink() and links < _LINKS_MAX:
             links += 1
             target = str(visible[0].readlink())
-            trail = [layers] if target.startswith("/") else trail
+            trail = trail[:1] if target.startswith("/") else trail
             waiting += target.split("/")[::-1]
         elif visible and stat.S_ISDIR(visible[0].lstat().st_mode):
             trail.append(visible)
         else:
-            return []
+            return visible if visible and not waiting and not visible[0].is_symlink() else []
     return trail[-1]
 
 
@@ -153,7 +165,9 @@ def _copy_attributes(source: Path, target: Path) -> None:
 
 
 if __name__ == "__main__":
-    if "volumes" in sys.argv[2:]:
+    if sys.argv[2:3] == ["read"]:
+        sys.stdout.buffer.write(read_file(_layer_directories(Path(sys.argv[1])), sys.argv[3]))
+    elif "volumes" in sys.argv[2:]:
         copy_to_volumes(Path(sys.argv[1]))
     else:
         copy_rootfs(Path(sys.argv[1]), with_links="links" in sys.argv[2:])

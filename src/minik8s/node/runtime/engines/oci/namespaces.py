@@ -70,12 +70,12 @@ def remove(directory: Path) -> None:
         directory.rmdir()  # The directory is empty if the pod uses only namespaces of the node.
 
 
-def open_socket(network: Path) -> socket.socket:
+def open_socket(network: Path, family: socket.AddressFamily = socket.AF_INET) -> socket.socket:
     """Returns a TCP socket in that network namespace, for use in the current process. Raises OSError."""
 
     def make_socket() -> socket.socket:
         kernel.enter_namespace(network)
-        return socket.socket()
+        return socket.socket(family)
 
     return kernel.call_in_new_thread(make_socket)
 

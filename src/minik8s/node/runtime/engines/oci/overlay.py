@@ -38,6 +38,16 @@ def mount(home: Path, *, is_readonly: bool = False, is_fixed: bool = False) -> N
         image_copies.copy_rootfs(home, with_links=is_fixed)
 
 
+def remove_linked_mount_points(home: Path) -> None:
+    """Removes links at /dev, /proc and /sys from the container's root directory. Raises OSError.
+
+    runc would follow them on this machine, and create devices and links wherever they lead.
+    """
+    for name in ("dev", "proc", "sys"):
+        if (home / "rootfs" / name).is_symlink():
+            (home / "rootfs" / name).unlink()
+
+
 def overlay_unsupported_reason(place: Path) -> str:
     """Returns the reason why overlays cannot be mounted on the file system of a directory; "" if they can."""
     try:

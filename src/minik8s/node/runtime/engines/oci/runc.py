@@ -23,6 +23,8 @@ class Runc:
         self._root = root
         self.keeps_cgroups = _supports_keep_flag(program)
         """Whether a container's cgroup is kept after its end, so that OOM kills can be detected."""
+        self.has_recursive_readonly = "rro" in _mount_options(program)
+        """Whether it knows that mount option. Otherwise it would ignore it, and leave the mount writable."""
 
     def run_command_line(self, container_id: str, bundle: Path) -> list[str]:
         """Returns the command that runs a container and ends with it. Call `delete` afterwards."""
@@ -97,6 +99,15 @@ def _supports_keep_flag(program: str) -> bool:
         return True
     done = subprocess.run([program, "run", "--help"], capture_output=True, check=False)
     return b"--keep" in done.stdout
+
+
+def _mount_options(program: str) -> list[str]:
+    """Returns the mount options that the program announces; none if it is too old to say."""
+    try:
+        done = subprocess.run([program, "features"], capture_output=True, timeout=CALL_TIMEOUT_S, check=False)
+        return list(json.loads(done.stdout)["mountOptions"])
+    except (OSError, subprocess.TimeoutExpired, ValueError, LookupError, TypeError):
+        return []
 
 
 def last_logged_error(log: Path) -> str:

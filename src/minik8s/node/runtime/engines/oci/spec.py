@@ -42,6 +42,7 @@ class HostFeatures(msgspec.Struct, frozen=True):
     oom_score_adj_min: int
     ids: int = 2**32 - 1  # the number of user and group IDs
     missing: Collection[str] = ()  # unavailable cgroup controllers
+    has_unified_cgroups: bool = False  # whether it has only cgroups version 2
 
     def has_uid_or_gid(self, number: int) -> bool:
         """Returns whether a user or group ID exists."""
@@ -91,6 +92,8 @@ def render_spec(
     }
     if place.cgroup:
         linux["cgroupsPath"] = place.cgroup
+        if host.has_unified_cgroups and not security.privileged:  # So /sys/fs/cgroup is the container's own cgroup.
+            linux["namespaces"].append({"type": "cgroup"})
     rules: list[Document] = [{"allow": security.privileged, "access": "rwm"}]
     if place.devices:
         linux["devices"] = [_device_spec(device) for device in place.devices]
@@ -130,7 +133,9 @@ def command_line(config: ContainerConfig, image: ImageConfig) -> list[str]:
     """
     entrypoint, cmd = list(config.command), list(config.args)
     if not entrypoint:
-        entrypoint, cmd = list(image.entrypoint), cmd or list(image.cmd)
+        cmd = cmd or list(image.cmd)
+        # With ENTRYPOINT [""], an image removes the entry point of its base image.
+        entrypoint = [] if list(image.entrypoint) == [""] else list(image.entrypoint)
     if not entrypoint + cmd:
         raise invalid_argument("no command specified")
     return entrypoint + cmd

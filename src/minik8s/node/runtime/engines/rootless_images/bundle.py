@@ -1,15 +1,17 @@
 """Prepares the files of a container from an image, for start.py. Uses the same rules as the engine `oci`."""
 
 import json
+import subprocess
+import sys
 from contextlib import suppress
 from pathlib import Path
 
 from google.protobuf import json_format
 
-from minik8s.kit.rootless import id_mappings
+from minik8s.kit.rootless import id_mappings, run_as_namespace_root
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
-from minik8s.node.runtime.engines.oci import declared_volumes, etc_files, overlay, users
-from minik8s.node.runtime.engines.oci.bundle import read_image_file, signal_number
+from minik8s.node.runtime.engines.oci import declared_volumes, etc_files, image_copies, overlay, users
+from minik8s.node.runtime.engines.oci.bundle import prepare_mounts, read_image_file, signal_number
 from minik8s.node.runtime.engines.oci.capabilities import from_mask, to_mask
 from minik8s.node.runtime.engines.oci.mounts import SHARED_MEMORY, TTY_GROUP, render_mounts, with_cdi_edits
 from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render_spec
@@ -20,8 +22,8 @@ RECORD = "run.json"
 _DNS_CONFIG = "minik8s.io/image-dns-config"
 
 
-def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, target: int = 0) -> None:
-    """Writes the files. Raises CriCallError if the container can never run, and OSError.
+def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, target: int = 0) -> users.ProcessUser:
+    """Writes the files, and returns the program's user. Raises CriCallError if it can never run, and OSError.
 
     `target` is a process whose PID namespace the container joins; 0 for a new one.
     """
@@ -41,7 +43,9 @@ def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, tar
         has_tty_group=host.has_uid_or_gid(TTY_GROUP),
     )
     mounts = with_cdi_edits(mounts, bundle.edits)
-    passwd, group = (read_image_file(image.layers, f"etc/{name}") for name in ("passwd", "group"))
+    prepare_mounts([*config.mounts, *declared], image)
+    overlay.create_directories(bundle.home, image.layers)
+    passwd, group = (_read_file_of_any_owner(bundle.home, image, f"etc/{name}") for name in ("passwd", "group"))
     is_strict = security.supplemental_groups_policy == SupplementalGroupsPolicy.Strict
     user = users.resolve_user(
         users.requested_user(security, image.config.user),
@@ -56,7 +60,7 @@ def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, tar
         "destination": SHARED_MEMORY,
         "type": "tmpfs",
         "source": "shm",
-        "options": ["nosuid", "nodev", "mode=1777"],
+        "options": ["nosuid", "nodev", "noexec", "mode=1777", "size=65536k"],
     }
     entries = list(spec["mounts"])
     if not any(entry["destination"] == SHARED_MEMORY for entry in entries):
@@ -71,16 +75,17 @@ def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, tar
         "groups": list(user.groups),
         "capabilities": to_mask(process["capabilities"]["bounding"]),
         "has_no_new_privileges": security.no_new_privs,
+        "oom_score_adj": process["oomScoreAdj"],
         "hostname": hostname,
         "mounts": entries,
-        "masked": list(security.masked_paths),
-        "readonly": list(security.readonly_paths),
+        "masked": spec["linux"].get("maskedPaths", []),
+        "readonly": spec["linux"].get("readonlyPaths", []),
         "is_readonly": security.readonly_rootfs,
         "target": target,
         "stop_signal": image.config.stop_signal or "SIGTERM",
     }
     (bundle.home / RECORD).write_text(json.dumps(about))
-    overlay.create_directories(bundle.home, image.layers)
+    return user
 
 
 def is_image_container(home: Path) -> bool:
@@ -98,6 +103,19 @@ def cluster_dns_config(sandbox: PodSandboxConfig) -> DNSConfig | None:
     with suppress(json_format.ParseError):
         return json_format.Parse(sandbox.annotations.get(_DNS_CONFIG, ""), DNSConfig())
     return None
+
+
+def _read_file_of_any_owner(home: Path, image: Image, name: str) -> str:
+    """Returns a text file of the image, even if only another of its users may read it. Raises OSError."""
+    try:
+        return read_image_file(image.layers, name)
+    except PermissionError:
+        line = [sys.executable, "-IS", image_copies.__file__, str(home), "read", name]
+        with run_as_namespace_root.start(line, stdout=subprocess.PIPE) as reader:
+            content, _ = reader.communicate()
+        if reader.returncode:
+            raise
+        return content.decode(errors="replace")
 
 
 def _write_etc_files(bundle: EngineContainerSpec, hostname: str, address: str) -> dict[str, str]:

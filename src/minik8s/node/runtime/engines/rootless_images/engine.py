@@ -11,13 +11,14 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import pod, run_as_namespace_root
+from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
 from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.node.runtime.engines import shim, uncancellable_threads
 from minik8s.node.runtime.engines.container_processes import MARK
@@ -37,13 +38,13 @@ from minik8s.node.runtime.engines.rootless_images.pod_network import PORT, PodNe
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import failed_precondition
 from minik8s.node.runtime.images.store import ImageStore
-from minik8s.node.runtime.state import RuntimeStateStore
+from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import NamespaceMode
 
 log = get_logger(__name__)
 
 POLL_S = 0.005
-START_TIMEOUT_S = 30.0
+START_TIMEOUT_S = 120.0
 _FIRST, _LOG = "first", "first.log"  # in the sandbox's directory: the first process, and its error messages
 
 
@@ -57,6 +58,7 @@ class RootlessImageEngine:
         self._state, self._store = state, store
         self._portals: dict[str, asyncio.Task[None]] = {}
         self._opening: dict[str, asyncio.Lock] = {}
+        self._commands = 0
 
     async def ensure_pod_first_process(self, sandbox_id: str, around: PodNetworkSettings) -> shim.ProcessIdentity:
         """Returns the pod's first process, and starts it if necessary. Raises ProgramStartError, OSError."""
@@ -86,9 +88,11 @@ class RootlessImageEngine:
                 os.kill(first.pid, signal.SIGKILL)
         place.unlink(missing_ok=True)
 
-    def open_pod_socket(self, sandbox_id: str) -> socket.socket:
-        """Returns a TCP socket in the pod's network. Raises OSError."""
-        return SocketBroker(self._state.sandbox_directory(sandbox_id) / pod.GATE).create_socket(socket.SOCK_STREAM)
+    def open_pod_sockets(self, record: SandboxRecord) -> Iterator[tuple[socket.socket, str]]:
+        broker = SocketBroker(self._state.sandbox_directory(record.id) / pod.GATE)
+        for address in dict.fromkeys((record.ip or "127.0.0.1", "127.0.0.1")):
+            yield broker.create_socket(socket.SOCK_STREAM), address
+        yield broker.create_socket(socket.SOCK_STREAM, socket.AF_INET6), "::1"
 
     def remove_orphans(self, container_ids: Collection[str]) -> None:
         current_holders = set(map(self._image_holder_name, container_ids))
@@ -98,42 +102,29 @@ class RootlessImageEngine:
 
     def prepare_container(self, bundle: EngineContainerSpec, ip: str) -> PreparedContainer:
         image = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id))
-        options = bundle.config.linux.security_context.namespace_options
-        target = 0
-        if options.pid == NamespaceMode.TARGET:
-            target_program = _main_process(self._state.container_directory(options.target_id))
-            if target_program is None:
-                raise failed_precondition(f'target container "{options.target_id}" is not running')
-            target = target_program.pid
-        bundles.write_bundle(bundle, image, ip, target=target)
+        user = bundles.write_bundle(bundle, image, ip, target=self._target_pid(bundle))
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
-        return PreparedContainer(next(iter(image.repo_digests), image.id), image_id=image.id)
+        return PreparedContainer(next(iter(image.repo_digests), image.id), user.uid, user.groups, image_id=image.id)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self._store.release_image(self._image_holder_name(bundle.id))
-        if os.getuid() != 0:  # files may belong to other users of the pod
-            with suppress(OSError):
-                places = ("upper", "work", "rootfs", image_copies.VOLUMES)
-                run_as_namespace_root.run(["rm", "-rf", "--", *(str(bundle.home / name) for name in places)])
+        for name in ("upper", "work", "rootfs", image_copies.VOLUMES):
+            delete_tree_of_any_owner(bundle.home / name)
 
     async def start(self, bundle: EngineContainerSpec, around: PodNetworkSettings) -> ShimmedProgram:
         first = await self.ensure_pod_first_process(bundle.sandbox_id, around)
+        self._target_pid(bundle)  # The bundle has this PID, which is reused after the target has ended.
         line = [sys.executable, "-IS", start.__file__, str(bundle.home), str(first.pid)]
         task = ExecSpec(line, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)})
         program = await launch(bundle.home, task, has_terminal=bundle.config.tty)
         try:
-            async with asyncio.timeout(START_TIMEOUT_S):
-                while True:
-                    if (bundle.home / "init").exists() or (bundle.home / "exit").exists():
-                        return program
-                    await asyncio.sleep(POLL_S)
-        except BaseException as error:
+            await _wait_until_started(bundle.home)
+        except BaseException:
             self.kill(bundle)
             await program.wait()
             program.close()
-            if isinstance(error, TimeoutError):
-                raise ProgramStartError(f"the container did not start in {START_TIMEOUT_S:g} s") from error
             raise
+        return program
 
     def adopt_program(self, bundle: EngineContainerSpec) -> ShimmedProgram | None:
         return find_running_program(bundle.home, has_terminal=bundle.config.tty)
@@ -143,8 +134,10 @@ class RootlessImageEngine:
         if program is None:
             raise failed_precondition(f'container "{bundle.id}" is not running')
         more = ["TERM=xterm"] if has_terminal else []
-        line = [sys.executable, "-IS", start.__file__, str(bundle.home), str(program.pid), "--", *more, "--", *argv]
-        return ExecSpec(line, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)})
+        self._commands += 1
+        started = bundle.home / f"command-{self._commands}"
+        line = [sys.executable, "-IS", start.__file__, str(started), str(program.pid), "--", *more, "--", *argv]
+        return ExecSpec(line, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)}, started)
 
     def terminate(self, bundle: EngineContainerSpec) -> bool:
         if program := _main_process(bundle.home):
@@ -155,9 +148,11 @@ class RootlessImageEngine:
     def kill(self, bundle: EngineContainerSpec) -> None:
         if program := _main_process(bundle.home):
             processes.kill(program.pid)
-        elif (launcher := shim.read_process_identity(bundle.home / "pid")) and launcher.is_alive():
+        # The program may not have its mount namespace yet, or may not exist yet.
+        process = program or shim.read_process_identity(bundle.home / "pid")
+        if process and process.is_alive():
             with suppress(ProcessLookupError):
-                os.kill(launcher.pid, signal.SIGKILL)
+                os.kill(process.pid, signal.SIGKILL)
 
     def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
         return read_exit(bundle.home)
@@ -170,6 +165,16 @@ class RootlessImageEngine:
     def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         return overlay.writable_layer_usage(bundle.home)
 
+    def _target_pid(self, bundle: EngineContainerSpec) -> int:
+        """Returns the process whose PID namespace the container joins, or 0. Raises ProgramStartError."""
+        options = bundle.config.linux.security_context.namespace_options
+        if options.pid != NamespaceMode.TARGET:
+            return 0
+        target = _main_process(self._state.container_directory(options.target_id))
+        if target is None:
+            raise ProgramStartError(f'target container "{options.target_id}" is not running')
+        return target.pid
+
     def _image_holder_name(self, container_id: str) -> str:
         """Returns a container's name in the image store, which other runtimes may share."""
         return f"{hashlib.sha256(bytes(self._state.root)).hexdigest()[:16]}.{container_id}"
@@ -180,6 +185,27 @@ async def _run_pod_network(portal: PodNetworkRelay, sandbox_id: str) -> None:
         await portal.run()
     except* OSError as error:
         log.warning("pod has lost its network", sandbox=sandbox_id, error=str(error.exceptions[0]))
+
+
+async def _wait_until_started(home: Path) -> None:
+    """Waits until start.py has executed the container's program. Raises ProgramStartError."""
+    launcher = shim.read_process_identity(home / "pid")
+    try:
+        async with asyncio.timeout(START_TIMEOUT_S):
+            while True:
+                # Check this first, as a short program may have ended already.
+                is_over = not (launcher and launcher.is_alive())
+                if (home / start.STARTED).exists():
+                    return
+                if is_over:
+                    break
+                await asyncio.sleep(POLL_S)
+    except TimeoutError as error:
+        raise ProgramStartError(f"the container did not start in {START_TIMEOUT_S:g} s") from error
+    reason = ""
+    with suppress(OSError):
+        reason = (home / start.FAILURE).read_text(errors="replace")
+    raise ProgramStartError(reason or "the container did not start, and the reason was not recorded: is the disk full?")
 
 
 async def _wait_for_network(home: Path, first: shim.ProcessIdentity) -> None:

@@ -2,9 +2,10 @@
 
 `start.py HOME FIRST` starts the container whose files bundle.py has written to HOME. It joins the user namespace and
 the network of the pod's first process FIRST. It waits for the program and returns its exit code. If it is killed, the
-program is killed, too.
+program is killed, too. It creates HOME/started when the program runs, or else writes the reason to HOME/failure.
 
-`start.py HOME PROGRAM -- [NAME=VALUE…] -- COMMAND…` runs an additional command in the container.
+`start.py HOME/FILE PROGRAM -- [NAME=VALUE…] -- COMMAND…` runs an additional command in the container, and creates FILE
+when the command runs.
 
 This file may only import the standard library, and nothing after it has entered the image's file system.
 """
@@ -18,13 +19,15 @@ import socket
 import stat
 import sys
 import warnings  # noqa: F401 (os.execvpe imports it, which would happen within the image)
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any, NoReturn
 
 About = dict[str, Any]
 """The content of the file that bundle.py has written."""
+
+STARTED, FAILURE = "started", "failure"
 
 _NEW = {"mnt": 0x20000, "uts": 0x4000000, "pid": 0x20000000}
 _RDONLY, _LOCKED, _BIND, _REC, _REMOUNT = 1, 0xE, 0x1000, 0x4000, 0x20
@@ -34,7 +37,10 @@ _DETACH, _PIVOT_ROOT = 2, {"x86_64": 155, "aarch64": 41}
 _PDEATHSIG, _CAPBSET_DROP, _NO_NEW_PRIVS = 1, 24, 38
 _CAPABILITY_VERSION_3 = 0x20080522
 _DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
-_LINKS = {"fd": "/proc/self/fd", "stdin": "fd/0", "stdout": "fd/1", "stderr": "fd/2", "ptmx": "pts/ptmx"}
+_STREAMS = {"stdin": "/proc/self/fd/0", "stdout": "/proc/self/fd/1", "stderr": "/proc/self/fd/2"}
+_LINKS = {"fd": "/proc/self/fd", "ptmx": "pts/ptmx", **_STREAMS}
+_MOUNT_SETATTR, _AT_FDCWD, _AT_RECURSIVE = 442, -100, 0x8000
+_PASSWD_BYTES_MAX = 1024 * 1024
 _LINKS_MAX = 40  # the limit of the kernel
 _SYS_ADMIN = 21  # <linux/capability.h>
 _ROOT = Path("/")
@@ -46,6 +52,7 @@ _LIBC = ctypes.CDLL(None, use_errno=True)
 def start(home: Path, first: int) -> NoReturn:
     """Starts the container and ends with its program's exit code. Raises OSError."""
     about: About = json.loads((home / "run.json").read_text())
+    _set_oom_score(about)
     is_root = os.getuid() == 0
     if is_root:  # Some attributes of layers can only be read by the machine's root.
         _call_libc("unshare", _NEW["mnt"])
@@ -53,44 +60,57 @@ def start(home: Path, first: int) -> NoReturn:
     for kind in ("user", "net", "ipc"):
         _join_namespace(first, kind)
     _become_root()
-    _call_libc("unshare", _NEW["mnt"] | _NEW["uts"])
+    _call_libc("unshare", _NEW["uts"])
     if about["target"]:
         _join_namespace(about["target"], "pid")
     else:
         _call_libc("unshare", _NEW["pid"])
     reader, writer = os.pipe()
-    pid = os.fork()
-    if pid == 0:
+
+    def become_program() -> NoReturn:
         os.close(writer)
-        _call_libc("prctl", _PDEATHSIG, signal.SIGKILL, 0, 0, 0)
-        os.read(reader, 1)  # wait until the PID is recorded
-        os.close(reader)
+        _call_libc("unshare", _NEW["mnt"])
+        if not os.read(reader, 1):  # wait until the PID is recorded
+            os._exit(1)
+        if not os.isatty(0):  # A terminal belongs to the session of this process's parent.
+            os.setsid()
         if not is_root:
             _mount_layers(home, about, ",userxattr")
         _enter_rootfs(home / "rootfs", about)
         _exec_program(about)
+
+    pid, failures = _fork(become_program)
     (home / "init.new").write_text(Path(f"/proc/{pid}/stat").read_text())
     (home / "init.new").rename(home / "init")
-    os.close(writer)
+    os.write(writer, b"\n")
+    _wait_until_executed(pid, failures)
+    (home / STARTED).touch()
     _wait_and_exit(pid)
 
 
-def exec_in_container(home: Path, program: int, more: list[str], command: list[str]) -> NoReturn:
+def exec_in_container(started: Path, program: int, more: list[str], command: list[str]) -> NoReturn:
     """Runs a command in the container with the environment of its program. Raises OSError."""
-    about: About = json.loads((home / "run.json").read_text())
+    about: About = json.loads((started.parent / "run.json").read_text())
     about["args"] = command
     about["env"] |= dict(pair.partition("=")[::2] for pair in more)
+    _set_oom_score(about)
+    home = os.open(started.parent, os.O_PATH)
     places = [
         os.open(f"/proc/{program}/ns/{kind}", os.O_RDONLY) for kind in ("user", "net", "ipc", "uts", "pid", "mnt")
     ]
     for place in places:
         _call_libc("setns", place, 0)
         os.close(place)
-    pid = os.fork()
-    if pid == 0:
-        _call_libc("prctl", _PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+
+    def become_command() -> NoReturn:
+        os.close(home)
         _become_root()
         _exec_program(about)
+
+    pid, failures = _fork(become_command)
+    _wait_until_executed(pid, failures)
+    with suppress(OSError):  # The command runs, also on a full disk.
+        os.close(os.open(started.name, os.O_CREAT, 0o600, dir_fd=home))
     _wait_and_exit(pid)
 
 
@@ -134,7 +154,11 @@ def open_mount_source(source: str) -> Iterator[Path]:
 
 def _enter_rootfs(root: Path, about: About) -> None:
     """Applies all mounts, and makes the image the root directory."""
+    os.umask(0o022)
     _mount(root, root, flags=_BIND)
+    for place in (root / "dev", root / "proc", root / "sys"):
+        if place.is_symlink():  # as in the engine `oci`
+            place.unlink()
     for entry in about["mounts"]:
         _apply_mount(root, entry)
     for place in (resolve_in_root(root, path) for path in about["readonly"]):
@@ -159,7 +183,7 @@ def _enter_rootfs(root: Path, about: About) -> None:
 def _apply_mount(root: Path, entry: dict[str, Any]) -> None:
     """Applies one mount of the OCI runtime specification."""
     kind, options, source = entry["type"], set(entry["options"]), Path(entry["source"])
-    if kind in ("cgroup", "mqueue"):
+    if kind == "cgroup" or (kind == "mqueue" and "mqueue" not in Path("/proc/filesystems").read_text()):
         return
     place = resolve_in_root(root, entry["destination"])
     if not place.exists():
@@ -176,6 +200,9 @@ def _apply_mount(root: Path, entry: dict[str, Any]) -> None:
         if flags := flags | (_RDONLY if options & {"ro", "rro"} else 0):
             # Restrictions of the machine's mount cannot be removed, and must be repeated.
             _mount("", place, flags=_BIND | _REMOUNT | flags | os.statvfs(place).f_flag & (_LOCKED | _RDONLY))
+        if "rro" in options:
+            call, directory, flag, size = map(ctypes.c_long, (_MOUNT_SETATTR, _AT_FDCWD, _AT_RECURSIVE, 32))
+            _call_libc("syscall", call, directory, bytes(place), flag, (ctypes.c_uint64 * 4)(_RDONLY), size)
         return
     data = ",".join(option for option in entry["options"] if option not in _FLAGS)
     _mount(source, place, kind, sum(_FLAGS[option] for option in options & _FLAGS.keys()), data)
@@ -185,11 +212,19 @@ def _apply_mount(root: Path, entry: dict[str, Any]) -> None:
             _mount(Path("/dev", name), place / name, flags=_BIND)
         for name, target in _LINKS.items():
             (place / name).symlink_to(target)
+        if Path("/proc/kcore").exists():
+            (place / "core").symlink_to("/proc/kcore")
 
 
 def _exec_program(about: About) -> NoReturn:
     """Executes the container's program with its user and capabilities."""
+    os.umask(0o022)
     _share_standard_streams(about["uid"])
+    environment = about["env"] | {"HOME": about["env"].get("HOME") or _home_directory(about["uid"])}
+    for name, value in environment.items():
+        if not name or "\0" in name + value:
+            raise ValueError(f"invalid environment variable {name!r}: it has no name, or contains a null byte")
+    os.chdir(about["cwd"])  # As with runc, the user needs no permission to enter it.
     mask = about["capabilities"]
     for number in range(int(Path("/proc/sys/kernel/cap_last_cap").read_text()) + 1):
         if not mask >> number & 1:
@@ -198,6 +233,7 @@ def _exec_program(about: About) -> NoReturn:
         os.setgroups(about["groups"])
     os.setresgid(*[about["gid"]] * 3)
     os.setresuid(*[about["uid"]] * 3)
+    _call_libc("prctl", _PDEATHSIG, signal.SIGKILL, 0, 0, 0)  # A change of the user has cleared it.
     if about["uid"] == 0:
         # The effective and permitted capabilities in two 32-bit words each; the inheritable ones are empty.
         low, high = mask & 0xFFFFFFFF, mask >> 32
@@ -208,12 +244,66 @@ def _exec_program(about: About) -> NoReturn:
         _call_libc("prctl", _NO_NEW_PRIVS, 1, 0, 0, 0)
     for number in (signal.SIGPIPE, signal.SIGXFSZ):  # ignored by Python
         signal.signal(number, signal.SIG_DFL)
+    program = about["args"][0]
     try:
-        os.chdir(about["cwd"])
-        os.execvpe(about["args"][0], about["args"], about["env"])  # noqa: S606 (what the pod or its image says)
-    except OSError as error:
-        os.write(2, f'exec: "{about["args"][0]}": {error.strerror}\n'.encode())
-        os._exit(126 if isinstance(error, PermissionError) else 127)
+        os.execvpe(program or "/", about["args"], environment)  # noqa: S606 (what the pod or its image says)
+    except (OSError, ValueError) as error:
+        is_missing = "/" not in program and (isinstance(error, FileNotFoundError) or not program)
+        reason = "executable file not found in $PATH" if is_missing else getattr(error, "strerror", str(error)).lower()
+        raise ValueError(f'exec: "{program}": {reason}') from error
+
+
+def _home_directory(uid: int) -> str:
+    """Returns a user's home directory from the container's /etc/passwd, or else "/", as runc does."""
+    passwd = Path("/etc/passwd")
+    with suppress(OSError):
+        if passwd.is_file():
+            with passwd.open("rb") as file:
+                for line in file.read(_PASSWD_BYTES_MAX).splitlines():
+                    fields = os.fsdecode(line).strip().split(":")
+                    if fields[2:3] == [str(uid)]:
+                        return "".join(fields[5:6])
+    return "/"
+
+
+def _set_oom_score(about: About) -> None:
+    """Sets the score, by which the kernel chooses a process to kill if memory runs out. It is never decreased."""
+    path = Path("/proc/self/oom_score_adj")
+    with suppress(OSError):
+        path.write_text(str(max(about.get("oom_score_adj", 0), int(path.read_text()))))
+
+
+def _fork(become: Callable[[], NoReturn]) -> tuple[int, int]:
+    """Calls a function that executes a program, in a child process. Returns its PID, and a pipe for its error."""
+    reader, writer = os.pipe()
+    pid = os.fork()
+    if pid == 0:
+        try:
+            _call_libc("prctl", _PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+            become()
+        except Exception as error:  # Whatever the reason is, the pod's status has to show it.
+            os.write(writer, _error_message(error).encode(errors="replace"))
+        finally:
+            os._exit(1)
+    os.close(writer)
+    return pid, reader
+
+
+def _wait_until_executed(pid: int, failures: int) -> None:
+    """Waits until the child of `_fork` has executed its program. Raises OSError with the reason if it could not."""
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT):
+        signal.signal(number, signal.SIG_IGN)  # handled by the program
+    with os.fdopen(failures, "rb") as pipe:
+        message = pipe.read().decode()
+    if message:
+        os.waitpid(pid, 0)
+        raise OSError(message)
+
+
+def _error_message(error: Exception) -> str:
+    if isinstance(error, OSError) and error.filename:
+        return f"{error.filename}: {error.strerror}"
+    return str(error)
 
 
 def _share_standard_streams(uid: int) -> None:
@@ -232,8 +322,6 @@ def _share_standard_streams(uid: int) -> None:
 
 def _wait_and_exit(pid: int) -> NoReturn:
     """Waits for the program and ends with its exit code."""
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT):
-        signal.signal(number, signal.SIG_IGN)  # handled by the program
     code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     os._exit(128 - code if code < 0 else code)
 
@@ -288,4 +376,9 @@ if __name__ == "__main__":
         end = sys.argv.index("--", 4)
         exec_in_container(Path(sys.argv[1]), int(sys.argv[2]), sys.argv[4:end], sys.argv[end + 1 :])
     except OSError as error:
-        sys.exit(f"cannot start the container: {error.filename}: {error.strerror}")
+        if "--" in sys.argv:
+            sys.stderr.write(f"unable to start container process: {_error_message(error)}\n")
+            sys.exit(126)
+        with suppress(OSError):
+            Path(sys.argv[1], FAILURE).write_text(f"unable to start container process: {_error_message(error)}")
+        sys.exit(1)
