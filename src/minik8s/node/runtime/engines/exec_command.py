@@ -164,7 +164,7 @@ async def run_to_completion(task: ExecSpec, timeout_s: float) -> CommandResult:
     except BaseException as error:
         command.kill()
         if isinstance(error, TimeoutError):
-            message = f"command {task.argv[0]!r} timed out after {timeout_s:g} s"
+            message = f"the command timed out after {timeout_s:g} s"
             raise CriCallError("DEADLINE_EXCEEDED", message) from error
         raise
     finally:

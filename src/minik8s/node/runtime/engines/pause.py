@@ -5,6 +5,7 @@ server. The file `pause` in the sandbox's directory identifies it.
 """
 
 import contextlib
+import functools
 import os
 import shutil
 import signal
@@ -20,7 +21,7 @@ _HOLD = """\
 trap '' CHLD
 read -r stat </proc/self/stat
 echo "$stat"
-exec "$@" sleep infinity </dev/null >/dev/null 2>&1
+exec "$@" infinity </dev/null >/dev/null 2>&1
 """
 
 
@@ -32,15 +33,32 @@ def start(home: Path, enter: Sequence[str], drop: Sequence[str]) -> None:
     pipe = subprocess.PIPE
     # In its own session, and not as a child of this process, as another server may be running when it ends.
     line = [shutil.which("setsid", path=TOOLS) or "setsid", "--fork", *enter, "--fork", "/bin/sh", "-c", _HOLD, "pause"]
+    program = "sleep"
+    if sleep := renamable_sleep():
+        (home / "bin").mkdir(exist_ok=True)
+        (home / "bin/pause").symlink_to(sleep)
+        program = str(home / "bin/pause")
     env = {"PATH": TOOLS, MARK: str(home)}  # `down` finds it by the mark if its runtime was killed.
     with subprocess.Popen(
-        [*line, *drop], stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, env=env, cwd="/"
+        [*line, *drop, program], stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, env=env, cwd="/"
     ) as process:
         assert process.stdout and process.stderr
         if not (stat := process.stdout.readline()):
             why = process.stderr.read().decode(errors="replace").strip()
             raise operation_failed(f"cannot create a PID namespace for the pod: {why}")
     (home / "pause").write_bytes(stat)
+
+
+@functools.cache
+def renamable_sleep() -> str:
+    """Returns the path of `sleep` if it also works by the name `pause`, which `pgrep sleep` in a pod does not find.
+
+    Returns "" if it is one program for many commands, as in BusyBox. Blocks.
+    """
+    sleep = shutil.which("sleep", path=TOOLS)
+    if sleep and not subprocess.run(["pause", "0"], executable=sleep, capture_output=True, check=False).returncode:
+        return sleep
+    return ""
 
 
 def was_started(home: Path) -> bool:

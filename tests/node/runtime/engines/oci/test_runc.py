@@ -261,6 +261,7 @@ def test_sandbox_is_not_ready_after_its_shared_pid_namespace_has_ended(tmp_path,
             sandbox = await runtime.client.run_sandbox(pod)
             container = await runtime.launch(sandbox, pod, "m", "sleep", "1000", linux=shared)
             first = int((tmp_path / "root/sandboxes" / sandbox / "pause/init").read_text())
+            await until(lambda: Path(f"/proc/{first}/comm").read_text() == "pause\n")
             os.kill(first, signal.SIGKILL)
             assert (await runtime.ended("uid-web", container)).exit_code == 137
             with pytest.raises(CriError, match="has ended"):

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from minik8s.node.runtime.engines import shim
 from minik8s.node.runtime.engines.oci.runc import Runc
+from minik8s.node.runtime.engines.pause import renamable_sleep
 from minik8s.node.runtime.errors import failed_precondition
 
 _PROGRAMS = ("/bin", "/lib", "/lib64", "/usr", "/nix")  # those that exist on the host
@@ -20,13 +21,15 @@ def start(runc: Runc, container_id: str, home: Path, cgroup: str) -> None:
     Raises CriCallError, OSError.
     """
     (home / "rootfs").mkdir(parents=True)
-    places = [place for place in _PROGRAMS if Path(place).is_dir()]
+    sources = {place: place for place in _PROGRAMS if Path(place).is_dir()}
+    if sleep := renamable_sleep():
+        sources["/pause"] = sleep
     options = ["rbind", "rprivate", "ro", "nosuid", "nodev"]
     document = {
         "ociVersion": "1.0.2",
         "process": {
             "user": {"uid": 65535, "gid": 65535},
-            "args": ["env", "--ignore-signal=CHLD", "sleep", "infinity"],
+            "args": ["env", "--ignore-signal=CHLD", "/pause" if sleep else "sleep", "infinity"],
             "env": ["PATH=/usr/bin:/bin"],
             "cwd": "/",
             "noNewPrivileges": True,
@@ -36,7 +39,10 @@ def start(runc: Runc, container_id: str, home: Path, cgroup: str) -> None:
             {"destination": "/proc", "type": "proc", "source": "proc", "options": ["nosuid", "noexec", "nodev"]},
             # crun requires /dev in every container
             {"destination": "/dev", "type": "tmpfs", "source": "tmpfs", "options": ["nosuid", "noexec", "size=64k"]},
-            *({"destination": place, "type": "bind", "source": place, "options": options} for place in places),
+            *(
+                {"destination": place, "type": "bind", "source": sources[place], "options": options}
+                for place in sources
+            ),
         ],
         "linux": {"namespaces": [{"type": kind} for kind in ("pid", "mount", "ipc", "network")]}
         | ({"cgroupsPath": cgroup} if cgroup else {}),
