@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Protocol
 
 from minik8s.kit.linux import durable_files, file_trees
+from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
 
 
 class VolumeDirectories(Protocol):
@@ -35,7 +36,11 @@ class LocalVolumeDirectories:
         await asyncio.to_thread(self._create_directory, Path(self.path(name)))
 
     async def remove(self, name: str) -> None:
-        await asyncio.to_thread(file_trees.delete_tree_or_raise, Path(self.path(name)))
+        await asyncio.to_thread(self._delete_directory, Path(self.path(name)))
+
+    def _delete_directory(self, path: Path) -> None:
+        if delete_tree_of_any_owner(path):
+            file_trees.delete_tree_or_raise(path)
 
     def _create_directory(self, path: Path) -> None:
         self._root.mkdir(mode=0o700, parents=True, exist_ok=True)
