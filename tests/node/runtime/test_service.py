@@ -1,6 +1,7 @@
 """What the service promises of its engine's calls."""
 
 import asyncio
+import os
 import random
 import threading
 from pathlib import Path
@@ -10,7 +11,7 @@ import pytest
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.pods.cri_configs import sandbox_config
 from minik8s.node.kubelet.runtime.cri import CriError
-from minik8s.node.runtime.engines.engine import EngineOptions
+from minik8s.node.runtime.engines.engine import EngineContainerSpec, EngineOptions
 from minik8s.node.runtime.engines.oci.sandbox import OciSandbox
 from minik8s.node.runtime.engines.process import ProcessEngine
 from minik8s.node.runtime.errors import CriCallError
@@ -226,3 +227,13 @@ def test_unforeseen_exception_fails_its_call_with_the_reason_and_leaves_no_conta
             assert (await runtime.ended("uid-web", await runtime.launch(sandbox, pod, "m", "true"))).exit_code == 0
 
     asyncio.run(main())
+
+
+def test_exec_does_not_enter_a_process_that_has_reused_the_pid_of_the_program(tmp_path):
+    _, engine = make_service(tmp_path)
+    fields = Path("/proc/self/stat").read_text().rpartition(")")[2].split()
+    fields[19] = "1"  # the time of its start
+    (tmp_path / "pid").write_text(f"{os.getpid()} (sh) {' '.join(fields)}")
+    bundle = EngineContainerSpec("c", tmp_path, cri.ContainerConfig(), "s", POD)
+    with pytest.raises(CriCallError, match="is not running"):
+        engine.exec_spec(bundle, ["true"], has_terminal=False)

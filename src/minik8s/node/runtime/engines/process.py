@@ -46,7 +46,7 @@ from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_pro
 from minik8s.node.runtime.engines.loopback import LoopbackAddressAllocator
 from minik8s.node.runtime.engines.program_privileges import RuntimeUser, decide_privileges
 from minik8s.node.runtime.engines.writable_layer import DiskUsage, disk_usage_of_changed_files
-from minik8s.node.runtime.errors import invalid_argument, operation_failed, unimplemented
+from minik8s.node.runtime.errors import failed_precondition, invalid_argument, operation_failed, unimplemented
 from minik8s.node.runtime.images.host_programs import SYSTEM_PATH, with_system_directories
 from minik8s.node.runtime.images.stub_image_service import StubImageService, image_id
 from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
@@ -183,12 +183,17 @@ class ProcessEngine:
     def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         try:
             command_spec = self._restricted_exec_spec(bundle, argv)
-            if (program := _main_process(bundle)) and (
-                enter := namespace.nsenter_prefix(program.pid, command_spec.cwd)
-            ):
-                command_spec = replace(command_spec, cwd=bundle.home, enter=enter)
         except OSError as error:
             raise operation_failed(f'chdir "{bundle.config.working_dir}": {error.strerror}') from error
+        program = _main_process(bundle)
+        enter = None
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if program and program.is_alive():  # Otherwise its PID may be that of a process outside of the container.
+                enter = namespace.nsenter_prefix(program.pid, command_spec.cwd)
+        if enter is None:
+            raise failed_precondition(f'container "{bundle.id}" is not running')
+        if enter:
+            command_spec = replace(command_spec, cwd=bundle.home, enter=enter)
         return replace(command_spec, env={"TERM": "xterm", **command_spec.env}) if has_terminal else command_spec
 
     def terminate(self, bundle: EngineContainerSpec) -> bool:
