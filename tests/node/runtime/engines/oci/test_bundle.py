@@ -8,7 +8,13 @@ import pytest
 from minik8s.node.runtime.cdi import DeviceNode, OciContainerEdits
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci import cgroup
-from minik8s.node.runtime.engines.oci.bundle import cgroup_path, make_bundle, read_image_file, signal_number
+from minik8s.node.runtime.engines.oci.bundle import (
+    cgroup_path,
+    make_bundle,
+    prepare_mounts,
+    read_image_file,
+    signal_number,
+)
 from minik8s.node.runtime.engines.oci.sandbox import OciSandbox
 from minik8s.node.runtime.engines.oci.spec import HostFeatures
 from minik8s.node.runtime.images.image import Image, ImageConfig
@@ -128,3 +134,9 @@ def test_links_in_an_image_are_followed_through_its_layers_and_not_on_the_machin
     (upper / "etc").mkdir(parents=True)
     (upper / "etc/passwd").symlink_to(target.format(tmp_path / "passwd"))
     assert read_image_file((lower, upper), "etc/passwd") == expected
+
+
+def test_missing_source_of_a_mount_is_created_unless_it_is_a_sub_path(tmp_path):
+    mounts = [cri.Mount(container_path="/v", host_path=f"{tmp_path}/{name}") for name in ("volume", "./sub")]
+    prepare_mounts(mounts, Image("", (), (), 0, ImageConfig(), ()))
+    assert [path.name for path in tmp_path.iterdir()] == ["volume"]

@@ -148,7 +148,8 @@ def prepare_mounts(mounts: Iterable[Mount], image: Image) -> None:
     """Creates missing sources of mounts, as containerd does. Raises CriCallError, OSError."""
     layers = list(reversed(image.layers))
     for mount in mounts:
-        if not Path(mount.host_path).exists():
+        # The kubelet creates a `subPath`, which it writes as VOLUME/./PATH. A container may have put links there.
+        if "/./" not in mount.host_path and not Path(mount.host_path).exists():
             Path(mount.host_path).mkdir(parents=True)
         # A volume there would replace the root directory that the engine has checked.
         with suppress(OSError):
