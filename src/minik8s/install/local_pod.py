@@ -31,6 +31,7 @@ from minik8s.install.installation_plan import InstallationPlan, ReplacedContaine
 from minik8s.install.manifest_lookup import jobs_naming
 from minik8s.install.sandbox import ProgramSandbox, open_sandbox, why_no_sandbox
 from minik8s.kit.crypto.tls import unverified_context
+from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.net.proxy_bypass import bypass_proxy
 from minik8s.node.kubelet.probes.http_get import request_headers
 from minik8s.node.kubelet.spec import env
@@ -88,7 +89,7 @@ class LocalPodEnvironment:
         self._stack = ExitStack()
 
     def __enter__(self) -> Self:
-        shutil.rmtree(self._directory, ignore_errors=True)
+        delete_tree(self._directory)
         self._directory.mkdir(mode=0o700, parents=True)
         with ExitStack() as stack:
             stack.callback(self._stop_watches)

@@ -1,6 +1,5 @@
 """Snapshots of test clusters: each fork is a cluster of its own that begins with the state of the snapshot."""
 
-import shutil
 import signal
 import threading
 from collections.abc import Callable, Iterator
@@ -20,6 +19,7 @@ from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.snapshots import snapshot
 from minik8s.cluster.snapshots.fork_requests import ForkRequest, ForkResponse, request_fork
 from minik8s.kit.data import ids
+from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kubectl.connection import kubeconfig
 from minik8s.testing.cluster_directories import directory_for
 from minik8s.testing.cluster_handle import ClusterHandle
@@ -95,4 +95,4 @@ class ClusterSnapshot(Generic[ForkHandle]):
             if state := read_state(directory):
                 state.supervisor.kill(signal.SIGKILL)  # It has nothing to save.
                 stop_processes([state.supervisor], 5.0)
-            shutil.rmtree(directory, ignore_errors=True)
+            delete_tree(directory)

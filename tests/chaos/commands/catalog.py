@@ -42,8 +42,10 @@ CASES = {
     "renew": Case(Start.RUNNING, "certs renew --name shop", Home.serves, 2, keeps_start=True),
     "upgrade": Case(Start.RUNNING, "upgrade --name shop", Home.serves),
     "member-add": Case(Start.RUNNING, "up --name shop --stores 2", _has_stores(2)),
-    "snapshot-save": Case(Start.RUNNING, "snapshot save saved --name shop", _has_snapshot),
-    "snapshot-fork": Case(Start.SAVED, "snapshot fork saved --name fork", lambda home: home.serves("fork")),
+    "snapshot-save": Case(Start.RUNNING, "snapshot save saved --name shop", _has_snapshot, keeps_start=True),
+    "snapshot-fork": Case(
+        Start.SAVED, "snapshot fork saved --name fork", lambda home: home.serves("fork"), keeps_start=True
+    ),
     "snapshot-delete": Case(
         Start.SAVED, "snapshot delete saved", lambda home: not any(home.data.glob(".snapshots/*/*"))
     ),

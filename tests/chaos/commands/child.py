@@ -12,7 +12,7 @@ from pathlib import Path
 
 import minik8s
 
-HANG_S = 90.0
+HANG_S = 60.0
 _SOURCE = str(Path(minik8s.__file__).parent)
 _EVENTS = {
     "open",

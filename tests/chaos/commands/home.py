@@ -3,6 +3,7 @@
 import enum
 import http.client
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -13,8 +14,10 @@ from pathlib import Path
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.cluster.teardown import stop_cluster
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kubectl.connection import kubeconfig
 from tests.chaos.commands.child import Child
 
@@ -81,6 +84,15 @@ class Home:
         arguments = [self.shop, self.shop / "runtime-node-0", self.shop / "runtime-node-0/containers/a"]
         self._program = subprocess.Popen(["sh", "-c", "read -r _", "editor", *arguments], stdin=subprocess.PIPE)
         self._before = self._foreign_state()
+
+    def delete_results(self, start: Start) -> None:
+        """Deletes backups, forks and new snapshots, which is cheaper than `prepare`."""
+        snapshots = [] if start is Start.SAVED else [self.data / ".snapshots/saved"]
+        for directory in (self.data / "fork", *snapshots):
+            stop_cluster(directory, grace_s=0.0)
+            delete_tree(directory)
+        for file in self.backups.glob("shop-*"):
+            file.unlink()
 
     def _add_things_of_the_user(self) -> None:
         for name in ("mine/disk", "volumes"):
@@ -151,11 +163,13 @@ class Home:
         return self.is_stopped() and not left
 
     def outline(self) -> frozenset[str]:
-        """What decides how the next command begins. Numbers of processes are left out."""
+        """What decides how the next command begins. Numbers, as of processes, are left out."""
         paths = [
             path for pattern in ("*", "*/*", ".snapshots/*/*", "shop/pki/*ca.*") for path in self.data.glob(pattern)
         ]
-        return frozenset(str(path).rstrip("0123456789") for path in (*paths, *self.backups.glob("*")))
+        return frozenset(
+            re.sub(r"\d", "", str(path)) for path in (*paths, *self.path.glob("*"), *self.backups.glob("*"))
+        )
 
 
 def _write(directory: Path, *names: str) -> list[Path]:

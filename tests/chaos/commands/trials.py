@@ -28,14 +28,18 @@ def try_refusals(home: Home) -> Iterator[str]:
 
 
 def try_reading(home: Home) -> Iterator[str]:
+    def written() -> dict[str, object]:
+        """The components write elsewhere meanwhile."""
+        return contents(home.shop / "pki") | contents(home.shop / "cluster.json") | contents(home.kubeconfig)
+
+    home.prepare(Start.RUNNING)
     for missing in ("ca.key", "*"):
-        home.prepare(Start.STOPPED)
         for file in (home.shop / "pki").glob(missing):
             file.unlink()
         for line in READING:
-            before = contents(home.data)
+            before = written()
             faults = [*_faults_of_any_run(home, Child([*line.split(), "--name", "shop"]).finish())]
-            if changed := changes(before, contents(home.data)):
+            if changed := changes(before, written()):
                 faults.append(f"it has written {changed[:3]}")
             yield from (f"{line}, without pki/{missing}: {fault}" for fault in faults)
 
@@ -47,12 +51,14 @@ class CaseTrials:
         self._home, self._case, self._is_short = home, case, is_short
         self._words = case.line.split()
         self._recovered: set[frozenset[str]] = set()
+        self._is_repeatable = False
         self.count = 0
 
     def run(self) -> Iterator[str]:
         home, case = self._home, self._case
         home.prepare(case.start)
         self._recovered.add(home.outline())
+        self._is_repeatable = case.is_done(home)
         plain = Child(self._words).finish()
         yield from (f"{case.line}: {fault}" for fault in self._faults_of_success(plain))
         disk = home.backups if "backups" in self._words else home.path
@@ -64,10 +70,10 @@ class CaseTrials:
         }
         for name, disturb in disturbances.items():
             for step in self._chosen(plain.steps, is_twice=name == "twice"):
-                if not case.keeps_start:
+                if case.keeps_start and home.serves():
+                    home.delete_results(case.start)
+                else:
                     home.prepare(case.start)
-                for file in home.backups.glob("shop-*"):
-                    file.unlink()
                 self.count += 1
                 yield from (f"{case.line}, {name} at {step}: {fault}" for fault in disturb(step))
 
@@ -83,11 +89,11 @@ class CaseTrials:
         done = Child(self._words, step, disturb).finish()
         home.free_space()
         yield from _faults_of_any_run(home, done)
-        if done.code is None or (home.outline() in self._recovered and not self._case.keeps_start):
+        if done.code is None or home.outline() in self._recovered:
             return
         self._recovered.add(home.outline())
         again = Child(self._words).finish()
-        if again.code and self._case.is_done(home):
+        if again.code and not self._is_repeatable and self._case.is_done(home):
             return
         if again.code and (advice := _ADVICE.search(again.output)):
             yield from _faults_of_any_run(home, Child(advice[1].split()).finish())

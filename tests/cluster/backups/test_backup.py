@@ -20,6 +20,7 @@ from minik8s.cluster.backups.volumes import VolumesError
 from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, RemoteStoreMember, load_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
+from minik8s.kit.process.file_locks import hold_shared_lock
 from minik8s.store.backups import restore_member_data
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.cluster.backups.test_restore_notes import volume
@@ -79,6 +80,13 @@ def test_restore_keeps_the_ca_files_and_drops_obsolete_store_keys(tmp_path):
     assert restore_member_data.read_stopped_member(tmp_path / "b/store-0", "store-0").machine.space.mvcc.key_count == 0
     with pytest.raises(ClusterError, match="there is a cluster b already"):
         restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
+
+
+def test_backup_leaves_the_file_that_another_one_is_writing(tmp_path):
+    with hold_shared_lock(tmp_path / "a.backup.part"):
+        (said,) = saved(tmp_path, tmp_path / "a.backup")
+    assert "another backup is writing" in said
+    assert (tmp_path / "a.backup.part").exists()
 
 
 def test_a_full_disk_leaves_the_last_backup_and_no_other_file(tmp_path):

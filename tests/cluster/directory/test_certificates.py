@@ -1,12 +1,11 @@
 """The certificates of a cluster give each component no more than it needs."""
 
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 from cryptography import x509
 
-from minik8s.cli.main import main
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
@@ -29,16 +28,15 @@ def test_only_the_administrator_is_in_system_masters_also_in_a_cluster_of_an_ear
 
 
 @pytest.mark.parametrize("missing", ["ca.key", "ca.crt", "etcd-ca.key", "admin.key", "*"])
-def test_reading_command_replaces_no_file_that_is_missing(tmp_path: Path, missing: str) -> None:
+def test_client_of_a_cluster_that_has_run_replaces_no_file_that_is_missing(tmp_path: Path, missing: str) -> None:
     cluster, pki = resolve_settings(tmp_path / "a", wanted()), tmp_path / "a/pki"
     ClusterCertificates(cluster, pki).issue_all()
     (tmp_path / "a" / LOCK_FILE).touch()  # It has run.
     for file in pki.glob(missing):
         file.unlink()
     before = {file: file.read_bytes() for file in pki.iterdir()}
-    for command in ("status", "env"):
-        done = CliRunner().invoke(main, [command, "--name", "a", "--data-dir", str(tmp_path)])
-        assert isinstance(done.exception, SystemExit | None)
+    with suppress(FileNotFoundError):
+        ClusterCertificates(cluster, pki).admin_identity()
     assert {file: file.read_bytes() for file in pki.iterdir()} == before
 
 

@@ -2,6 +2,8 @@
 
 import base64
 import stat
+import subprocess
+import sys
 import threading
 from pathlib import Path
 
@@ -108,6 +110,15 @@ def test_invalid_kubeconfig_is_rejected_and_not_changed(tmp_path: Path, added: d
         kubeconfig.add_entries(path, added)
     assert path.read_text() == text
     assert not path.with_name("config.lock").exists()
+
+
+def test_lock_of_a_killed_process_is_taken_over(tmp_path: Path, added: dict) -> None:
+    script = "import os, pathlib, sys; from minik8s.kubectl.connection.kubeconfig import edit_file\n"
+    script += "edit_file(pathlib.Path(sys.argv[1]), lambda document: os._exit(0))"
+    subprocess.run([sys.executable, "-c", script, tmp_path / "config"], check=True)
+    assert (tmp_path / "config.lock").exists()
+    kubeconfig.add_entries(tmp_path / "config", added)
+    assert not (tmp_path / "config.lock").exists()
 
 
 def test_symlinked_kubeconfig_is_written_through_the_link(tmp_path: Path, added: dict) -> None:

@@ -6,10 +6,11 @@ So FILE is always complete, and has the volume of each claim that was bound mean
 gives full access to the cluster.
 """
 
+import fcntl
 import os
 import re
-from collections.abc import Callable, Generator, Iterable
-from contextlib import closing
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import UTC, datetime
 from importlib import metadata
 from pathlib import Path, PurePosixPath
@@ -27,6 +28,7 @@ from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertifica
 from minik8s.cluster.directory.cluster import RECORD, Cluster, ClusterError
 from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.kit.linux import durable_files
+from minik8s.kit.process.file_locks import is_locked
 from minik8s.kit.time.clock import SystemClock, rfc3339
 
 SUFFIX = ".backup"
@@ -64,9 +66,9 @@ def save_backup(
     cluster = with_known_members(cluster, directory)
     part = file.with_name(f"{file.name}.part")
     claims = read_bound_claims(cluster, directory, _store_urls(cluster)) if has_volumes else set()
+    held = ExitStack()
     try:
-        part.unlink(missing_ok=True)
-        with os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as target:
+        with os.fdopen(os.dup(held.enter_context(_create_part(part))), "wb") as target:
             writer = ArchiveWriter(target, passphrase)
             _write_entries(writer, cluster, directory)
             if has_volumes:
@@ -89,8 +91,25 @@ def save_backup(
             raise volumes.VolumesError(f"cannot save the claim {join_claim_names(names)}: {error}", path) from error
         raise
     finally:
-        part.unlink(missing_ok=True)
+        held.close()
     return summary
+
+
+@contextmanager
+def _create_part(part: Path) -> Iterator[int]:
+    """Create the file and lock it, so that a second backup leaves it alone. It is deleted unless it was renamed."""
+    if is_locked(part):
+        raise ClusterError(f"another backup is writing {part}: try again when it has ended")
+    part.unlink(missing_ok=True)
+    descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield descriptor
+    finally:
+        with suppress(FileNotFoundError):
+            if os.path.samestat(os.fstat(descriptor), part.stat()):
+                part.unlink()
+        os.close(descriptor)
 
 
 def verify_backup(file: Path, check: Check, passphrase: str = "") -> BackupSummary:

@@ -6,6 +6,7 @@ under kubectl's own lock (FILE.lock), so that a `kubectl config` at the same tim
 
 import base64
 import contextlib
+import fcntl
 import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -212,15 +213,42 @@ def _lock_file(path: Path) -> Iterator[None]:
     lock = path.with_name(f"{path.name}.lock")
     clock = SystemClock()
     deadline_s = clock.monotonic_s() + _LOCK_WAIT_S
-    while True:
-        try:
-            os.close(os.open(lock, os.O_CREAT | os.O_EXCL, 0o600))
-            break
-        except FileExistsError:
-            if clock.monotonic_s() > deadline_s:
-                raise KubeconfigError(f"{lock} exists: if no kubectl is running, remove it") from None
-            sleep(0.05)
+    while (descriptor := _take_lock(lock)) is None:
+        if clock.monotonic_s() > deadline_s:
+            raise KubeconfigError(f"{lock} exists: if no kubectl is running, remove it")
+        sleep(0.05)
     try:
         yield
     finally:
         lock.unlink(missing_ok=True)
+        os.close(descriptor)
+
+
+def _take_lock(lock: Path) -> int | None:
+    """Creates the file, or takes over one that a killed minik8s has left. Returns None if another program has it.
+
+    kubectl only creates the file. Ours have another mode, and are also locked in the kernel while they are in use.
+    """
+    own_mode = 0o400
+    try:
+        descriptor = os.open(lock, os.O_CREAT | os.O_EXCL, own_mode)
+        is_own = True
+    except FileExistsError:
+        try:
+            descriptor = os.open(lock, os.O_RDONLY | os.O_NOFOLLOW)
+        except OSError:
+            return None
+        is_own = False
+    try:
+        status = os.fstat(descriptor)
+        if is_own or status.st_mode & 0o777 == own_mode:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if os.path.samestat(status, lock.stat()):
+                return descriptor
+    except (BlockingIOError, FileNotFoundError):
+        pass
+    except OSError:  # The file system has no such locks.
+        if is_own:
+            return descriptor
+    os.close(descriptor)
+    return None

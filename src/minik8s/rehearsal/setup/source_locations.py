@@ -1,7 +1,6 @@
 """Brings a source into a local file: from a repository of charts, or from a git revision."""
 
 import re
-import shutil
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,6 +9,7 @@ from minik8s.install.chart_dependencies import missing_local_dependencies
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import archived_files, copy_chart, default_release_name, run_helm
 from minik8s.install.render_programs import run_renderer
+from minik8s.kit.linux.file_trees import delete_tree_or_raise
 from minik8s.rehearsal.errors import RehearsalError
 
 _CHART_REFERENCE = re.compile(r"(oci|https?)://.+|\w[\w.-]*/(?!.*\.(ya?ml|json|tgz|gz|zip)$)\w[\w.-]*")
@@ -119,7 +119,7 @@ def _add_dependencies(chart: Path, revision: Path, root: Path) -> None:
 def _remove_subchart(subcharts: Path, name: str) -> None:
     for path in list(subcharts.iterdir()):
         if path.name == name and path.is_dir():
-            shutil.rmtree(path)
+            delete_tree_or_raise(path)
         elif re.fullmatch(rf"{re.escape(name)}(-{_VERSION.pattern})?\.tgz", path.name):
             path.unlink()
 
