@@ -72,6 +72,7 @@ def test_cluster_and_backups_of_a_release_open_whole(commit: str, cluster: Clust
     assert kept_objects(cluster) == written
     cluster.kubectl("create", "configmap", "new")
     cluster.down("--delete")
+    assert not cluster.directory.exists()
 
     with (tmp_path / "store.backup").open("rb") as file:
         revisions = {

@@ -2,7 +2,7 @@
 
 import shutil
 import subprocess
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
 import msgspec
@@ -42,10 +42,10 @@ def take_snapshot(cluster: Cluster, directory: Path, target: Path) -> Cluster:
         raise ClusterError(f"cluster {cluster.name} uses an external store, which cannot be forked")
     target.mkdir(mode=0o700, parents=True)
     identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
-    with (target / STORE).open("wb") as file:
-        file.writelines(
-            store_members.stream_snapshot(store_members.up_to_date_member_url(cluster.store_urls, identity), identity)
-        )
+    url = store_members.up_to_date_member_url(cluster.store_urls, identity)
+    # A stream that is left open after an error would keep the program from ending.
+    with (target / STORE).open("wb") as file, closing(store_members.stream_snapshot(url, identity)) as pieces:
+        file.writelines(pieces)
     shutil.copytree(directory / "pki", target / "pki")
     _copy_node_state(directory, target, cluster.node_names)
     moved_s = clock_offset.read_offset(clock_offset_directory(directory))
