@@ -498,6 +498,16 @@ def test_source_does_not_call_eval_exec_pickle_load_or_a_shell():
     assert violations == []
 
 
+def test_trees_are_deleted_in_one_place():
+    deletion = re.compile(r'\brmtree\b|"rm", "-\w*[rR]|\brm -\w*[rR]')
+    violations = [
+        f"{place}: {found[0]}: it recurses or enters mounts: use kit.linux.file_trees.delete_tree"
+        for place, _ in modules()
+        if (found := deletion.search((PACKAGE / place).read_text()))
+    ]
+    assert violations == []
+
+
 def test_yaml_is_written_only_by_the_shared_writer():
     writer = re.compile(r"\byaml\.((safe_)?dump|serialize|emit)|\b\w*Dumper\b|^from yaml\b", re.MULTILINE)
     violations = [
