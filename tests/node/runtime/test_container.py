@@ -57,7 +57,7 @@ def fail(*_: object) -> None:
     ("fields", "message"),
     [
         ({"envs": [cri.KeyValue(key="KEY", value=b"secret\0")]}, 'invalid environment variable "KEY": contains nul'),
-        ({"args": ["secret\0"]}, "invalid command, argument or working directory: contains nul"),
+        ({"args": ["secret\0"]}, "invalid command or argument: contains nul"),
     ],
 )
 def test_zero_byte_is_a_start_error_that_does_not_show_the_value(tmp_path, fields, message):
@@ -68,6 +68,22 @@ def test_zero_byte_is_a_start_error_that_does_not_show_the_value(tmp_path, field
                 await pod.start(container)
             status = await pod.ended(container)
             assert (status.reason, status.exit_code, "secret" in status.message) == ("StartError", 128, False)
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ({"working_dir": "/a\0"}, "the working directory contains nul byte"),
+        ({"mounts": [cri.Mount(container_path="/d" * 1200, host_path="/none")]}, "has more than 128 parts"),
+    ],
+)
+def test_path_that_cannot_be_used_is_refused_with_its_reason(tmp_path, fields, message):
+    async def main() -> None:
+        async with running_pod(tmp_path) as pod:
+            with pytest.raises(CriCallError, match=message):
+                await pod.add("true", **fields)
 
     asyncio.run(main())
 

@@ -40,6 +40,8 @@ log = get_logger(__name__)
 
 KILLED = 137
 LOST = 255  # the exit code if the program's end was not observed, as after a reboot
+PATH_PARTS_MAX = 128
+_HAS_ZERO_BYTE = "contains nul byte (\\x00)"  # as runc says it
 KILL_S = 10.0  # for the end of a program that is killed because it cannot be monitored
 
 STATES = {
@@ -94,6 +96,7 @@ class Container:
 
         Raises CriCallError if it can never run, and OSError.
         """
+        _check_paths(self.config)
         try:
             prepared = self._engine.prepare_container(replace(self.bundle, edits=edits or OciContainerEdits()))
         except (OSError, CriCallError):
@@ -344,6 +347,8 @@ class Container:
             raise failed_precondition(f'container "{self.record.id}" is not running')
         if not argv:
             raise invalid_argument("no command to execute")
+        if any("\0" in word for word in argv):
+            raise invalid_argument(f"the command {_HAS_ZERO_BYTE}")
         return self._engine.exec_spec(self.bundle, argv, has_terminal=has_terminal)
 
     def _record_exit(self, end: ContainerExit) -> None:
@@ -386,13 +391,25 @@ class Container:
             self.outputs[name] = ContainerOutputCopier(stream, LineSplitter(name), self._log, self._clock)
 
 
+def _check_paths(config: cri.ContainerConfig) -> None:
+    """Raises CriCallError for a path that cannot exist, or that would keep the runtime busy for seconds."""
+    paths = [("working directory", config.working_dir)]
+    for mount in config.mounts:
+        paths += [("mount path", mount.container_path), ("source of a mount", mount.host_path)]
+    for what, path in paths:
+        if "\0" in path:
+            raise invalid_argument(f"the {what} {_HAS_ZERO_BYTE}")
+        if path.count("/") > PATH_PARTS_MAX:
+            raise invalid_argument(f'the {what} "{path[:100]}…" has more than {PATH_PARTS_MAX} parts')
+
+
 def _check_zero_bytes(config: cri.ContainerConfig) -> None:
     """Raises ProgramStartError for what the kernel cannot pass to a program. Values may be secret, and are left out."""
     for variable in config.envs:
         if b"\0" in variable.value:
-            raise ProgramStartError(f'invalid environment variable "{variable.key}": contains nul byte (\\x00)')
-    if any("\0" in word for word in (*config.command, *config.args, config.working_dir)):
-        raise ProgramStartError("invalid command, argument or working directory: contains nul byte (\\x00)")
+            raise ProgramStartError(f'invalid environment variable "{variable.key}": {_HAS_ZERO_BYTE}')
+    if any("\0" in word for word in (*config.command, *config.args)):
+        raise ProgramStartError(f"invalid command or argument: {_HAS_ZERO_BYTE}")
 
 
 def _container_user(record: ContainerRecord) -> cri.ContainerUser | None:

@@ -60,10 +60,10 @@ def prepare_rootfs(bundle: EngineContainerSpec, *, has_proc: bool) -> None:
     if any(mount.target == Path("/") for mount in mounts):
         raise invalid_argument('mount path "/" is the container\'s root')
     mount_points: dict[Path, bool] = {}
-    for index, mount in enumerate(mounts):
+    for mount, outer in _with_outer_mounts(mounts):
         if not mount.source.exists():
             mount.source.mkdir(parents=True)  # as in containerd
-        _add_mount_point(mount.path, mount.source.is_dir(), mounts[:index], mount_points)
+        _add_mount_point(mount.path, mount.source.is_dir(), outer, mount_points)
     cwd = Path("/", bundle.config.working_dir)
     if _host_path_in_mounts(cwd, mounts) or not os.access(cwd, os.F_OK):
         _add_mount_point(cwd, True, mounts, mount_points)
@@ -106,13 +106,16 @@ def mirror_host_directory(source: Path, place: Path, rooms: Mapping[Path, bool])
     `rooms` are the mount points below `source`, with whether each is a directory.
     """
     place.mkdir(exist_ok=True)
-    names = {point.relative_to(source).parts[0] for point in rooms}
+    rooms_by_name: dict[str, dict[Path, bool]] = {}
+    for point, is_directory in rooms.items():
+        rooms_by_name.setdefault(point.relative_to(source).parts[0], {})[point] = is_directory
+    names = set(rooms_by_name)
     if os.access(source, os.R_OK | os.X_OK) and source.is_dir():
         place.chmod(source.stat().st_mode & 0o1777 | 0o700)
         names.update(entry.name for entry in source.iterdir() if not _CONSOLE.fullmatch(str(entry)))
     for name in names:
         entry = source / name
-        here = {point: is_directory for point, is_directory in rooms.items() if point.is_relative_to(entry)}
+        here = rooms_by_name.get(name, {})
         if here.keys() == {entry}:
             _create_mount_point(place / name, is_directory=here[entry])
         elif entry.is_symlink():
@@ -156,6 +159,18 @@ def _host_path_in_mounts(path: Path, mounts: Sequence[BindMount]) -> Path | None
             if here.is_relative_to(above):
                 return mount.source / here.relative_to(above)
     return None
+
+
+def _with_outer_mounts(mounts: Sequence[BindMount]) -> Iterator[tuple[BindMount, list[BindMount]]]:
+    """Yields each mount with the earlier ones that may contain it. A pod can have too many to compare all pairs."""
+    numbers_at: dict[Path, list[int]] = {}
+    for number, mount in enumerate(mounts):
+        outer: set[int] = set()
+        for place in {mount.path, mount.target, *mount.path.parents, *mount.target.parents}:
+            outer.update(numbers_at.get(place, ()))
+        yield mount, [mounts[each] for each in sorted(outer)]
+        for place in {mount.path, mount.target}:
+            numbers_at.setdefault(place, []).append(number)
 
 
 def _add_mount_point(
