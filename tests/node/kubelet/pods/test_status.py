@@ -1,5 +1,8 @@
 """A pod's status from what the runtime has of it."""
 
+import cProfile
+import pstats
+
 import pytest
 
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopBackOffState
@@ -184,3 +187,14 @@ def test_disruption_condition_is_set_once_the_pod_has_failed():
 def test_deleted_pod_with_unstarted_containers_fails_with_container_status_unknown(inits, seen, expected):
     pod = make_pod(deleting=True, initContainers=[{"name": name} for name in inits])
     assert words(status_of(pod, seen, final=True)).startswith(expected)
+
+
+def test_calls_for_the_status_of_many_containers_grow_with_their_number():
+    def calls(count: int) -> int:
+        names = [f"c{number}" for number in range(count)]
+        pod = make_pod(restart="Never", containers=[{"name": name} for name in names])
+        profile = cProfile.Profile()
+        profile.runcall(status_of, pod, view(*map(ended, names)))
+        return pstats.Stats(profile).total_calls
+
+    assert calls(80) < 2.2 * calls(40)

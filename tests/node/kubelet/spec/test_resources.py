@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.node.kubelet.spec import resources
-from minik8s.node.kubelet.spec.resources import HostResources
+from minik8s.node.kubelet.spec.resources import HostResources, container_resources, pod_cgroup_resources
 from tests.node.kubelet.factories import make_pod
 
 GI = 1 << 30
@@ -93,3 +93,9 @@ def test_pod_status_has_pod_level_resources():
     two = make_pod(containers=[container(**asked), container("d")])
     assert resources.pod_level_resource_status(two)["resources"] == {"requests": {"cpu": "1"}}
     assert resources.pod_level_resource_status(make_pod()) == {"resources": {}, "allocatedResources": None}
+
+
+def test_limits_that_do_not_fit_into_cri_become_the_largest_ones():
+    pod = make_pod(containers=[{"name": "c", "resources": {"limits": {"cpu": "1e30", "memory": "1e30"}}}])
+    for limits in (container_resources(pod, pod.spec.containers[0], HostResources()), pod_cgroup_resources(pod)):
+        assert (limits.cpu_quota, limits.memory_limit_in_bytes) == (2**44 - 1, 2**63 - 1)

@@ -28,9 +28,13 @@ def container_status(
     runtime_name: str,
     *,
     waiting: str,
+    is_over: bool,
     is_init: bool = False,
 ) -> Document:
-    """Returns the status of a container. `waiting` is the reason if nothing of it was created yet."""
+    """Returns the status of a container.
+
+    `waiting` is the reason if nothing of it was created yet. `is_over`: no container of the pod will start again.
+    """
     attempts = view.container_attempts(container.name)
     latest = attempts[0] if attempts else None
     is_running = latest is not None and latest.state == "running"
@@ -38,7 +42,6 @@ def container_status(
     state: Document = {"waiting": {"reason": waiting}}
     last_state: Document = {}
     if latest is not None:
-        is_over = pod_actions.is_stopping(pod, view, facts) or pod_actions.has_pod_finished(pod, view, facts)
         state, previous = _container_state(pod, container, latest, facts, runtime_name, is_over=is_over)
         if previous:
             last_state = {"terminated": previous}

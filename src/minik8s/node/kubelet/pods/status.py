@@ -33,17 +33,18 @@ def pod_status(
 ) -> Document:
     """Returns the part of the pod's status that the kubelet owns. `is_final`: everything has stopped for good."""
     initialized = pod_actions.is_initialized(pod, view, facts)
+    is_over = pod_actions.is_stopping(pod, view, facts) or pod_actions.has_pod_finished(pod, view, facts)
     inits = [
-        container_status(pod, init, view, facts, runtime_name, waiting="PodInitializing", is_init=True)
+        container_status(pod, init, view, facts, runtime_name, waiting="PodInitializing", is_over=is_over, is_init=True)
         for init in pod.spec.initContainers or ()
     ]
     waiting = "PodInitializing" if pod.spec.initContainers else "ContainerCreating"
     containers = [
-        container_status(pod, container, view, facts, runtime_name, waiting=waiting)
+        container_status(pod, container, view, facts, runtime_name, waiting=waiting, is_over=is_over)
         for container in pod.spec.containers
     ]
     ephemeral = [
-        container_status(pod, container, view, facts, runtime_name, waiting=waiting) | _UNHEEDED
+        container_status(pod, container, view, facts, runtime_name, waiting=waiting, is_over=is_over) | _UNHEEDED
         for container in ephemeral_containers(pod)
     ]
     if facts.verdict and not view.containers:

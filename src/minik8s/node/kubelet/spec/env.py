@@ -70,11 +70,14 @@ def container_environment(
 
 
 def _check_expanded_fields(container: Container, env: Mapping[str, str]) -> None:
-    """Raises ContainerConfigError for a binary value in a field that CRI has as text, and ExpansionTooLong."""
+    """Raises ContainerConfigError for bytes that a field cannot have in CRI or in a path, and ExpansionTooLong."""
     sub_paths = [mount.subPathExpr for mount in container.volumeMounts or () if mount.subPathExpr]
     for field, texts in {"command": container.command, "args": container.args, "subPathExpr": sub_paths}.items():
         if any(map(_NOT_UTF8.search, expand_all(texts or (), env))):
             raise ContainerConfigError(f"{field} contains invalid UTF-8, from the value of a variable")
+    literal = [mount.subPath or "" for mount in container.volumeMounts or ()]
+    if any("\0" in path for path in (*literal, *expand_all(sub_paths, env))):
+        raise ContainerConfigError("subPath or subPathExpr contains nul byte (\\x00)")
 
 
 def _declared_variables(

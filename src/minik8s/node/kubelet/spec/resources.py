@@ -22,6 +22,8 @@ GUARANTEED, BURSTABLE, BEST_EFFORT = "Guaranteed", "Burstable", "BestEffort"
 OOM_GUARANTEED, OOM_BEST_EFFORT = -997, 1000
 
 _COMPUTE = ("cpu", "memory")
+_CPU_QUOTA_US_MAX = 2**44 - 1  # The kernel refuses more.
+_LIMIT_BYTES_MAX = 2**63 - 1
 
 
 class HostResources(msgspec.Struct, frozen=True):
@@ -38,7 +40,12 @@ def cpu_shares(milli: int) -> int:
 
 def cpu_quota_us(milli: int) -> int:
     """Returns the cpu quota of a limit in each period; 0 means no limit."""
-    return max(CPU_QUOTA_US_MIN, milli * CPU_PERIOD_US // 1000) if milli else 0
+    return min(_CPU_QUOTA_US_MAX, max(CPU_QUOTA_US_MIN, milli * CPU_PERIOD_US // 1000)) if milli else 0
+
+
+def _limit_bytes(amount: str) -> int:
+    """Returns a limit as CRI can carry it. The API accepts larger ones."""
+    return min(quantity.integer_value(amount), _LIMIT_BYTES_MAX)
 
 
 def container_resources(pod: Pod, container: Container, host: HostResources) -> cri.LinuxContainerResources:
@@ -53,10 +60,10 @@ def container_resources(pod: Pod, container: Container, host: HostResources) -> 
         cpu_shares=cpu_shares(quantity.milli_value(requests["cpu"]) if "cpu" in requests else limit_milli),
         cpu_period=CPU_PERIOD_US,
         cpu_quota=cpu_quota_us(limit_milli),
-        memory_limit_in_bytes=quantity.integer_value(limits.get("memory", "0")),
+        memory_limit_in_bytes=_limit_bytes(limits.get("memory", "0")),
         oom_score_adj=oom_score_adj(pod, container, quantity.integer_value(host.capacity.get("memory", "0"))),
         hugepage_limits=[
-            cri.HugepageLimit(page_size=_huge_page_size_name(name), limit=quantity.integer_value(amount))
+            cri.HugepageLimit(page_size=_huge_page_size_name(name), limit=_limit_bytes(amount))
             for name, amount in sorted(limits.items())
             if name.startswith("hugepages-")
         ],
@@ -81,7 +88,7 @@ def pod_cgroup_resources(pod: Pod) -> cri.LinuxContainerResources:
     if own.get("cpu", "0") != "0" or all(each.get("cpu", "0") != "0" for each in everyone):
         resources.cpu_quota = cpu_quota_us(quantity.milli_value(limits.get("cpu", "0")))
     if own.get("memory", "0") != "0" or all(each.get("memory", "0") != "0" for each in everyone):
-        resources.memory_limit_in_bytes = quantity.integer_value(limits.get("memory", "0"))
+        resources.memory_limit_in_bytes = _limit_bytes(limits.get("memory", "0"))
     return resources
 
 

@@ -4,6 +4,7 @@ They are written as upstream writes them: to a new directory, followed by an ato
 readers never see a partial update.
 """
 
+import errno
 import os
 import re
 import stat
@@ -48,6 +49,8 @@ def write_files(directory: Path, files: Files, group: int | None = None) -> None
 
 
 def _write_data_directory(fresh: Path, files: Files, group: int | None) -> None:
+    if any("\0" in name for name in files):
+        raise OSError(errno.EINVAL, "a path contains nul byte (\\x00)")
     delete_tree_or_raise(fresh)
     fresh.mkdir()
     for name, file in files.items():
