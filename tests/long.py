@@ -43,6 +43,7 @@ LONG = (
     "tests/security/test_fuzz.py",
     "tests/cluster/backups/test_volumes.py",
     "tests/node/ingress/test_fuzzing.py",
+    "tests/e2e/test_extreme_pods.py",
     "tests/control/apiserver/cel/test_limits.py",
     "tests/conformance/kubectl/test_limits.py",
     # Several machines, and clusters that run images.
