@@ -82,6 +82,8 @@ class ImageGarbageCollector:
                 await self.collect()
             except (CriError, OSError) as error:
                 log.debug("image garbage collection failed", error=str(error))
+            except Exception:
+                log.error("unexpected error in the garbage collection of images", exc_info=True)
             await asyncio.sleep(CHECK_S)
 
     async def remove_unused_images(self) -> None:

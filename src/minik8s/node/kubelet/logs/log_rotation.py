@@ -70,7 +70,7 @@ class LogRotator(msgspec.Struct, frozen=True):
         except (OSError, CriError) as error:
             write_log = log.debug if isinstance(error, CriError) and error.code == "UNAVAILABLE" else log.warning
             write_log("log not rotated", path=str(path), error=str(error))
-            del sizes[path]
+            sizes[path] -= 1  # The next check finds it changed, and tries again.
             return False
         except Exception:
             log.error("unexpected error in the rotation of a log", path=str(path), exc_info=True)
