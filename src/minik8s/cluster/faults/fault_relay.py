@@ -192,7 +192,7 @@ def _running_component_pids(state: SupervisorState) -> Iterator[tuple[str, int]]
     starting = {task.name for task in state.tasks if not task.process}
     for pid in child_pids(state.supervisor.pid) if starting else ():
         with contextlib.suppress(OSError):
-            if (name := Path(f"/proc/{pid}/comm").read_text().strip()) in starting:
+            if (name := Path(f"/proc/{pid}/comm").read_text(errors="replace").strip()) in starting:
                 yield name, pid
 
 

@@ -153,7 +153,7 @@ def stop_processes(processes: Iterable[Process], grace_s: float) -> list[Process
 
 def _read_proc_stat(pid: int) -> list[str]:
     try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        return Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
     except OSError:
         return []
 

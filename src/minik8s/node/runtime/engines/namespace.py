@@ -117,7 +117,8 @@ def shares_namespace(pid: int, kind: str) -> bool:
 def is_affected_by_signal(pid: int, number: signal.Signals) -> bool:
     """Returns whether a signal affects a process. Process 1 of a namespace only receives signals that it handles."""
     try:
-        lines = (line.partition(":") for line in Path(f"/proc/{pid}/status").read_text().splitlines())
+        text = Path(f"/proc/{pid}/status").read_text(errors="replace")  # The name may contain any bytes.
+        lines = (line.partition(":") for line in text.splitlines())
         status = {name: value.split() for name, _, value in lines}
         return status["NSpid"][-1] != "1" or bool(int(status["SigCgt"][0], 16) >> (number - 1) & 1)
     except (OSError, KeyError):  # the process has ended, or the kernel does not provide these fields

@@ -80,7 +80,7 @@ def start(home: Path, first: int) -> NoReturn:
         _exec_program(about)
 
     pid, failures = _fork(become_program)
-    (home / "init.new").write_text(Path(f"/proc/{pid}/stat").read_text())
+    (home / "init.new").write_bytes(Path(f"/proc/{pid}/stat").read_bytes())
     (home / "init.new").rename(home / "init")
     os.write(writer, b"\n")
     _wait_until_executed(pid, failures)
