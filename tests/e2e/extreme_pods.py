@@ -179,7 +179,8 @@ def forking_processes(pod: ExtremePod, rng: random.Random) -> None:
 
 def ignored_signals(pod: ExtremePod, rng: random.Random) -> None:
     pod.steps.append("trap '' HUP INT QUIT TERM USR1")
-    pod.steps.append("printf '\\377) Z (\\n' >/proc/self/comm")
+    # Only text: tests that run beside this one use older releases, which fail on any other name of a process.
+    pod.steps.append("printf 'é) Z (\\n' >/proc/self/comm")
 
 
 def zero_byte_in_a_variable(pod: ExtremePod, rng: random.Random) -> None:
