@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.runtime.logs import LINE_BYTES_MAX, LineSplitter, LogFile
+from minik8s.node.runtime.logs import BURST_S, FULL_LOG_BYTES_PER_S_MAX, LINE_BYTES_MAX, LineSplitter, LogFile
 
 
 @pytest.mark.parametrize(
@@ -45,3 +45,19 @@ def test_timestamps_of_lines_that_are_read_at_the_end_of_a_second_stay_valid():
     times = [entry.split()[0] for entry in LineSplitter("stdout").feed(b"a\n" * 1500, 0.999999).splitlines()]
     assert times == sorted(set(times))
     assert {len(time) for time in times} == {len("1970-01-01T00:00:00.000000000Z")}
+
+
+def test_full_log_grows_slowly_until_it_is_rotated(tmp_path):
+    path = tmp_path / "0.log"
+    path.write_bytes(bytes(FULL_LOG_BYTES_PER_S_MAX))  # from an earlier runtime
+    log = LogFile(str(path), full_bytes=2 * FULL_LOG_BYTES_PER_S_MAX)
+
+    def pause_after_write_s(now_s: float) -> float:
+        log.append(bytes(FULL_LOG_BYTES_PER_S_MAX))
+        return log.pause_after_s(FULL_LOG_BYTES_PER_S_MAX, now_s)
+
+    assert pause_after_write_s(0.0) == pytest.approx(1 - BURST_S)
+    path.rename(tmp_path / "0.log.1")
+    log.reopen()
+    assert pause_after_write_s(1.0) == 0
+    log.close()

@@ -178,6 +178,7 @@ class HostSubsystems:
             drivers=self._drivers,
             devices=self._devices,
             plugins=self._plugins,
+            log_bytes_max=config.logs.bytes_max,
             runs_as_root=config.runs_as_root,
             refresh_s=config.sync_s,
             runtime=context.runtime,

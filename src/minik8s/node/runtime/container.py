@@ -32,7 +32,7 @@ from minik8s.node.runtime.engines.exec_command import CommandResult, ExecSpec, R
 from minik8s.node.runtime.engines.pipes import PipeWriter
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import CriCallError, failed_precondition, invalid_argument, operation_failed
-from minik8s.node.runtime.logs import LineSplitter, LogFile
+from minik8s.node.runtime.logs import FULL_BYTES, LineSplitter, LogFile
 from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -80,7 +80,8 @@ class Container:
         self._state = state
         self._clock = clock
         self._on_change = on_change
-        self._log = LogFile(record.log_path)
+        full_bytes = self.config.annotations.get(FULL_BYTES, "")
+        self._log = LogFile(record.log_path, int(full_bytes) if full_bytes.isdecimal() else 0)
         self._program: RunningContainerProcess | None = None
         self._starting = asyncio.Lock()
         """Held by `start`, so that `stop` waits for it and finds the program."""

@@ -16,7 +16,10 @@ log = get_logger(__name__)
 
 LINE_BYTES_MAX = 16 * 1024  # as in containerd; longer lines are split
 LOG_BYTES_PER_S_MAX = 8 * 1024 * 1024  # of one container; at this rate, the kubelet can rotate its log in time
-BURST_S = 0.05  # A container may be this far ahead of that rate.
+FULL_LOG_BYTES_PER_S_MAX = 256 * 1024  # while a full file waits for a kubelet that is busy or down
+FULL_BYTES = "minik8s.io/log-bytes-max"
+"""The annotation of a container in which our kubelet passes the size at which it rotates the log."""
+BURST_S = 0.05  # A container may be this far ahead of its rate.
 _SECOND_NS = 10**9
 
 
@@ -69,15 +72,19 @@ class LineSplitter:
 class LogFile:
     """The log file of a container. If the disk is full, log lines are lost, but the container continues."""
 
-    def __init__(self, path: str) -> None:
+    def __init__(self, path: str, full_bytes: int = 0) -> None:
+        """`full_bytes` is the size at which the file is due for rotation; 0 if that is not known."""
         self._path = path
+        self._full_bytes = full_bytes
+        self._size_bytes = 0
         self._fd = -1
         self._lost = False
         self._caught_up_at_s = -math.inf  # when everything so far would be written at the highest rate
 
     def pause_after_s(self, written_bytes: int, now_s: float) -> float:
         """Counts written entries, and returns how long to wait before further ones in order to keep the rate."""
-        self._caught_up_at_s = max(self._caught_up_at_s, now_s) + written_bytes / LOG_BYTES_PER_S_MAX
+        bytes_per_s = FULL_LOG_BYTES_PER_S_MAX if 0 < self._full_bytes <= self._size_bytes else LOG_BYTES_PER_S_MAX
+        self._caught_up_at_s = max(self._caught_up_at_s, now_s) + written_bytes / bytes_per_s
         return max(0.0, self._caught_up_at_s - now_s - BURST_S)
 
     def append(self, entries: bytes) -> None:
@@ -87,7 +94,7 @@ class LogFile:
         try:
             if self._fd < 0:
                 self.reopen()
-            os.write(self._fd, entries)
+            self._size_bytes += os.write(self._fd, entries)
             self._lost = False
         except OSError as error:
             if not self._lost:
@@ -101,6 +108,7 @@ class LogFile:
             return
         Path(self._path).parent.mkdir(parents=True, exist_ok=True)
         self._fd = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640)
+        self._size_bytes = os.fstat(self._fd).st_size
 
     def close(self) -> None:
         """Closes the file if it is open."""

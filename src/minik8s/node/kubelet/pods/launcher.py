@@ -90,6 +90,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
     drivers: CsiVolumeMounter | None = None  # None: the node has no CSI drivers
     devices: ResourceClaimPreparer | None = None  # None: claims need no preparation
     plugins: DevicePluginManager | None = None  # None: the node has no device plugins
+    log_bytes_max: int = 0  # size at which the logs of containers are rotated; 0: they are not
     runs_as_root: bool = False  # root in containers is root of this machine, not that of a user namespace
     ready: dict[str, ReadyVolumes] = msgspec.field(default_factory=dict)  # by the pod's uid
 
@@ -301,6 +302,8 @@ class PodLauncher(msgspec.Struct, frozen=True):
         """Creates a container, and warns of security settings that have no effect. Returns its id. Raises CriError."""
         if security.must_not_be_root(pod, container):
             config.annotations["minik8s.io/run-as-non-root"] = "true"
+        if self.log_bytes_max:  # Our runtime slows a container whose log is overdue for rotation.
+            config.annotations["minik8s.io/log-bytes-max"] = str(self.log_bytes_max)
         await self._add_image_user(container, config.linux.security_context)
         container_id = await self.cri.create_container(sandbox_id, config, sandbox)
         specified = security.specified_fields(pod, container)
