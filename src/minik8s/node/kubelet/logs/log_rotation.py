@@ -81,6 +81,8 @@ class LogRotator(msgspec.Struct, frozen=True):
     async def _try_compression(self, path: Path) -> None:
         try:
             await asyncio.to_thread(compress_and_prune, path, self.policy.files_max)
+        except FileNotFoundError:
+            pass  # The container was removed meanwhile.
         except OSError as error:
             log.warning("earlier files of a log not compressed", path=str(path), error=str(error))
 

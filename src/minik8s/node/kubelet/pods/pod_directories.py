@@ -6,6 +6,7 @@ All functions block.
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
 
@@ -29,7 +30,8 @@ def log_directories(root: Path) -> dict[str, Path]:
 
 def delete_directories(home: Path | None, logs: Path | None) -> None:
     """Deletes the logs of a pod, and its directory unless something stays mounted in it."""
-    if logs:
+    # A rotation that is under way can add a file during the first attempt.
+    if logs and delete_tree(logs):
         _delete_directory(logs)
     if home is None:
         return
