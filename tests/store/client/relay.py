@@ -143,6 +143,20 @@ async def relay_in_use(client: AsyncStoreClient, relays: list[Relay]) -> Relay:
     return next(relay for relay in relays if relay.address == address)
 
 
+def intercept_writes(service: KvWatchLeaseService, handler: Callable[..., Awaitable], *, once: bool = True) -> None:
+    """Give clients' commands to `handler`, with a function that proposes them. The member's own go their way."""
+    propose = service.propose
+
+    async def intercepted(command: bytes, caller: object = None) -> object:
+        if caller is None:
+            return await propose(command)
+        if once:
+            service.propose = propose
+        return await handler(command, lambda: propose(command, caller))
+
+    service.propose = intercepted
+
+
 def _has_headers(frames: bytes) -> bool:
     while len(frames) >= 9 and frames[3] != _HEADERS_FRAME:
         frames = frames[9 + int.from_bytes(frames[:3]) :]

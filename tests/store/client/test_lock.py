@@ -10,7 +10,7 @@ from minik8s.store.services.concurrency import LockService
 from minik8s.wire.etcd import lock_pb2, rpc_pb2
 from tests.clocks import HandClock
 from tests.factories import scenario
-from tests.store.client.relay import relay_in_use, relayed
+from tests.store.client.relay import intercept_writes, relay_in_use, relayed
 from tests.waiting import until
 
 
@@ -125,13 +125,13 @@ async def test_lock_is_not_held_after_a_write_has_found_it_lost(clock):
 
 @scenario
 async def test_closing_waits_for_a_silent_store_once_and_not_for_each_lease(clock):
-    async def stay_silent(*arguments):
+    async def stay_silent(command, propose):
         clock.at_s += 10
         raise EtcdError(REQUEST_TIMED_OUT)
 
     async with relayed(timeout_s=30) as (service, _, client):
         leases = [await client.lease(3600) for _ in range(5)]
-        service.propose = stay_silent
+        intercept_writes(service, stay_silent, once=False)
         start_s = clock.at_s
         await client.close()
         assert clock.at_s - start_s == 30
@@ -141,14 +141,13 @@ async def test_closing_waits_for_a_silent_store_once_and_not_for_each_lease(cloc
 @pytest.mark.parametrize("again", ["release", "close"])
 @scenario
 async def test_release_that_fails_says_so_and_can_be_repeated(again, clock):
-    async def time_out(*arguments):
-        service.propose = propose
+    async def time_out(command, propose):
         clock.at_s += 30
         raise EtcdError(REQUEST_TIMED_OUT)
 
     async with relayed() as (service, _, client):
-        lock, propose = await client.lock("lock", ttl_s=600), service.propose
-        service.propose = time_out
+        lock = await client.lock("lock", ttl_s=600)
+        intercept_writes(service, time_out)
         is_released = await lock.release()
         assert service.mvcc.get(lock.key)
         await (lock.release() if again == "release" else client.close())

@@ -10,7 +10,7 @@ from minik8s.store.client import AsyncStoreClient, Compare, Put, StoreUnavailabl
 from minik8s.store.embedded import EmbeddedMember
 from minik8s.store.errors import NO_LEADER, EtcdError
 from tests.factories import scenario
-from tests.store.client.relay import relay_in_use, relayed
+from tests.store.client.relay import intercept_writes, relay_in_use, relayed
 from tests.store.serving import serving
 from tests.waiting import until
 
@@ -72,15 +72,14 @@ async def test_open_call_and_watch_go_on_when_a_load_balancer_has_dropped_the_me
 @pytest.mark.slow
 @scenario
 async def test_slow_write_gets_the_whole_deadline_while_its_member_answers_pings():
-    async def propose_slowly(*arguments):
-        service.propose = propose
+    async def propose_slowly(command, propose):
+        result = await propose()
         count = len(relay.requests)
         await until(lambda: len(relay.requests) > count + 3)  # pings, one a second
-        return await propose(*arguments)
+        return result
 
     async with relayed(has_sessions=False) as (service, [relay], client):
-        propose = service.propose
-        service.propose = propose_slowly
+        intercept_writes(service, propose_slowly)
         assert (await client.txn([Compare.version("key", "==", 0)], [Put("key", "")])).succeeded
 
 
@@ -103,8 +102,7 @@ async def test_event_that_blocks_its_connection_is_awaited_and_not_fetched_again
 
 @scenario
 async def test_member_without_a_leader_is_left_while_a_call_waits_there():
-    async def lose_leader(*arguments):
-        service.propose = propose
+    async def lose_leader(command, propose):
         service.require_leader = refuse
         await asyncio.Event().wait()
 
@@ -114,8 +112,8 @@ async def test_member_without_a_leader_is_left_while_a_call_waits_there():
 
     async with relayed(2, attempt_timeout_s=0.4) as (service, relays, client):
         await client.put("key", "1")
-        used, propose = await relay_in_use(client, relays), service.propose
-        service.propose = lose_leader
+        used = await relay_in_use(client, relays)
+        intercept_writes(service, lose_leader)
         await client.put("key", "2")
         assert (await client.get("key")).version == 2
 

@@ -137,6 +137,8 @@ async def test_poll_returns_in_an_outage_which_is_reported_later_and_the_watch_g
 @scenario
 async def test_stream_that_owes_its_progress_is_replaced_although_pings_are_answered():
     async with relayed(attempt_timeout_s=0.1, timeout_s=1) as (service, _, client), client.watch("key") as watch:
+        await client.put("key", "")
+        await anext(watch)
         for stream in service.streams:
             stream.take_responses = list
         await client.put("key", "")

@@ -19,7 +19,7 @@ from minik8s.store.errors import NO_LEADER, EtcdError
 from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2
 from tests.factories import scenario
-from tests.store.client.relay import relayed
+from tests.store.client.relay import intercept_writes, relayed
 from tests.store.serving import serving
 from tests.store.users import enable_auth
 
@@ -146,13 +146,11 @@ async def test_write_that_reached_no_member_is_not_unknown(has_sessions):
 
 @scenario
 async def test_without_sessions_a_refused_write_is_repeated_and_an_unanswered_one_is_not():
-    async def refuse_once(*arguments):
-        service.propose = propose
+    async def refuse_once(command, propose):
         raise EtcdError(NO_LEADER)
 
     async with relayed(has_sessions=False) as (service, [relay], client):
-        propose = service.propose
-        service.propose = refuse_once
+        intercept_writes(service, refuse_once)
         await client.put("key", "mine")
         relay.lose_response(b"mine")
         with pytest.raises(OutcomeUnknown, match="recognizes no repeated write"):
@@ -162,14 +160,13 @@ async def test_without_sessions_a_refused_write_is_repeated_and_an_unanswered_on
 
 @scenario
 async def test_writes_are_not_nested_as_etcd_would_not_count_them_against_its_quota():
-    async def record(command, *arguments):
+    async def record(command, propose):
         proposed.append(command)
-        return await propose(command, *arguments)
+        return await propose()
 
     proposed = []
     async with relayed(has_sessions=False) as (service, _, client), client.lock("lock") as lock:
-        propose = service.propose
-        service.propose = record
+        intercept_writes(service, record, once=False)
         await client.txn([IS_FREE], [Put("claim", "")])
         await client.txn([IS_FREE], [Put("claim", "")], [Get("claim")], lock=lock)
         await client.delete("claim")
