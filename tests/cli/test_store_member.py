@@ -7,6 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.store_member import command
+from minik8s.cluster.directory.cluster import Cluster, save_cluster
 from minik8s.store.initial_cluster import parse_cluster
 from tests.factories import scenario
 from tests.store.whole_members import WholeMembers
@@ -37,3 +38,16 @@ def test_a_missing_certificate_file_is_named(arguments: list[str], tmp_path: Pat
     files = [f"--cert={missing}", f"--key={tmp_path / 'client.key'}", f"--cacert={tmp_path / 'ca.crt'}"]
     done = CliRunner().invoke(command, [*arguments, *files])
     assert (done.exit_code, done.output) == (1, f"Error: {missing}: No such file or directory\n")
+
+
+@pytest.mark.parametrize("arguments", [["add"], ["remove", "store-0"], ["repair", "store-0"]], ids=" ".join)
+def test_cluster_whose_store_the_variable_names_comes_before_the_default_one(
+    arguments: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name, port in {"default": 1, "shop": 2}.items():
+        cluster = Cluster(name=name, stores=1, apiservers=1, nodes=0, network=4, ports={"store-0/client": port})
+        (tmp_path / "minik8s" / name).mkdir(parents=True)
+        save_cluster(cluster, tmp_path / "minik8s" / name)
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", cluster.store_urls[0])
+    assert "cluster shop is not running" in CliRunner().invoke(command, arguments).output
