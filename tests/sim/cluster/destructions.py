@@ -108,9 +108,8 @@ def _require_reason(world: World, change: Change, action: str, work_s: float, *f
     victim, host, history = change.before, change.writer.host, world.history
     world.scheduler.reach(f"a component {action} a {victim.kind}")
     since_s = history.earliest_read_s(host, work_s)
-    is_repeated = victim.name in world.doubted or (world.doubted and change.writer.component == "scheduler")
-    if victim.kind == "Pod" and is_repeated:  # A write with an unknown outcome is repeated unchanged, before the next.
-        since_s = -math.inf
+    if victim.kind == "Pod" and host in world.hosts:
+        since_s = min(since_s, world.doubted_since_s(change.writer, victim) - work_s)
     has_asked = world.confirmed.get((host, change.writer.verb, victim.name), True)
     if earliest_cached_s(history, host, change.at_s) <= history.restored_s:  # What could never cease has done so.
         since_s = min(since_s, history.restored_s - _CATCH_UP_S)

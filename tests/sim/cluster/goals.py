@@ -27,7 +27,7 @@ def complaints(world: World) -> Iterator[Complaint]:
     state = world.history.now
     for obj in state:
         is_ignored = obj.kind == "Lease" or not state.is_served(obj.kind)
-        if is_ignored or (not world.serves("webhook") and _needs_webhook(state, obj)):
+        if is_ignored or _needs_broken_part(world, obj):
             continue
         goals = (_deletion_ends,) if obj.is_deleting else (_garbage_goes, *_GOALS.get(obj.kind, ()))
         for goal in (*goals, *_GOALS_UNTIL_GONE.get(obj.kind, ())):
@@ -51,9 +51,19 @@ def missing_leaders(world: World) -> Iterator[Complaint]:
             yield Complaint(f"no instance of {component} leads", lease)
 
 
-def _needs_webhook(state: State, obj: Object) -> bool:
-    related = [obj.kind, *(owner["kind"] for owner in obj.owners)]
-    return not {"Widget", "CustomResourceDefinition", "ConfigMap", "Namespace", "ResourceQuota"}.isdisjoint(related)
+def _needs_broken_part(world: World, obj: Object) -> bool:
+    related = {obj.kind, *(owner["kind"] for owner in obj.owners)}
+    if not world.serves("webhook"):
+        checked = {"Widget", "CustomResourceDefinition", "ConfigMap", "Namespace", "ResourceQuota"}
+        if world.excuses("an object needs a webhook that fails", related & checked):
+            return True
+    if not world.serves("secrets"):
+        secrets = [change.obj for change in world.history.changes_of("Secret")] if obj.is_deleting else []
+        owners = [owner["uid"] for secret in secrets for owner in secret.owners]
+        if world.excuses("an object needs the cache of Secrets", "Secret" in related or obj.uid in owners):
+            return True
+    is_waiting = obj.kind == "Namespace" and obj.is_deleting and not world.serves("aggregated server")
+    return world.excuses("a namespace waits for an aggregated server", is_waiting)
 
 
 def _deletion_ends(world: World, state: State, obj: Object) -> str | None:

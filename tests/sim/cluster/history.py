@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 USER, RESTORE = "user", "restore"
 SERVERS = "apiserver"
 _RECONNECT_S = 3.0  # After a fault, a request may wait this long for a connection.
+AGGREGATED_GROUP = "notes.example.com"
 UNREAD = ("events", "ranges", "clusterroles", "clusterrolebindings", "roles")
 _RESERVATIONS = b"/registry/ranges/"
 
@@ -74,6 +75,7 @@ class Delay:
     end_s: float = math.inf
     reorders: bool = False  # A write may take effect after its sender, or a successor, has gone on without it.
     breaks_watches: bool = True  # Then they, and requests, may wait for their next attempt.
+    may_end_terms: bool = True  # False: the renewals of Leases still come in time.
 
 
 class History:

@@ -30,9 +30,8 @@ def check_binding(world: World, change: Change) -> None:
     if change.before["spec.nodeName"]:
         world.fail("a pod is bound once", f"{change.writer.host} moves {pod} to {name}", pod)
     views = Views(world.history, change)
-    if (
-        claim_names(pod) or pod["spec.resourceClaims"] or pod.name in world.doubted
-    ):  # The decision can be as old as the pod.
+    views.since_s = min(views.since_s, world.doubted_since_s(change.writer, pod)) if change.writer.is_component else 0
+    if claim_names(pod) or pod["spec.resourceClaims"]:  # The decision can be as old as the pod.
         views.since_s = 0
     if why := _objection_to_binding(world, views, pod, name):
         details = f"{change.writer.host} binds {pod} to {name}, {why}"
@@ -78,7 +77,9 @@ def _objection_to_binding(world: World, views: Views, pod: Object, name: str) ->
         return "which it must not use"
     volumes = filter(None, world.history.now.volumes_of(pod))
     is_elsewhere = not all(_is_local_to(volume, name) for volume in volumes)
-    if is_elsewhere and not world.was_forced("PersistentVolume", "PersistentVolumeClaim"):
+    if is_elsewhere and not (
+        world.was_forced("PersistentVolume") or world.was_forced("PersistentVolumeClaim", *claim_names(pod))
+    ):
         return "which lacks its volume"
     if any(_is_relabelled(change) for change in views.changes("Pod")):
         return None

@@ -109,12 +109,29 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
         steps += [Step(APPLY, rng.getrandbits(32), at_s + 0.1), Step(OUTWAIT, rng.getrandbits(32), at_s + 0.05)]
         steps += _change_some(rng, theme, at_s + 0.1)
         at_s += 0.4
+    if rng.random() < (0.4 if theme.broken_parts else 0.08):
+        steps += _work_beside_broken_part(rng, theme, at_s)
+        return Plan(seed, name, steps[-1].at_s + 0.5, _in_order(steps, at_s))
     if rng.random() < 0.35:
         lasting = [*_LASTING_FAULTS, *(fault for fault in _LASTING_FAULTS_OF_THEMES * 4 if fault in theme.faults)]
         steps.append(Step(rng.choice(lasting), rng.getrandbits(32), at_s * rng.uniform(0.7, 1), is_lasting=True))
-    # Many rules expect less after a restore, so the first half of a run has none.
-    steps = [step for step in steps if step.action != "restore" or step.at_s > at_s / 2]
-    return Plan(seed, name, at_s + 0.5, tuple(sorted(steps, key=lambda step: step.at_s)))
+    return Plan(seed, name, at_s + 0.5, _in_order(steps, at_s))
+
+
+def _in_order(steps: list[Step], end_s: float) -> tuple[Step, ...]:
+    """Many rules expect less after a restore, so the first half of a run has none."""
+    steps = [step for step in steps if step.action != "restore" or step.at_s > end_s / 2]
+    return tuple(sorted(steps, key=lambda step: step.at_s))
+
+
+def _work_beside_broken_part(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
+    """Yield a part that breaks when most other faults are over, and the steps of users once that is old news."""
+    yield Step(APPLY, rng.getrandbits(32), at_s + 14)
+    yield Step(rng.choice(theme.broken_parts or ["starve"]), rng.getrandbits(32), at_s + 16, is_lasting=True)
+    yield Step(APPLY, rng.getrandbits(32), at_s := at_s + 40)
+    places = [place for place, sample in enumerate(theme.samples) if sample.names]
+    for _ in range(4):
+        yield Step("delete", rng.getrandbits(32), at_s := at_s + 0.3, rng.choice(places), rng.randrange(12))
 
 
 def _apply_manifests(rng: random.Random, theme: Theme) -> Iterator[Step]:

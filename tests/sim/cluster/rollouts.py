@@ -3,6 +3,7 @@
 Each permission takes a version of the workload, the object that is written, and the workload's other objects.
 """
 
+import math
 from collections.abc import Callable
 
 from tests.sim.cluster import jobs
@@ -36,7 +37,7 @@ def check_pod(world: World, change: Change) -> None:
     views = Views(world.history, change)
     if change.before is None:
         action, is_allowed = "creates", _CREATIONS[pod.controller["kind"]]
-    elif _may_have_other_reason(world, pod):
+    elif _may_have_other_reason(world, change):
         return
     else:
         action, is_allowed = "deletes", _DELETIONS[pod.controller["kind"]]
@@ -110,9 +111,9 @@ def _is_taken_by_others(pod: Object) -> bool:
     return bool(pod.condition("DisruptionTarget")) or is_finished(pod)
 
 
-def _may_have_other_reason(world: World, pod: Object) -> bool:
+def _may_have_other_reason(world: World, change: Change) -> bool:
     """The garbage collector deletes pods, too, and a deletion with an unknown outcome is repeated."""
-    return _is_garbage(world, pod) or pod.name in world.doubted
+    return _is_garbage(world, change.before) or world.doubted_since_s(change.writer, change.before) < math.inf
 
 
 def _is_garbage(world: World, pod: Object) -> bool:

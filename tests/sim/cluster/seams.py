@@ -22,6 +22,8 @@ from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
 from minik8s.client.manager import Manager
 from minik8s.client.workqueue import WorkQueue
+from minik8s.control.apiserver.aggregation import availability, remote_reads
+from minik8s.control.apiserver.aggregation.aggregator import Aggregator
 from minik8s.control.apiserver.storage.store import _EtcdWatch
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient, WebhookFailed
 from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
@@ -39,6 +41,7 @@ from minik8s.node.runtime import server as runtime_server
 from minik8s.store.services.watch_stream import WatchStream
 from tests.large_clusters import SIZES
 from tests.sim.cluster.api import admission, library, workers
+from tests.sim.cluster.broken_parts import answer_as_aggregated_server
 from tests.sim.cluster.connections import IS_WORKER
 from tests.sim.cluster.driver import DriverConnection
 from tests.sim.cluster.hosts import current_process
@@ -78,6 +81,8 @@ def install() -> None:
     for method in ("create", "patch", "delete"):
         setattr(Writes, method, library.recording_commits(getattr(Writes, method)))
     WebhookClient._post = _answer_as_webhook
+    Aggregator.forward_request = answer_as_aggregated_server
+    availability.read_bounded_body = remote_reads.read_bounded_body = lambda answer: answer.read()
     RpcServer.listen_unix = _do_nothing
     kubelet.server_context = lambda identity: None
     kubelet.KubeletHttpServer = lambda **parts: SimpleNamespace(start=_do_nothing)
@@ -150,6 +155,8 @@ async def _answer_as_webhook(client: WebhookClient, config: Any, url: Any, body:
     """Review each request, and convert each object, unless webhooks fail."""
     process = current_process()
     await asyncio.sleep(process.rng.random() * 0.05)
+    if "silent webhook" in process.world.weather.outages:
+        await asyncio.Event().wait()
     if "webhook" in process.world.weather.outages:
         process.scheduler.reach("a webhook that fails")
         raise WebhookFailed("connection refused")

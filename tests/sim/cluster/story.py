@@ -10,6 +10,7 @@ from tests.sim.cluster.api.clients import STEPS, Clients
 from tests.sim.cluster.api.library import check_lease
 from tests.sim.cluster.api.lifecycle import check_lifecycle
 from tests.sim.cluster.api.traffic import traffic_of
+from tests.sim.cluster.broken_parts import BROKEN_PARTS, check_term
 from tests.sim.cluster.caches import damaged_informers, stale_informers, stale_servers
 from tests.sim.cluster.connections import HeldWrite
 from tests.sim.cluster.destructions import check_reasons
@@ -26,6 +27,7 @@ from tests.sim.cluster.weather import Lag, Refusal, lasting
 from tests.sim.cluster.world import World
 
 _BOUND_S = 200  # The longest back-offs are two minutes.
+_USUAL_S = 45  # in a world without pods, whose longest back-offs are half a minute
 _QUIET_S = 5
 _HOLD_MAX_S = 4  # of a write, while a user acts
 _REACTION_S = 4  # An aimed fault waits this long for its write.
@@ -47,7 +49,12 @@ async def prepare(world: World, theme: Theme) -> None:
 
 
 async def tell(world: World, plan: Plan) -> None:
-    rules = [check_lifecycle, check_lease, *([check_reasons, check_limits] if world.theme.controllers else ())]
+    rules = [
+        check_lifecycle,
+        check_lease,
+        check_term,
+        *([check_reasons, check_limits] if world.theme.controllers else ()),
+    ]
     world.history.observers += [partial(rule, world) for rule in rules]
     watch_driver(world)
     world.start_nodes(plan.seed)
@@ -69,7 +76,9 @@ async def tell(world: World, plan: Plan) -> None:
     await asyncio.gather(*(task for step, task in tasks if step.action == OUTWAIT))
     await _cancel([task for step, task in tasks if not step.is_lasting])
     world.scheduler.tell("the users stop, and so do the faults that do not last")
-    await _expect_work(world)
+    has_broken_part = any(step.action in BROKEN_PARTS for step in plan.steps)
+    is_quick = not world.theme.nodes and not world.theme.calls
+    await _expect_work(world, _USUAL_S if has_broken_part and is_quick else _BOUND_S)
     await _cancel([task for step, task in tasks if step.is_lasting])
     world.scheduler.tell("all faults have ended")
     await _expect_rest(world, users, clients)
@@ -88,6 +97,9 @@ async def _take_step(world: World, users: Users, step: Step) -> None:
         if step.action in FAULTS:
             world.scheduler.reach(f"the fault «{step.action}»" + " for long" * step.is_lasting)
             await FAULTS[step.action](Fault(world, step, held))
+        elif step.action in BROKEN_PARTS:
+            world.scheduler.reach(f"the fault «{step.action}» for long")
+            await BROKEN_PARTS[step.action](world, users, step)
         elif step.action in DRIVER_FAULTS:
             await DRIVER_FAULTS[step.action](world, users, step)
         elif held and step.action == MISLEAD:
@@ -114,11 +126,12 @@ async def _mislead(world: World, users: Users, step: Step, held: HeldWrite) -> N
     host, start_s = held.host.name, world.scheduler.now_s
     rng = Random(step.seed)
     action = rng.choice((*[UNDO] * 4, "replace", "change"))
+    reason = rng.choice(("TooManyRequests", "InternalError"))  # The second one is that of a webhook that is down.
     spared = rng.choice((held.request.resource, ""))  # A component may wait until it has seen its own writes.
     resources = [resource for resource in world.theme.resources if resource != spared]
     world.scheduler.tell(f"its writes are refused for a while, and its watches of {', '.join(resources)} are held back")
     with world.lagging(*(Lag(host, resource, math.inf) for resource in resources)):
-        with lasting(world.weather.refusals, Refusal(host, "TooManyRequests", share=1.0, spares_reads=True)):
+        with lasting(world.weather.refusals, Refusal(host, reason, share=1.0, spares_reads=True)):
             held.release()
             await _interfere(world, users, step._replace(action=action), held)
             await asyncio.sleep(_MISLED_S)
@@ -139,18 +152,18 @@ async def _cancel(tasks: list[asyncio.Task[None]]) -> None:
     await asyncio.sleep(0.01)
 
 
-async def _expect_work(world: World) -> None:
+async def _expect_work(world: World, bound_s: int = _BOUND_S) -> None:
     """Each piece of work is done within the bound, although users hold objects and one fault may go on."""
     unsolved = _work_left(world)
-    for pause_s in (0.1, 0.4, 0.5, *[1] * (_BOUND_S - 1)):
+    for pause_s in (0.1, 0.4, 0.5, *[1] * (bound_s - 1)):
         await asyncio.sleep(pause_s)
         left = _work_left(world)
         texts = {complaint.text for complaint in left}
         unsolved = [complaint for complaint in unsolved if complaint.text in texts]
-        if not left or (not unsolved and _has_churn(world)):
+        if not left or (not unsolved and world.excuses("pods are evicted for ever", _has_churn(world))):
             return
         unsolved = unsolved or left
-    _complain(world, "work is done within a bound", unsolved[0])
+    _complain(world, "work is done within a bound", unsolved[0], bound_s)
 
 
 def _work_left(world: World) -> list[Complaint]:
@@ -186,5 +199,5 @@ def _is_heartbeat(change: Change) -> bool:
     return change.obj.kind == "Lease"
 
 
-def _complain(world: World, rule: str, complaint: Complaint) -> None:
-    world.fail(rule, f"after {_BOUND_S} s, {complaint.text}", *filter(None, [complaint.obj]))
+def _complain(world: World, rule: str, complaint: Complaint, after_s: int = _BOUND_S) -> None:
+    world.fail(rule, f"after {after_s} s, {complaint.text}", *filter(None, [complaint.obj]))

@@ -20,6 +20,7 @@ _SNAPSHOT_DEFINITION = Sample(
 _NODE_CONTROLLERS = ("nodeipam", "nodelifecycle", "podgc", "garbage")
 _CLAIM_CONTROLLERS = ("claimbinder", "volumebinder", "pvcprotection", "pvprotection")
 _EXTERNAL = (samples.EXTERNAL_SERVICE, samples.EXTERNAL_ENDPOINTS)
+_BROKEN_PARTS = ("silence webhooks", "refuse webhooks", "damage a secret", "break an aggregated server", "starve")
 _WITH_STANDBY = ("controllers", "controllers")
 _WITH_STORAGE = ("controllers", "scheduler", "storage")
 
@@ -34,6 +35,7 @@ class Theme(NamedTuple):
     derived: Sequence[str] = ()  # further resources, which components make
     faults: Sequence[str] = ()  # besides those of all worlds
     episode_faults: Sequence[str] = ()  # further faults that last just as long as an episode of users
+    broken_parts: Sequence[str] = ()  # Many runs end with one of these, and with more work beside it.
     calls: Sequence[str] = ()  # of the driver, at which faults are aimed
     fixtures: Sequence[Sample] = ()
     namespace: str = "default"
@@ -61,6 +63,7 @@ THEMES = {
         components=_WITH_STANDBY,
         nodes=0,
         faults=["fail webhooks", "restore"],
+        broken_parts=[*_BROKEN_PARTS, "damage a secret"],
         namespace="shop",
         episodes=24,
     ),
@@ -70,6 +73,7 @@ THEMES = {
         derived=["csinodes"],
         faults=["reboot", "lose node"],
         episode_faults=["reboot"] * 8,
+        broken_parts=["lose node"],
         episodes=16,
     ),
     "rollouts": Theme(
@@ -100,6 +104,7 @@ THEMES = {
         components=["controllers"],
         nodes=0,
         faults=["fail webhooks", "lag store", "lag store", "lag store", "cut store"],
+        broken_parts=_BROKEN_PARTS,
         episodes=24,
     ),
     "volumes": Theme(

@@ -5,8 +5,12 @@ import contextlib
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from random import Random
-from typing import NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
+
+if TYPE_CHECKING:
+    from tests.sim.cluster.hosts import Process
 
 T = TypeVar("T")
 _LOOK_S = 0.25  # for the end of a lag
@@ -34,6 +38,17 @@ class Refusal(NamedTuple):
     spares_reads: bool = False
 
 
+@dataclass
+class Doubt:
+    """The time in which a write for a pod has an unknown outcome, so that its sender may repeat it unchanged."""
+
+    sender: "Process"
+    write: tuple[str, str]  # verb and subresource
+    uid: str
+    decided_s: float  # at the earliest
+    end_s: float = math.inf
+
+
 class Mishaps:
     """Single requests of components fail, which ends a reconcile halfway as a crash does, at a much lower cost.
 
@@ -42,7 +57,7 @@ class Mishaps:
 
     def __init__(self, rng: Random, outcomes: Sequence[str], *, spares_pods: bool) -> None:
         self._rng, self._outcomes = rng, outcomes
-        self._spares_pods = spares_pods  # After an unknown outcome, the rules expect less for a pod's name.
+        self._spares_pods = spares_pods  # After an unknown outcome, the rules expect less for a pod.
         self._counts: Counter[object] = Counter()
         self._last_outcomes: dict[object, str] = {}  # of the kinds that have just failed
         self._failed_read_s = -math.inf
@@ -74,8 +89,8 @@ class Weather:
         self.refusals: list[Refusal] = []
         self.mishaps: list[Mishaps] = []  # They leave the weather calm: work has to be done in spite of them.
         self.last_step_s = 0.0  # of the plan
-        self.outages: list[str] = []  # "webhook", or the name of a call of the driver
-        self.disabled: list[str] = []  # the hosts, or "webhook", of which no work is expected
+        self.outages: list[str] = []  # a broken part, or the name of a call of the driver
+        self.disabled: list[str] = []  # the hosts and broken parts of which no work is expected
 
     def is_calm(self, nodes: Iterable[str]) -> bool:
         """Nodes may be down: the controllers then have work that they otherwise never get."""

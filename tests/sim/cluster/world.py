@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import math
 import random
 import signal
 from collections import Counter
@@ -14,12 +15,12 @@ from tests.sim.cluster import programs
 from tests.sim.cluster.api.calls import Call
 from tests.sim.cluster.connections import SERVER_HOSTS, HeldWrite
 from tests.sim.cluster.driver import Driver
-from tests.sim.cluster.history import SERVERS, USER, Delay, History
+from tests.sim.cluster.history import SERVERS, USER, Delay, History, Writer
 from tests.sim.cluster.hosts import Host, Process
 from tests.sim.cluster.nodes import Node
 from tests.sim.cluster.objects import Object
 from tests.sim.cluster.stores import RaftStore, Route, SingleStore
-from tests.sim.cluster.weather import Lag, Weather, lasting
+from tests.sim.cluster.weather import Doubt, Lag, Weather, lasting
 from tests.sim.store.network import Network
 from tests.sim.store.plan import Settings
 from tests.sim.store.processes import Scheduler
@@ -36,6 +37,7 @@ _PROGRAMS = {
 }
 _RUN_CPU_MAX_S = 30  # A run that takes longer is in an endless loop.
 _AWAKENING_S = 3.0  # After a freeze, tasks run before the timers that are due.
+_DOUBT_AFTERMATH_S = 12.0  # The steps that follow a repeated write may wait this long for caches.
 
 
 class World:
@@ -59,7 +61,7 @@ class World:
         self.last_reads: dict[tuple[str, str], int] = {}  # host and name of an object → revision at the response
         # The writes that may be on their way, and whose sender has asked a server first; by host, verb and name.
         self.confirmed: Counter[tuple[str, str, str]] = Counter()
-        self.doubted: set[str] = set()  # the names of pods for which a write has had an unknown outcome
+        self.doubts: list[Doubt] = []
         self.reservations: dict[tuple[Process, str, str], str] = {}  # scheduler, volume and version → uid of the claim
         self.calls: list[Call] = []  # all requests, by their numbers
         self.continue_tokens: dict[tuple[str, object], tuple[int, str]] = {}  # token, selection → revision, last key
@@ -70,10 +72,30 @@ class World:
         self._trapped: Counter[object] = Counter()
         self._traps: list[tuple[str, asyncio.Future[HeldWrite]]] = []
 
+    def excuses(self, excuse: str, applies: object) -> bool:
+        """Return whether an excuse of a rule applies, and count it for the summary."""
+        if applies:
+            self.scheduler.reach(f"the excuse «{excuse}»")
+        return bool(applies)
+
     @property
     def is_restored(self) -> bool:
         """Whether the store has forgotten writes. What they have given out can then be given out again."""
-        return self.history.restored_s > 0
+        return self.excuses("the store was restored", self.history.restored_s > 0)
+
+    def doubted_since_s(self, writer: Writer, pod: Object) -> float:
+        """Return when a write for a pod may have been decided, if it can be a repetition; otherwise infinity.
+
+        The scheduler evicts its victims in turn, so a repetition for one delays the others.
+        """
+        process, since_s = self.hosts[writer.host].process, self.scheduler.now_s - _DOUBT_AFTERMATH_S
+        times_s = []
+        for doubt in self.doubts:
+            is_in_turn = writer.component == "scheduler" and doubt.sender is process
+            if doubt.sender.name == writer.host and doubt.end_s > since_s and (doubt.uid == pod.uid or is_in_turn):
+                times_s.append(doubt.decided_s)
+        self.excuses("a write for a pod has timed out", times_s)
+        return min(times_s, default=math.inf)
 
     def run(self, story: Coroutine[Any, Any, None]) -> None:
         """Run until a story ends or a rule is violated. All processes stay as they are."""
@@ -102,25 +124,34 @@ class World:
             for delay in delays:
                 delay.end_s = self.scheduler.now_s
 
+    def lagging_everywhere(self, resource: str) -> contextlib.AbstractContextManager[None]:
+        """Tell the rules that all caches of a resource may stand still during the block."""
+        return self.lagging(*(Lag(host, resource, 0) for host in self.hosts))
+
     @contextlib.contextmanager
-    def delaying(self, host: str, *, reorders: bool = True, breaks_watches: bool = True) -> Iterator[None]:
+    def delaying(
+        self, host: str, *, reorders: bool = True, breaks_watches: bool = True, may_end_terms: bool = True
+    ) -> Iterator[None]:
         """Tell the rules that the requests of a host may wait during the block."""
         is_server = host in SERVER_HOSTS
         delay = Delay(SERVERS if is_server else host, self.scheduler.now_s, reorders=reorders or is_server)
         delay.breaks_watches = breaks_watches or is_server
+        delay.may_end_terms = may_end_terms
         self.history.delays.append(delay)
         try:
             yield
         finally:
             delay.end_s = self.scheduler.now_s
 
-    def was_forced(self, *kinds: str) -> bool:
-        return any(kind in kinds for kind in self.forced.values())
+    def was_forced(self, kind: str, *names: str | None) -> bool:
+        """Whether a user has removed an object of a kind by force; with `names`, one that had such a name."""
+        forced = [change.obj for change in self.history.changes_of(kind) if change.obj.uid in self.forced]
+        return self.excuses(f"a {kind} was forced to go", any(not names or obj.name in names for obj in forced))
 
     def may_be_unaware(self, host: Host) -> bool:
         """Whether a host may not have noticed yet that its Lease is lost."""
         changed_s = max(self.awoken_s.get(host.name, -_AWAKENING_S), self.history.restored_s + 15)
-        return self.scheduler.now_s < changed_s + _AWAKENING_S
+        return self.excuses("a host has just awoken", self.scheduler.now_s < changed_s + _AWAKENING_S)
 
     async def start_servers(self) -> None:
         for name in SERVER_HOSTS:

@@ -11,6 +11,8 @@ from minik8s.api.request import MERGE_PATCH, Request
 from tests.sim.cluster.api.calls import INQUIRY, Inquiry
 from tests.sim.cluster.hosts import Process
 from tests.sim.cluster.objects import Document, field
+from tests.sim.cluster.views import earliest_cached_s
+from tests.sim.cluster.weather import Doubt
 
 HAS_ASKED: ContextVar[bool] = ContextVar("has_asked", default=False)
 """Whether a task of a component has asked an API server since it took its work from a queue."""
@@ -50,16 +52,34 @@ def judging(process: Process, request: Request) -> Iterator[None]:
     write, has_asked = (process.name, request.verb, request.name), HAS_ASKED.get()
     world.confirmed[write] += has_asked
     reservation = _reserve(process, request, body)
+    decided_s = earliest_cached_s(world.history, process.name, world.scheduler.now_s)
     try:
         yield
+        _end_doubts(process, request, body)
         world.confirmed[write] -= has_asked
     except StatusError as error:
         world.confirmed[write] -= has_asked and error.code < 500
         if reservation:
             world.reservations.pop(reservation, None)
-        if error.code >= 500 and request.resource == "pods" and request.name and process.name not in world.nodes:
-            world.doubted.add(request.name)
+        if error.code == 504 and (uid := _uid_of_pod(request, body)) and process.name not in world.nodes:
+            world.doubts.append(Doubt(process, (request.verb, request.subresource), uid, decided_s))
+        elif error.code in (404, 409):
+            _end_doubts(process, request, body)
         raise
+
+
+def _uid_of_pod(request: Request, body: Document) -> str | None:
+    if request.resource != "pods" or not request.name or not isinstance(body, dict):
+        return None
+    return field(body, "preconditions.uid") or field(body, "metadata.uid")
+
+
+def _end_doubts(process: Process, request: Request, body: Document) -> None:
+    """A write has a known outcome, so its earlier copies can change nothing any more."""
+    known = (process, (request.verb, request.subresource), _uid_of_pod(request, body))
+    for doubt in process.world.doubts:
+        if (doubt.sender, doubt.write, doubt.uid) == known:
+            doubt.end_s = min(doubt.end_s, process.world.scheduler.now_s)
 
 
 @contextlib.contextmanager

@@ -146,7 +146,11 @@ def checking_terms(start: Callable[..., Any], informers_of: Callable[[Any], Iter
         own = [change for change in changes if change.before and change.writer.host == process.name]
         takeovers = [change for change in own if change.before["spec.holderIdentity"] != process.identity]
         for informer in informers_of(worker) if takeovers else ():
-            expect_changes(informer, takeovers[-1].revision, "a leader sees the writes of the one before")
+            others = [change for change in changes if change.writer.host != process.name]
+            revision = takeovers[-1].revision
+            if process.world.excuses("a leader goes on without a broken kind", informer.is_broken):
+                revision = max((change.revision for change in others if change.revision < revision), default=0)
+            expect_changes(informer, revision, "a leader sees the writes of the one before")
         return start(worker, **parts)
 
     return start_checked
