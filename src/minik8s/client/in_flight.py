@@ -47,22 +47,29 @@ class InFlightLimit:
         namespace = self._namespaces.pop(turn)
         if self._begun_s.pop(turn, None) is None and not turn.cancelled():
             self._slow -= Counter([namespace])
-            for name in list(filter(self._may_begin, self._held_back)):
-                self._waiting.extendleft(reversed(self._held_back.pop(name)))
         self._admit()
 
     def _admit(self) -> None:
-        while self._waiting and len(self._begun_s) < self._limit:
-            if (turn := self._waiting.popleft()).cancelled():
+        while len(self._begun_s) < self._limit and (turn := self._next_turn()):
+            if turn.cancelled():
                 continue
             if self._may_begin(namespace := self._namespaces[turn]):
                 self._begun_s[turn] = turn.get_loop().time()
                 turn.set_result(None)
             else:
                 self._held_back.setdefault(namespace, deque()).append(turn)
-        if self._waiting and self._timer is None:
+        if (self._waiting or self._held_back) and self._begun_s and self._timer is None:
             oldest, begun_s = next(iter(self._begun_s.items()))
             self._timer = oldest.get_loop().call_at(begun_s + COUNTED_S, self._stop_counting, oldest)
+
+    def _next_turn(self) -> Turn | None:
+        """Return the next request that was held back and may begin, or else the next new one."""
+        for namespace, turns in self._held_back.items():
+            if self._may_begin(namespace):
+                if len(turns) == 1:
+                    del self._held_back[namespace]
+                return turns.popleft()
+        return self._waiting.popleft() if self._waiting else None
 
     def _stop_counting(self, turn: Turn) -> None:
         self._timer = None
