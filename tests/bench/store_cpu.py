@@ -139,12 +139,12 @@ def table(costs: Costs) -> str:
 
 
 async def session_memory(count: int) -> dict[str, Any]:
-    """One member's memory after as many writes with ids, and before that after a tenth as many without. The history is
-    compacted as it grows, so the difference is what the sessions take."""
+    """One member's memory after writes without ids, and after as many more with ids. The history is compacted as it
+    grows, so the difference is that of the sessions, and of a log that had not reached its limit."""
     with tempfile.TemporaryDirectory(prefix="minik8s-bench-") as directory:
         async with Cluster(Path(directory), size=1) as cluster:
             name = await cluster.leader()
-            channel, data = Channel(cluster.address[name]), _PUT.SerializeToString()
+            channel, data = Channel(cluster.address[name]), rpc.PutRequest(key=_PUT.key).SerializeToString()
 
             async def write(session: int, number: int) -> None:
                 metadata = [(write_ids.METADATA_KEY, f"{session}-{number}")] * bool(session)
@@ -167,7 +167,7 @@ async def session_memory(count: int) -> dict[str, Any]:
                 await asyncio.gather(*(use(sessions[first::_CLIENTS], writes) for first in range(_CLIENTS)))
                 return round(memory_bytes(cluster.processes[name].pid) / (1 << 20), 1)
 
-            before_mib = await memory_mib_after([0] * count, _WRITES_PER_SESSION // 10)
+            before_mib = await memory_mib_after([0] * count, _WRITES_PER_SESSION)
             after_mib = await memory_mib_after([await open_session() for _ in range(count)], _WRITES_PER_SESSION)
             await channel.close()
     return {"writes": count * _WRITES_PER_SESSION, "before_mib": before_mib, "after_mib": after_mib}
