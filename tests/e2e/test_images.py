@@ -1,5 +1,6 @@
 """What people type first, after a plain `minik8s up`: images run as such, programs of this machine as before."""
 
+import json
 import os
 import shutil
 import tempfile
@@ -130,3 +131,33 @@ def test_user_other_than_root_can_open_the_standard_streams(own: Cluster) -> Non
     own.kubectl("run", "user", "--image=web:1", user, "--command", "--", "ash", "-c", f"{_WRITE}; exec sleep 1000")
     wait_until(lambda: sorted(own.kubectl("logs", "user", check=False).split()) == ["err", "out"], "both lines")
     assert sorted(own.kubectl("exec", "user", "--", "sh", "-ec", _WRITE).split()) == ["err", "out"]
+
+
+@pytest.mark.parametrize("own", ["many ids"], indirect=True)
+def test_volumes_with_directories_of_another_user_are_deleted(own: Cluster) -> None:
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "claimed"}}
+    request = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
+    own.kubectl("create", "-f", "-", stdin=json.dumps(claim | {"spec": request}))
+    container = {
+        "name": "c",
+        "image": "web:1",
+        "command": ["ash", "-c", "mkdir -p /empty/own/written /claimed/own/written; exec sleep 1000"],
+        "volumeMounts": [{"name": name, "mountPath": f"/{name}"} for name in ("empty", "claimed")],
+    }
+    volumes = [
+        {"name": "empty", "emptyDir": {}},
+        {"name": "claimed", "persistentVolumeClaim": {"claimName": "claimed"}},
+    ]
+    spec = {"securityContext": {"runAsUser": 1001}, "containers": [container], "volumes": volumes}
+    own.kubectl("run", "writer", "--image=web:1", f"--overrides={json.dumps({'spec': spec})}")
+
+    def written() -> list[Path]:
+        return [
+            *own.directory.glob("volumes/*/own/written"),
+            *own.directory.glob("kubelet-*/pods/**/empty/own/written"),
+        ]
+
+    wait_until(lambda: len(written()) == 2, "both directories", failures=OSError)
+    own.kubectl("delete", "pod", "writer", "--grace-period=1")
+    own.kubectl("delete", "persistentvolumeclaim", "claimed")
+    wait_until(lambda: not written(), "the deletion of both volumes", failures=OSError)
