@@ -148,3 +148,19 @@ async def test_preempted_pod_that_waits_for_its_volume_loses_only_its_node():
         assert await made.node_of("important") == "n1"
         await settle()
         assert "Insufficient cpu" in await made.refusal_of("db")
+
+
+@in_virtual_time
+async def test_claim_of_an_ephemeral_volume_gets_the_node_of_its_pod():
+    async with scheduling(n1=TWO_NODES["n1"]) as made:
+        await create_claims(made)
+        spec = COMMON | {"resources": {"requests": {"storage": "1Gi"}}}
+        await made.pod("db", volumes=[{"name": "v", "ephemeral": {"volumeClaimTemplate": {"spec": spec}}}])
+        uid = (await made.get("db")).metadata.uid
+        owner = {"apiVersion": "v1", "kind": "Pod", "name": "db", "uid": uid, "controller": True}
+        document = {"metadata": {"name": "db-v", "ownerReferences": [owner]}, "spec": spec}
+        await made.client.create(PERSISTENTVOLUMECLAIMS, document, namespace="default")
+        await settle(30)
+        claim = await made.client.get(PERSISTENTVOLUMECLAIMS, "db-v", namespace="default")
+        assert volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE) == "n1"
+        assert (await made.get("db")).spec.nodeName is None

@@ -18,6 +18,7 @@ from minik8s.api.core_v1 import PODS, Node, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.policy_v1 import PodDisruptionBudget
 from minik8s.api.syntax.duration import parse_duration_ns
+from minik8s.api.volumes import volume_matching
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.client.in_flight import COUNTED_S
 from minik8s.client.places import Place
@@ -136,7 +137,7 @@ class SchedulingAttemptRunner:
             self._snapshot.assume(info, decision.node)
             if nominated not in ("", decision.node):
                 self._queue.on_cluster_change(queueing_hints.ROOM)
-            if info.claims and volumebinding.NAME in profile.enabled["preBind"]:
+            if volume_matching.pod_volume_claims(info.pod) and volumebinding.NAME in profile.enabled["preBind"]:
                 self._volumes.assume(info, self._nodes[decision.node])
             self._devices.reserve(info, decision.node)
             if profile.user_plugins:
