@@ -4,16 +4,19 @@ import contextlib
 import fcntl
 import os
 import subprocess
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.system_calls import call_libc
 from minik8s.node.disks import ext4, loop_devices, volume_store
 from tests.node.disks.test_sanity import MIB, USE, Driver
 from tests.waiting import wait_until
 
 _SHUTDOWN = 0x8004587D
 _WITHOUT_FLUSH = 2
+_PRIVATE = 1 << 18
 _FITHAW = 0xC0045878
 
 
@@ -30,8 +33,14 @@ class DiskMachine:
         os.truncate(self._image, size_bytes)
         ext4.make(self._image)
         self.root.mkdir()
+        self._has_lost_power = False
 
     def power_on(self) -> None:
+        if self._has_lost_power:  # A component in this process may still have a file of the old one open.
+            copy = self._image.with_suffix(".copy")
+            subprocess.run(["cp", "--sparse=always", self._image, copy], check=True)
+            copy.replace(self._image)
+            self._has_lost_power = False
         # The journal is only written when something asks for it, so that no test depends on its timer.
         loop_devices.mount(device := loop_devices.attach(self._image), self.root, ["commit=600"])
         loop_devices.set_auto_detach(device, is_on=True)
@@ -39,6 +48,7 @@ class DiskMachine:
     def cut_power(self) -> None:
         """From now on nothing reaches the machine's disk. Processes and mounts stay until `power_off`."""
         assert kernel.is_mounted(self.root)
+        self._has_lost_power = True
         descriptor = os.open(self.root, os.O_RDONLY)
         try:
             fcntl.ioctl(descriptor, _SHUTDOWN, _WITHOUT_FLUSH.to_bytes(4, "little"))
@@ -55,8 +65,11 @@ class DiskMachine:
         with contextlib.suppress(OSError):  # A device may detach itself meanwhile.
             loop_devices.detach_all(self.root)
         kernel.unmount_below(self.home)
-        # A mount namespace that another test has created meanwhile holds the mounts until it ends.
-        wait_until(lambda: not loop_devices.find_device(self._image), "the machine's disk to be detached")
+        wait_until(
+            lambda: self._has_lost_power or not loop_devices.find_device(self._image),
+            "the machine's disk to be detached",
+            within_s=30,
+        )
 
     def disk(self, id_: str) -> Path:
         return volume_store.VolumeStore(self.disks, "volumes").disk_path(id_)
@@ -94,12 +107,31 @@ class DiskMachine:
 
 @contextlib.contextmanager
 def disk_machine(home: Path, size_bytes: int = 256 * MIB) -> Iterator[DiskMachine]:
-    machine = DiskMachine(home, size_bytes)
-    machine.power_on()
-    try:
-        yield machine
-    finally:
-        machine.power_off()
+    with _own_mount_namespace(home):
+        machine = DiskMachine(home, size_bytes)
+        machine.power_on()
+        try:
+            yield machine
+        finally:
+            machine.power_off()
+
+
+@contextlib.contextmanager
+def _own_mount_namespace(home: Path) -> Iterator[None]:
+    """A namespace that another test creates would get copies of our mounts, and hold our disks until it ends."""
+    with Path("/proc/self/ns/mnt").open("rb") as outer, contextlib.chdir("."):
+        kernel.unshare(kernel.CLONE_NEWNS)
+        try:
+            kernel.mount("none", "/", flags=kernel.MS_REC | _PRIVATE)
+            for source, place, *_ in map(str.split, Path("/proc/self/mounts").read_text().splitlines()):
+                is_of_a_test = source.startswith("/dev/loop") and Path(place).is_relative_to(tempfile.gettempdir())
+                if is_of_a_test and not home.is_relative_to(place):
+                    with contextlib.suppress(OSError):  # Nor do we hold theirs.
+                        kernel.unmount_topmost_mount(Path(place))
+            yield
+        finally:
+            kernel.unshare(kernel.CLONE_FS)
+            call_libc("setns", outer.fileno(), kernel.CLONE_NEWNS)
 
 
 def is_frozen(place: Path) -> bool:
