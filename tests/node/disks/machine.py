@@ -41,8 +41,8 @@ class DiskMachine:
             subprocess.run(["cp", "--sparse=always", self._image, copy], check=True)
             copy.replace(self._image)
             self._has_lost_power = False
-        # The journal is only written when something asks for it, so that no test depends on its timer.
-        loop_devices.mount(device := loop_devices.attach(self._image), self.root, ["commit=600"])
+        # Journal and data are only written when something asks for it, so that no timer hides a fault.
+        loop_devices.mount(device := loop_devices.attach(self._image), self.root, ["commit=600", "noauto_da_alloc"])
         loop_devices.set_auto_detach(device, is_on=True)
 
     def cut_power(self) -> None:
