@@ -1,7 +1,7 @@
 """Kills the driver `disks`, or cuts the power, before each step of each operation, and then repeats the operation.
 
 A step is a program, or a system call that changes something. A driver that is dead makes no further one, so its
-clean-up has no effect. A usual run tries some of the steps, and MINIK8S_THOROUGH all.
+clean-up has no effect. A usual run tries each mount and some other steps, and MINIK8S_THOROUGH all.
 """
 
 import contextlib
@@ -232,7 +232,8 @@ def test_records_survive_a_fault_at_any_step(tmp_path, mode, fault):
             if operation == "fail_to_mount" and mode == "block":
                 continue
             steps = interrupt(machine, USES[mode], operation, fault, None)
-            for step in range(next(offsets) % _STRIDE, len(steps), _STRIDE):
+            mounts = [number for number, made in enumerate(steps, 1) if made.startswith("Popen ('mount'")]
+            for step in sorted({*mounts, *range(next(offsets) % _STRIDE, len(steps), _STRIDE)}):
                 interrupt(machine, USES[mode], operation, fault, step)
         other.check_and_remove("")
         assert [*machine.disks.glob("*/*")] == []

@@ -125,8 +125,9 @@ class VolumeStore:
         file_trees.delete_tree_or_raise(scratch)
         if place.exists():
             place.rename(scratch)
+        if self._root.exists():  # also if an earlier call has renamed it
             durable_files.sync_path(self._root)
-            file_trees.delete_tree_or_raise(scratch)
+        file_trees.delete_tree_or_raise(scratch)
 
     def free_bytes(self) -> int:
         """Returns the space that is available for more disks."""

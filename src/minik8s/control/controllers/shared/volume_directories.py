@@ -41,6 +41,8 @@ class LocalVolumeDirectories:
     def _delete_directory(self, path: Path) -> None:
         if delete_tree_of_any_owner(path):
             file_trees.delete_tree_or_raise(path)
+        if self._root.exists():  # After a power failure it would be back, without a PersistentVolume.
+            durable_files.sync_path(self._root)
 
     def _create_directory(self, path: Path) -> None:
         self._root.mkdir(mode=0o700, parents=True, exist_ok=True)
