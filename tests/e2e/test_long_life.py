@@ -73,7 +73,7 @@ def run_a_pod(cluster: Cluster, name: str) -> None:
 
 
 def test_cluster_works_under_writes_while_its_certificates_are_renewed_and_expire(made: Cluster) -> None:
-    renewals, life_s = (5, 60) if IS_THOROUGH else (1, 24)
+    renewals, life_s = (5, 60) if IS_THOROUGH else (1, 44)
     pki = made.directory / "pki"
     record = resolve_settings(made.directory, RequestedSettings(name=made.name, nodes=1))
     ClusterCertificates(record, pki).issue_all()
