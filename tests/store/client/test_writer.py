@@ -16,7 +16,7 @@ from minik8s.store.client import (
     StoreUnavailable,
 )
 from minik8s.store.errors import NO_LEADER, EtcdError
-from minik8s.store.state import commands
+from minik8s.store.state import commands, sessions
 from minik8s.wire.etcd import rpc_pb2
 from tests.factories import scenario
 from tests.store.client.relay import intercept_writes, relayed
@@ -110,6 +110,23 @@ async def test_ended_session_is_replaced_unless_the_write_may_have_been_applied_
         with pytest.raises(OutcomeUnknown, match="session has expired"):
             await client.put("key", "third")
         assert (await client.get("key")).version == 3
+
+
+@scenario
+async def test_first_write_after_a_long_pause_has_a_known_outcome_although_its_response_is_lost():
+    async with relayed() as (service, [relay], client):
+        await client.put("key", "first")
+        ticks = sessions.IDLE_TICKS_MAX + 1
+        for tick in range(ticks):
+            await service.propose(commands.session_tick_command(tick))
+        now_s = client._connection.now_s
+        client._connection.now_s = lambda: now_s() + ticks * sessions.TICK_INTERVAL_S
+        relay.lose_response(b"second")
+        await client.put("key", "second")
+        assert relay.has_struck
+        await client.put("key", "third")
+        assert (await client.get("key")).version == 3
+        assert len(service.machine.sessions) == 1
 
 
 @scenario

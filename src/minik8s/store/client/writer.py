@@ -27,6 +27,8 @@ _ASK_AGAIN_S = 10.0  # whether a store without sessions has been upgraded
 @dataclass(slots=True)
 class _WriteSession:
     id: int
+    ttl_s: int
+    used_s: float  # The store counts the TTL from this time or a later one.
     number: int = 0  # of its last write
 
 
@@ -50,16 +52,16 @@ class StoreWriter:
             self._pid = os.getpid()
         while True:
             sessions = self._sessions
-            try:
-                session: _WriteSession | None = sessions.pop()
-            except IndexError:
-                session = await self._open_session(attempts)
+            now_s = self._connection.now_s()
+            session = _take_fresh_session(sessions, now_s) or await self._open_session(attempts)
             if session is None:
                 return await call(method, request, response_type, attempts, write_id=(), is_current=True)
             session.number += 1
             write_id = ((write_ids.METADATA_KEY, f"{session.id}-{session.number}"),)
             try:
-                return await call(method, request, response_type, attempts, write_id=write_id, is_current=True)
+                response = await call(method, request, response_type, attempts, write_id=write_id, is_current=True)
+                session.used_s = now_s
+                return response
             except SessionEnded:
                 self._sessions = []
             finally:
@@ -87,7 +89,8 @@ class StoreWriter:
 
     async def _open_session(self, attempts: Attempts) -> _WriteSession | None:
         """Return None if the store has no sessions."""
-        if self._connection.now_s() < self._ask_again_s:
+        now_s = self._connection.now_s()
+        if now_s < self._ask_again_s:
             return None
         try:
             request = rpc_pb2.StatusRequest()  # It is empty.
@@ -95,4 +98,15 @@ class StoreWriter:
         except CallUnsupported:
             self._ask_again_s = self._connection.now_s() + _ASK_AGAIN_S
             return None
-        return _WriteSession(opened.ID)
+        return _WriteSession(opened.ID, opened.TTL, now_s)
+
+
+def _take_fresh_session(sessions: list[_WriteSession], now_s: float) -> _WriteSession | None:
+    """Drop the sessions that may end before a write does. In those, a lost response would be an unknown outcome."""
+    while True:
+        try:
+            session = sessions.pop()
+        except IndexError:
+            return None
+        if now_s - session.used_s < session.ttl_s / 2:
+            return session
