@@ -195,9 +195,9 @@ async def test_writes_are_not_nested_as_etcd_would_not_count_them_against_its_qu
 @scenario
 async def test_transaction_under_a_lock_tells_a_false_condition_from_a_lost_lock(failure):
     async with relayed() as (_, _, client), client.lock("lock") as lock:
-        assert await client.txn([IS_FREE], [Put("claim", "mine")], failure, lock=lock)
+        assert (await client.txn([IS_FREE], [Put("claim", "mine")], failure, lock=lock)).succeeded
         result = await client.txn([IS_FREE], [Put("claim", "again")], failure, lock=lock)
-        assert (bool(result), [found.kvs[0].value for found in result.ranges]) == (False, [b"mine"])
+        assert (result.succeeded, [found.kvs[0].value for found in result.ranges]) == (False, [b"mine"])
         revision = (await client.txn(success=[Delete(lock.key), Delete("claim")])).revision
         with pytest.raises(LockLost):
             await client.txn([IS_FREE], [Put("claim", "late")], failure, lock=lock)

@@ -38,8 +38,7 @@ class RangeResult:
 class TxnResult:
     """The result of a transaction. `ranges` has an item for each Get that ran, and `deleted` counts deleted keys.
 
-    `prev_kvs` has the keys that operations with `prev_kv` have replaced or deleted. The result is true if it
-    `succeeded`.
+    `prev_kvs` has the keys that operations with `prev_kv` have replaced or deleted.
     """
 
     succeeded: bool
@@ -47,9 +46,6 @@ class TxnResult:
     ranges: list[RangeResult]
     deleted: int
     prev_kvs: list[KeyValue] = field(default_factory=list)
-
-    def __bool__(self) -> bool:
-        return self.succeeded
 
 
 @dataclass(frozen=True, slots=True)
