@@ -72,3 +72,12 @@ def test_watch_stream_from_a_hanging_store_member_ends_with_an_error():
                 freezing.flows.set()
 
     asyncio.run(main())
+
+
+def test_a_variable_of_etcdctl_without_the_others_stops_no_command(monkeypatch):
+    with EmbeddedMember(name="wanted") as member:
+        monkeypatch.setenv("ETCDCTL_ENDPOINTS", member.endpoint)
+        monkeypatch.setenv("ETCDCTL_CACERT", "/of/another/store.crt")
+        assert "wanted" in CliRunner().invoke(minik8s, ["store", "member", "list"]).output
+        refused = CliRunner().invoke(minik8s, ["store", "member", "list", "--cacert", "ca.crt"])
+        assert "must be used together" in refused.output

@@ -145,6 +145,7 @@ def make_store_client_decorator(
 def _make_access(target: "StoreTarget") -> StoreAccess:
     cacert, cert, key = (Path(file) if file else None for file in (target.cacert, target.cert, target.key))
     identity = Identity(cert, key, cacert) if cert and key and cacert else None
-    if not identity and (cert or key or (cacert and not target.user)):
+    flags = click.get_current_context().params  # Variables may be meant for etcdctl, which needs only some of them.
+    if not identity and (flags["cert"] or flags["key"] or (flags["cacert"] and not target.user)):
         raise click.UsageError("--cacert, --cert and --key must be used together")
     return StoreLogin(target.user, target.password, identity, cacert) if target.user else identity
