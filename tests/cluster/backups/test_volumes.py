@@ -148,3 +148,11 @@ def test_device_files_are_skipped_and_all_others_are_restored(tmp_path):
     kinds = [entry("disk", tarfile.BLKTYPE), device, entry("gone", tarfile.CHRTYPE), entry("pipe", tarfile.FIFOTYPE)]
     volumes.restore_volumes(packed(*kinds, entry("file")), tmp_path / "restored")
     assert {path.name for path in (tmp_path / "restored").iterdir()} == {"gone", "pipe", "file"}
+
+
+def test_volumes_are_restored_to_an_empty_place_that_the_user_has_prepared(tmp_path):
+    (tmp_path / "volumes/pvc-1").mkdir(parents=True)
+    (tmp_path / "large").mkdir()
+    (tmp_path / "restored").symlink_to("large")
+    restored(tmp_path)
+    assert (tmp_path / "large/pvc-1").is_dir()

@@ -81,7 +81,7 @@ def restore_volumes(source: TarSource, root: Path) -> None:
 
     Prints a warning if the file system refuses extended attributes.
     """
-    root.mkdir(mode=0o700, parents=True)
+    root.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _start_tar_process("extract", root, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdin and process.stderr
         with suppress(BrokenPipeError), process.stdin:  # The process reports the reason.
