@@ -7,6 +7,7 @@ import msgspec
 
 from minik8s.api.core_v1 import HostPathVolumeSource, Node, PersistentVolume
 from minik8s.control.controllers.nodes.node_health import ready_status
+from minik8s.node.disks import disk_content, staging
 from minik8s.node.proxy import packet_rules
 from minik8s.node.proxy.rules import ServiceEndpoint
 from minik8s.node.proxy.traffic_policy import LoopbackNodes, ProxyNodeSets
@@ -42,3 +43,8 @@ def node_sets_for_loopback_nodes(nodes: Iterable[Node], *, node_ports_ip: str = 
     for node in nodes:
         loopback.add(node)
     return loopback.node_sets(node_ports_ip)
+
+
+def grow_disk(disk: Path, place: Path) -> None:
+    """Grows a device, and the file system that is mounted at `place`, if there is one, to the size of the file."""
+    staging.grow(disk, disk_content.read(disk, is_copy=True), has_file_system=place.is_dir())
