@@ -4,11 +4,12 @@ A mount can end while its directory stays: at a reboot, or when the cluster is s
 """
 
 import ctypes
+import errno
 import os
 import re
 import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import mkdtemp
 
@@ -51,14 +52,31 @@ def keep_covered_files(root: Path, mount_point: Path, name: str) -> Path | None:
         if plain_root is None:
             return None
         covered = plain_root / mount_point.relative_to(root)
-        if covered.is_symlink() or not covered.is_dir() or not any(covered.iterdir()):
+        if covered.is_symlink() or not covered.is_dir() or not (entries := list(covered.iterdir())):
+            return None
+        if plain_root == root and is_mount_point(mount_point):  # An earlier call of a driver has just mounted it.
             return None
         (plain_root / RECOVERED).mkdir(exist_ok=True, mode=0o700)
         kept = Path(mkdtemp(prefix=f"{name}-", dir=plain_root / RECOVERED))
-        for entry in list(covered.iterdir()):
-            shutil.move(entry, kept)
+        try:
+            for entry in entries:
+                _move(entry, kept)
+        except OSError:
+            with suppress(OSError):  # Each further attempt would leave another empty directory.
+                kept.rmdir()
+            raise
         durable_files.sync_path(kept)
         return root / RECOVERED / kept.name
+
+
+def _move(entry: Path, directory: Path) -> None:
+    """shutil.move alone would copy and empty whatever it cannot rename, even a mount point."""
+    try:
+        entry.rename(directory / entry.name)
+    except OSError as error:
+        if error.errno != errno.EXDEV:
+            raise
+        shutil.move(entry, directory)
 
 
 @contextmanager
