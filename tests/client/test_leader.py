@@ -268,6 +268,29 @@ async def test_a_leader_keeps_its_lease_through_an_outage_of_seven_seconds(begin
                 assert election.is_leader
 
 
+@pytest.mark.parametrize("durations_s", [(5, 3, 0.5), (6, 4, 0.5), (10, 7, 0.5), (15, 10, 2)], ids=str)
+@in_virtual_time
+async def test_a_leader_keeps_its_lease_if_one_renewal_gets_no_response(durations_s):
+    async with local_api(clock=LoopClock()) as api:
+        transport, terms = SteeredTransport(api.as_user(ADMIN)), []
+
+        async def lead():
+            terms.append(True)
+            await asyncio.Event().wait()
+
+        async def hang_once(request):
+            transport.before = None
+            await asyncio.Event().wait()
+
+        client, timing = Client(transport, field_manager="a"), LeaderElectionTiming(*durations_s)
+        election = LeaderElection(client, "x", identity="a", clock=LoopClock(), rng=random.Random(1), timing=timing)
+        async with running(election.run(lead)):
+            await settle(11)
+            transport.before = hang_once
+            await settle(20)
+        assert transport.before is None and len(terms) == 1
+
+
 @pytest.mark.parametrize("holders", [[], ["b", ""]], ids=["nobody else", "another leader"])
 @in_virtual_time
 async def test_a_term_is_resumed_only_if_no_other_candidate_has_led_in_between(holders):

@@ -33,6 +33,7 @@ _JUST_AFTER_S = 0.01  # A candidate tries when a Lease has just expired, however
 _STALE = "minik8s.io/stale-watches"
 _SUCCESSOR = "minik8s.io/successor"
 _RENEWAL_S = 2.0  # as upstream
+_FIRST_ATTEMPT_SHARE = 0.7
 _FIRST_OFFER_S = 7.0  # of a term; after an outage, informers need up to 5 s of back-off to notice its end
 _OFFER_RETRY_PERIODS = 3  # that a leader stands back for its successor; a candidate tries at least every 1.2 periods
 
@@ -56,7 +57,8 @@ class LeaderElectionTiming:
     @property
     def attempt_s(self) -> float:
         """The time limit for one attempt. A second attempt, at another server, must fit in before the deadline."""
-        return max(self.retry_period_s, self.renew_deadline_s / 2)
+        left_s = self.renew_deadline_s - self.renewal_s  # when a renewal begins
+        return max(self.retry_period_s, min(self.renew_deadline_s / 2, _FIRST_ATTEMPT_SHARE * left_s))
 
     def fault(self) -> str | None:
         """Return what is wrong with these values, in the words of upstream, or None."""

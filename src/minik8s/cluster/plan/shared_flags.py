@@ -11,7 +11,7 @@ from minik8s.cluster.processes.component_locks import leader_identity_path
 from minik8s.kit.crypto.tls import Identity
 
 # Shorter than upstream's 15/10/2 s, so that users wait less if a leader hangs. If a leader is killed, the next process
-# has the same identity and takes over at once. So renewals can be rare; they are the main load of an idle cluster.
+# has the same identity and takes over at once.
 _LEASE: dict[str, object] = {
     "leader-elect-lease-duration": "10s",
     "leader-elect-renew-deadline": "7s",
