@@ -65,6 +65,24 @@ def test_the_slow_requests_of_one_namespace_hold_up_no_other_namespace_and_all_g
     run(main())
 
 
+def test_slow_requests_of_many_namespaces_are_limited_too_and_all_get_their_turn():
+    async def main():
+        limit, running, counts = InFlightLimit(2), set(), []
+
+        async def request(namespace):
+            turn = await limit.acquire(namespace)
+            running.add(namespace)
+            counts.append(len(running))
+            await asyncio.sleep(60)
+            running.remove(namespace)
+            limit.release(turn)
+
+        await asyncio.wait_for(asyncio.gather(*(request(f"team-{number}") for number in range(200))), 600)
+        assert max(counts) == 32
+
+    run(main())
+
+
 def test_requests_begin_in_their_order_and_cancelled_ones_give_up_their_turn():
     async def main():
         limit, begun = InFlightLimit(1), []

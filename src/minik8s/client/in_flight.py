@@ -13,6 +13,7 @@ IN_FLIGHT_MAX = 16  # for each verb and resource
 COUNTED_S = 1.0
 SLOW_FACTOR = 4
 """With slow requests, the number in flight grows to this multiple of the limit for one namespace."""
+_TOTAL_FACTOR = 16  # for all namespaces; a server stops reading from a connection with about 2,000 requests
 
 Turn = asyncio.Future[None]
 
@@ -50,7 +51,7 @@ class InFlightLimit:
         self._admit()
 
     def _admit(self) -> None:
-        while len(self._begun_s) < self._limit and (turn := self._next_turn()):
+        while self._has_room() and (turn := self._next_turn()):
             if turn.cancelled():
                 continue
             if self._may_begin(namespace := self._namespaces[turn]):
@@ -61,6 +62,10 @@ class InFlightLimit:
         if (self._waiting or self._held_back) and self._begun_s and self._timer is None:
             oldest, begun_s = next(iter(self._begun_s.items()))
             self._timer = oldest.get_loop().call_at(begun_s + COUNTED_S, self._stop_counting, oldest)
+
+    def _has_room(self) -> bool:
+        counted = len(self._begun_s)
+        return counted < self._limit and counted + self._slow.total() < _TOTAL_FACTOR * self._limit
 
     def _next_turn(self) -> Turn | None:
         """Return the next request that was held back and may begin, or else the next new one."""
