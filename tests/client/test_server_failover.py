@@ -112,6 +112,21 @@ async def test_no_server_is_left_on_a_starved_machine_whose_checks_take_very_dif
 
 
 @in_virtual_time
+async def test_server_is_left_although_the_one_that_it_is_compared_with_fails_meanwhile():
+    a, b, c = servers = [Server(address) for address in "abc"]
+    failover = ServerFailover(servers, patience_s=0.5)
+    failover.start()
+    await asyncio.sleep(1)
+    a.check_s, c.check_s = math.inf, 0.1
+    a.reports.put_nowait(NOT_SERVING)
+    await asyncio.sleep(0.2)
+    b.check_s = math.inf
+    await asyncio.sleep(12)
+    await failover.close()
+    assert (a.closes, c.closes) == (1, 0)
+
+
+@in_virtual_time
 async def test_server_that_is_often_busy_for_a_moment_is_rarely_left():
     async with two_servers() as (a, _, _):
         for _ in range(20):

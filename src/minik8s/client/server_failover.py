@@ -119,9 +119,13 @@ class ServerFailover:
             if not own.done():
                 other = next(checked for check, checked in checks.items() if check in passed)
                 other.is_left = False
-                lead = tasks.create_task(_keep_passing(other.channel, server.patience))
-                checks[lead] = other
-                await asyncio.wait([own, lead], return_when=asyncio.FIRST_COMPLETED)
+                leads = {}
+                for each in self.standings.values():
+                    if each is not server:  # The rest join late, in case the other server fails, too.
+                        delay_s = 0.0 if each is other else _PATIENCE_FACTOR_MAX * server.patience.least_s
+                        leads[tasks.create_task(_keep_passing(each.channel, server.patience, delay_s))] = each
+                checks |= leads
+                await asyncio.wait([own, *leads], return_when=asyncio.FIRST_COMPLETED)
             is_worse = not own.done()
             for check in checks:
                 check.cancel()
@@ -151,8 +155,10 @@ class ServerFailover:
                 server.patience.double(loop.time())
 
 
-async def _keep_passing(channel: Channel, patience: Patience) -> None:
+async def _keep_passing(channel: Channel, patience: Patience, delay_s: float) -> None:
     """Check a server several times, and return when another one that has passed no check meanwhile is clearly worse."""
+    if delay_s:
+        await sleep(delay_s)
     loop = asyncio.get_running_loop()
     begun_s = loop.time()
     look_s = patience.seconds(begun_s) / _LOOKS
