@@ -101,6 +101,31 @@ def test_cluster_of_an_earlier_release_is_deleted_without_what_may_be_older(
     assert not {"cluster.json", "store-0", CLAIM} & set(list_entries(directory))
 
 
+def test_audit_log_of_an_earlier_release_does_not_keep_a_new_cluster_out(tmp_path: Path) -> None:
+    directory = tmp_path / "a"
+    make_cluster(directory)
+    (directory / CLAIM).unlink()
+    write(directory, "audit.log")
+    assert delete(directory).exit_code == 0
+    make_cluster(directory)
+    assert (directory / "audit.log").exists()
+
+
+@pytest.mark.parametrize("name", ["store-0", "pki"])
+def test_new_cluster_does_not_start_with_what_a_deleted_one_has_left_behind_a_link(tmp_path: Path, name: str) -> None:
+    directory = tmp_path / "a"
+    (tmp_path / "disk").mkdir()
+    directory.mkdir()
+    (directory / name).symlink_to(tmp_path / "disk")
+    make_cluster(directory)
+    assert delete(directory).exit_code == 0
+    with pytest.raises(ClusterError, match=f"{name} contains other files"):
+        resolve_settings(directory, wanted())
+    (tmp_path / "disk").rename(tmp_path / "moved")
+    (tmp_path / "disk").mkdir()
+    make_cluster(directory)
+
+
 def test_very_deep_tree_is_deleted(tmp_path: Path) -> None:
     make_cluster(tmp_path / "a")
     path = tmp_path / "a/volumes"

@@ -53,6 +53,7 @@ def delete_contents(directory: Path) -> list[str]:
     """Do what `delete` does, but keep the directory, and with it the cluster's lock."""
     if not directory.exists():
         return []
+    ownership.record_claim(directory)  # The next cluster needs it if the user's files stay.
     claim = ownership.claim_of(directory)
     leftovers = delete_custom_root_directory(directory)  # Its path is in the record.
     for name in (JOINED_RECORD, RECORD):

@@ -109,6 +109,8 @@ def check_is_free(directory: Path) -> None:
         )
     claim = read_claim(directory)
     if claim and not claim.is_shared:
+        if kept := entries_with_state(directory, DirectoryClaim()):  # For example, behind a link of the user.
+            raise ClusterError(f"{kept[0]} contains other files: move them, or give another --name or --data-dir")
         return
     if others := [name for name in list_entries(directory) if not _is_prepared_place(directory / name)]:
         raise ClusterError(
