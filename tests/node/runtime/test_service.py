@@ -215,14 +215,17 @@ def test_sandbox_that_cannot_be_adopted_is_not_ready_and_the_others_are(tmp_path
     asyncio.run(main())
 
 
-def test_unforeseen_exception_fails_its_call_with_the_reason_and_leaves_no_container(tmp_path):
+def test_unforeseen_exception_fails_its_call_with_the_reason_and_leaves_no_container(tmp_path, monkeypatch):
+    def fail(*arguments: object) -> None:
+        raise KeyError("unforeseen")
+
     async def main() -> None:
         async with runtime_in_process(tmp_path) as runtime:
             pod = runtime.sandbox_config("web")
             sandbox = await runtime.client.run_sandbox(pod)
-            mounts = [cri.Mount(container_path="/a\0b", host_path=str(tmp_path))]
-            with pytest.raises(CriError, match="null"):
-                await runtime.launch(sandbox, pod, "m", "true", mounts=mounts)
+            with monkeypatch.context() as broken, pytest.raises(CriError, match="KeyError: 'unforeseen'"):
+                broken.setattr(ProcessEngine, "prepare_container", fail)
+                await runtime.launch(sandbox, pod, "m", "true")
             assert list(tmp_path.glob("root/containers/*")) == []
             assert (await runtime.ended("uid-web", await runtime.launch(sandbox, pod, "m", "true"))).exit_code == 0
 
