@@ -126,7 +126,7 @@ def command(
 
 def _parse_forward_flag(text: str) -> "tuple[ServiceFrontend, FrontendRule]":
     """Parses the flag --forward. Raises BadParameter."""
-    from minik8s.node.proxy.endpoints import ServiceEndpoint
+    from minik8s.node.endpoints.slices import ServiceEndpoint
     from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 
     ends = [end.rpartition(":") for end in text.split("=")]

@@ -1,6 +1,6 @@
 """A Service, and two endpoints that its flows lead to."""
 
-from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.rules import ServiceFrontend
 
 DNS = ServiceFrontend("10.5.0.10", 53, "UDP")

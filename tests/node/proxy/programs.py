@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import socket
 
-from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 
 
 @contextlib.asynccontextmanager

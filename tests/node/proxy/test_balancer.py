@@ -2,8 +2,9 @@
 
 from ipaddress import ip_network
 
-from minik8s.node.proxy.balancer import SHUN_S, EndpointBalancer
-from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.endpoints.rotation import SHUN_S
+from minik8s.node.endpoints.slices import ServiceEndpoint
+from minik8s.node.proxy.balancer import EndpointBalancer
 from minik8s.node.proxy.rules import FrontendRule
 from tests.clocks import HandClock
 

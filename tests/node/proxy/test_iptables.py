@@ -3,8 +3,8 @@
 import re
 from ipaddress import ip_network
 
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy import iptables
-from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 
 PODS = "10.4.0.0/16"

@@ -13,8 +13,8 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 from minik8s.kit.time.clock import SystemClock
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy import conntrack
-from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.kernelspace import BACKENDS, KernelProxy
 from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
 from minik8s.node.proxy.node_liveness import NodeLivenessMonitor

@@ -3,8 +3,8 @@
 import asyncio
 from types import SimpleNamespace
 
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy import kernelspace
-from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.kernelspace import KernelProxy
 from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 from tests.control.apiserver.harness import scenario

@@ -5,8 +5,8 @@ from ipaddress import ip_network
 import msgspec
 import pytest
 
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy import nft
-from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.rules import HEALTH, FrontendRule, ServiceFrontend
 from tests.node.proxy.flows import DNS, A, B
 

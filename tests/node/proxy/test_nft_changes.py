@@ -1,6 +1,6 @@
 """A change of one Service is rendered alone. test_kernelspace.py checks the scripts against the kernel."""
 
-from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
 from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 from tests.calls import counted_calls

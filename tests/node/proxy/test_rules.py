@@ -9,11 +9,12 @@ from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Service, ServiceStatus
 from minik8s.api.discovery_v1 import EndpointSlice
-from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.endpoints.choice import LocalNodesAndZones
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.packet_rules import PacketRule, PacketSource, packet_rules
 from minik8s.node.proxy.rules import HEALTH, FrontendRule, RuleRenderer, ServiceFrontend
 from minik8s.node.proxy.sockets import OWN_NETWORK
-from minik8s.node.proxy.traffic_policy import LocalNodesAndZones, ProxyNodeSets
+from minik8s.node.proxy.traffic_policy import ProxyNodeSets
 
 
 def service(name: str = "web", **spec) -> Service:

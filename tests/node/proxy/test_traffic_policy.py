@@ -4,9 +4,9 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import Node, NodeDaemonEndpoints
+from minik8s.node.endpoints.choice import LocalNodesAndZones
 from minik8s.node.proxy.traffic_policy import (
     KubeletEndpoint,
-    LocalNodesAndZones,
     LoopbackNodes,
     ProxyNodeSets,
     node_sets_for_single_node,

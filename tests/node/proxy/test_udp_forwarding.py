@@ -6,8 +6,8 @@ import socket
 
 import pytest
 
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.balancer import EndpointBalancer
-from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.rules import FrontendRule
 from minik8s.node.proxy.sockets import OWN_NETWORK
 from minik8s.node.proxy.udp_forwarding import UdpFlows, UdpServiceForwarder

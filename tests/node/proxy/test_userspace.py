@@ -14,7 +14,7 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 from minik8s.kit.time.clock import Clock, SystemClock
-from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.rules import HEALTH, FrontendRule, ServiceFrontend
 from minik8s.node.proxy.userspace import NO_SCTP, UserspaceProxy
 from tests.clocks import HandClock

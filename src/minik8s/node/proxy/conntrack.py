@@ -8,7 +8,7 @@ first packet of a connection because nothing responds.
 import re
 from collections.abc import Iterator, Mapping
 
-from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.rules import Rules, ServiceFrontend
 
 LIST = {

@@ -18,7 +18,7 @@ from ipaddress import IPv4Network, collapse_addresses
 
 import msgspec
 
-from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.packet_rules import PacketSource, ipv4_rules, packet_rules
 from minik8s.node.proxy.rules import FrontendRule, Rules, ServiceFrontend
 

@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.packet_rules import PacketSource, packet_rules, rules_of_family
 from minik8s.node.proxy.rules import FrontendRule, Rules, ServiceFrontend
 

@@ -14,7 +14,7 @@ from ipaddress import ip_address
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.rules import HEALTH, FrontendRule, Rules, ServiceFrontend
 
 

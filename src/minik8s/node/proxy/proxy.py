@@ -25,7 +25,7 @@ from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.kit.time.clock import Clock
-from minik8s.node.proxy.endpoints import SERVICE_NAME
+from minik8s.node.endpoints.slices import SERVICE_NAME
 from minik8s.node.proxy.http_endpoints import ProxyHttpServer
 from minik8s.node.proxy.kernelspace import KernelProxy
 from minik8s.node.proxy.node_liveness import NodeLivenessMonitor

@@ -15,16 +15,15 @@ from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.meta_v1 import split_key
 from minik8s.kit.net.canonical_address import canonical_address
-from minik8s.node.proxy.endpoints import (
+from minik8s.node.endpoints.choice import LocalNodesAndZones, in_family_of, select_endpoints
+from minik8s.node.endpoints.slices import (
     ServiceEndpoint,
     SliceEndpoint,
     endpoints_of_port,
     join_host_port,
-    on_responsive_nodes,
-    select_endpoints,
     slices_by_service,
 )
-from minik8s.node.proxy.traffic_policy import LocalNodesAndZones, ProxyNodeSets
+from minik8s.node.proxy.traffic_policy import ProxyNodeSets, on_responsive_nodes
 
 HEALTH = "health"  # in place of a protocol: serves an HTTP health check instead of forwarding connections
 AFFINITY_S = 10800  # if the Service does not specify it, as upstream
@@ -169,12 +168,10 @@ def _service_rules(
         candidates = on_responsive_nodes(endpoints_of_port(slices, port.name or "", protocol), host)
         all_candidates += candidates
         for ip in map(canonical_address, spec.clusterIPs or [spec.clusterIP]):
-            endpoints = select_endpoints(
-                _endpoints_of_family(candidates, ip), host.all, policy=spec.internalTrafficPolicy
-            )
+            endpoints = select_endpoints(in_family_of(candidates, ip), host.all, policy=spec.internalTrafficPolicy)
             yield ServiceFrontend(ip, port.port, protocol), FrontendRule(port_name, endpoints, affinity_s)
         for ip, allowed in _external_ips(service, sources):
-            own = _endpoints_of_family(candidates, ip)
+            own = in_family_of(candidates, ip)
             rule = _external_rule(port_name, own, host.all, spec.externalTrafficPolicy, affinity_s)
             # No load balancer selects a node for these addresses, so a node without local endpoints forwards to others.
             if not rule.endpoints:
@@ -183,7 +180,7 @@ def _service_rules(
         if not port.nodePort:
             continue
         for ip, place in host.node_ports.items():
-            own = _endpoints_of_family(candidates, ip)
+            own = in_family_of(candidates, ip)
             yield (
                 ServiceFrontend(ip, port.nodePort, protocol),
                 _external_rule(port_name, own, place, spec.externalTrafficPolicy, affinity_s),
@@ -192,14 +189,9 @@ def _service_rules(
         served = {":" in ip for ip in spec.clusterIPs or [spec.clusterIP or ""]}
         for ip, place in host.node_ports.items():
             # A load balancer may check a node at an address of a family that the Service lacks.
-            own = _endpoints_of_family(all_candidates, ip) if (":" in ip) in served else all_candidates
+            own = in_family_of(all_candidates, ip) if (":" in ip) in served else all_candidates
             here = {endpoint.endpoint for endpoint in own if endpoint.is_ready and endpoint.node in place.nodes}
             yield ServiceFrontend(ip, spec.healthCheckNodePort, HEALTH), FrontendRule(name, tuple(sorted(here)))
-
-
-def _endpoints_of_family(candidates: Sequence[SliceEndpoint], ip: str) -> Sequence[SliceEndpoint]:
-    """Returns the endpoints of the same IP family as a Service address: the proxy does not translate between them."""
-    return [candidate for candidate in candidates if (":" in candidate.endpoint.ip) == (":" in ip)]
 
 
 def _external_rule(

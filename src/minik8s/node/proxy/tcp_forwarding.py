@@ -9,8 +9,8 @@ from prometheus_client import Counter
 from minik8s.kit.net.relay import RelayConnection, relay_accepted_socket
 from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.balancer import EndpointBalancer
-from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.rules import FrontendRule
 
 CONNECT_TIMEOUT_S = 2.0  # per endpoint; on one machine a stopped one refuses at once

@@ -5,20 +5,15 @@ with its own network. Otherwise one proxy serves all nodes of the host, which ha
 node's address that node is local, and at any other address all of them are.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
 from minik8s.api.core_v1 import Node
+from minik8s.node.endpoints.choice import LocalNodesAndZones
+from minik8s.node.endpoints.slices import SliceEndpoint
 
 _ZONE = "topology.kubernetes.io/zone"
-
-
-class LocalNodesAndZones(msgspec.Struct, frozen=True):
-    """The nodes and zones that count as local for connections to an address."""
-
-    nodes: frozenset[str] = frozenset()
-    zones: frozenset[str] = frozenset()
 
 
 class ProxyNodeSets(msgspec.Struct, frozen=True):
@@ -31,6 +26,18 @@ class ProxyNodeSets(msgspec.Struct, frozen=True):
     """Other nodes that do not respond, or whose kubelets do not."""
     returning: frozenset[str] = frozenset()
     """Nodes that respond again, and may not have reported yet which of their pods have ended."""
+
+
+def on_responsive_nodes(candidates: Sequence[SliceEndpoint], host: ProxyNodeSets) -> Sequence[SliceEndpoint]:
+    """Returns the endpoints on nodes that respond.
+
+    If none of them is ready, those on returning nodes are added, and then all others.
+    """
+    for away in (host.silent | host.returning, host.silent):
+        left = [endpoint for endpoint in candidates if endpoint.node not in away]
+        if any(endpoint.is_ready for endpoint in left):
+            return left
+    return candidates
 
 
 class LoopbackNodes:

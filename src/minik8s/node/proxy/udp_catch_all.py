@@ -13,8 +13,8 @@ import subprocess
 from minik8s.kit.net.relay import parse_sockaddr
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.balancer import EndpointBalancer
-from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.rules import FrontendRule
 from minik8s.node.proxy.sockets import OWN_NETWORK, Address, SocketOpener
 from minik8s.node.proxy.udp_forwarding import BURST, DATAGRAM_BYTES_MAX, UdpFlows, UdpServiceForwarder

@@ -12,8 +12,8 @@ from asyncio import sleep
 from collections import OrderedDict
 
 from minik8s.kit.time.clock import Clock
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.balancer import EndpointBalancer
-from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.rules import FrontendRule
 from minik8s.node.proxy.sockets import OWN_NETWORK, Address, SocketOpener
 
