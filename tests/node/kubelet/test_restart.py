@@ -16,7 +16,7 @@ from minik8s.kit.time.clock import LoopClock
 from minik8s.node.kubelet.config import Config
 from minik8s.node.kubelet.kubelet import Kubelet
 from minik8s.node.kubelet.node.node_object import StaticNodeInfo
-from minik8s.node.kubelet.runtime.cri import CriClient
+from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.node.kubelet.volumes import csi_paths
 from minik8s.node.runtime import server as runtime
 from minik8s.wire.cri import api_pb2 as cri
@@ -154,6 +154,27 @@ async def test_files_of_a_pod_that_was_deleted_meanwhile_are_removed(tmp_path, i
             await node.lose_pods()
         async with node.kubelet():
             assert not home.exists() and not logs.exists()
+
+
+@pytest.mark.parametrize("call", ["remove_container", "remove_sandbox"])
+@without_threads
+async def test_removal_that_has_failed_in_the_runtime_is_repeated(tmp_path, monkeypatch, call):
+    remove = getattr(CriClient, call)
+    failures = [CriError("DEADLINE_EXCEEDED", "the call took too long") for _ in range(3)]
+
+    async def fail_at_first(client: CriClient, id_: str) -> None:
+        if failures:
+            raise failures.pop()
+        await remove(client, id_)
+
+    monkeypatch.setattr(CriClient, call, fail_at_first)
+    async with machine(tmp_path) as node, node.kubelet():
+        await node.create("gone")
+        await settle()
+        await node.client.delete(PODS, "gone", namespace="default", grace_period_s=0)
+        await asyncio.sleep(60)
+        assert await node.cri.pod_views() == {}
+        assert not failures
 
 
 @pytest.mark.parametrize("unknown", ["pods", "manifests"])

@@ -3,7 +3,9 @@
 import asyncio
 import gc
 import random
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -21,6 +23,7 @@ from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
+from tests.waiting import until
 
 
 @pytest.fixture(autouse=True)
@@ -219,5 +222,27 @@ def test_client_disconnect_before_the_stream_upgrade_causes_no_internal_error(tm
         headers = SimpleNamespace(get=lambda *_: "SPDY/3.1", getall=lambda *_: ())
         (path,) = streams._offers
         assert (await streams._serve_session(SimpleNamespace(path=path, headers=headers, transport=None))).status == 101
+
+    asyncio.run(main())
+
+
+def test_sandbox_is_deleted_if_its_caller_leaves_while_all_threads_are_busy(tmp_path):
+    async def main() -> None:
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+        engine = PausingEngine(tmp_path)
+        engine.may_go_on.set()
+        caller = Caller(tmp_path, engine)
+        request = cri.RemovePodSandboxRequest(pod_sandbox_id=await caller.run_sandbox())
+        is_free = threading.Event()
+        busy = asyncio.get_running_loop().run_in_executor(None, is_free.wait)
+        try:
+            removal = asyncio.create_task(caller.service.remove_pod_sandbox(request))
+            await until(lambda: not caller.service.list_pod_sandbox(cri.ListPodSandboxRequest()).items)
+            removal.cancel()
+            await asyncio.wait([removal])
+        finally:
+            is_free.set()
+        await busy
+        await until(lambda: not list(tmp_path.glob("sandboxes/*")), within_s=10)
 
     asyncio.run(main())

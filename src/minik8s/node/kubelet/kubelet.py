@@ -45,7 +45,7 @@ from minik8s.node.kubelet.pod_admission.pod_admission import PodAdmission
 from minik8s.node.kubelet.pod_eviction import pressure
 from minik8s.node.kubelet.pods.component_pods import ComponentStaticPods
 from minik8s.node.kubelet.pods.mirrors import MirrorPodManager, MirrorPodStatusReporter
-from minik8s.node.kubelet.pods.pod_worker import RUNTIME_RETRY_S, PodWorker
+from minik8s.node.kubelet.pods.pod_worker import RUNTIME_RETRY_S, UNEXPECTED_RETRY_S, PodWorker
 from minik8s.node.kubelet.pods.static_pod_manifest import mirrored_pod_uid
 from minik8s.node.kubelet.pods.static_pods import StaticPodSource
 from minik8s.node.kubelet.pods.status_manager import StatusManager, StatusReporter
@@ -390,6 +390,9 @@ class Kubelet:
                 self._mirrors.forget_pod(worker.uid)
         if pod := worker.pod_restored_in_api:
             self._ensure_worker(worker.uid).update(pod)
+        elif worker.has_left_something:
+            await asyncio.sleep(UNEXPECTED_RETRY_S)
+            self._on_runtime_event(worker.uid)
 
 
 def _admission_order(worker: PodWorker, views: Mapping[str, PodView]) -> tuple[bool, bool, float]:

@@ -18,6 +18,7 @@ import msgspec
 
 from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.time.shielded_wait import await_shielded
 
 log = get_logger(__name__)
 
@@ -115,8 +116,11 @@ class RuntimeStateStore:
         return _read_record(self.root / "network.json", NetworkRecord) or NetworkRecord()
 
     async def run_blocking(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """Calls a function that handles the files of a sandbox or container in a thread."""
-        return await asyncio.to_thread(function, *args, **kwargs)
+        """Calls a function that handles the files of a sandbox or container in a thread.
+
+        It runs even if the caller is cancelled while all threads are busy.
+        """
+        return await await_shielded(asyncio.ensure_future(asyncio.to_thread(function, *args, **kwargs)))
 
     def _load_records(self, directory: str, file_name: str, kind: type[R]) -> list[R]:
         records = []

@@ -138,6 +138,8 @@ class PodWorker:
         self._has_killed = False  # whether containers were stopped for good since the last decision
         self._is_start_blocked = False  # whether the pod has had to wait for its volumes
         self._is_done = False
+        self.has_left_something = False
+        """Whether the worker has ended although the runtime may still have a part of the pod."""
 
     def update(self, pod: Pod | None) -> None:
         """Takes the API's newest state of the pod; None when it was deleted."""
@@ -517,13 +519,15 @@ class PodWorker:
         return is_deleted or self._verdict is not None
 
     async def _clean_up_pod(self) -> None:
-        """Removes what is left in the runtime and on disk. The kubelet finds leftovers again after an error."""
+        """Removes what is left in the runtime and on disk."""
+        self.has_left_something = True
         try:
             view = await self._cri.pod_view(self.uid)
             for container in view.containers:
                 await self._cri.remove_container(container.id)
             for sandbox in view.sandboxes:
                 await self._cri.remove_sandbox(sandbox.id)
+            self.has_left_something = False
         except CriError as error:
             log.warning("pod not removed from the runtime", pod=self._pod_key, error=error.message)
         if self._last_pod:

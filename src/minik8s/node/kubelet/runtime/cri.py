@@ -38,7 +38,7 @@ DEFINITION = "minik8s.io/definition"  # an annotation of containers
 CONDITIONS = ("RuntimeReady", "NetworkReady")  # no pod can run unless these are true
 
 CALL_TIMEOUT_S = 10.0  # for calls that should return at once
-WORK_TIMEOUT_S = 240.0  # for calls that start something (upstream: runtimeRequestTimeout, 2 min, twice for sandboxes)
+WORK_TIMEOUT_S = 240.0  # to start or remove something (upstream: runtimeRequestTimeout, 2 min, twice for sandboxes)
 PULL_TIMEOUT_S = 3600.0
 
 Observe = Callable[[str, float, bool], None]
@@ -311,7 +311,7 @@ class CriClient:
         await self._call(request, timeout_s + WORK_TIMEOUT_S)
 
     async def remove_container(self, container_id: str) -> None:
-        await self._call(cri.RemoveContainerRequest(container_id=container_id))
+        await self._call(cri.RemoveContainerRequest(container_id=container_id), WORK_TIMEOUT_S)
 
     async def update_container(self, container_id: str, resources: cri.LinuxContainerResources) -> None:
         """Changes the resources of a running container."""
