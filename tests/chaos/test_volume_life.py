@@ -28,6 +28,7 @@ from minik8s.control.controllers.shared.volume_directories import LocalVolumeDir
 from minik8s.control.controllers.volumes.local_volumes import LocalVolumeProvisioner
 from minik8s.control.storage.manager import StorageControllers
 from minik8s.control.storage.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTS
+from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.disks.controller import ControllerService
 from minik8s.node.disks.driver import DisksDriver
@@ -123,7 +124,7 @@ class FaultyCluster:
 
     async def _stop(self, parts: tuple[str, ...], *, has_power: bool = True) -> None:
         for part in reversed(parts):
-            with contextlib.nullcontext() if has_power else contextlib.suppress(OSError, ExceptionGroup):
+            with contextlib.nullcontext() if has_power else contextlib.suppress(OSError, StartError, ExceptionGroup):
                 await self._parts[part].aclose()
 
     async def _start(self, parts: tuple[str, ...]) -> None:

@@ -16,8 +16,6 @@ import msgspec
 import pytest
 
 from minik8s.cluster.backups.contents import read_backup_contents
-from minik8s.cluster.clients.membership import StoreMembership
-from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import RECORD, load_cluster, save_cluster
 from minik8s.cluster.directory.known_members import with_known_members
@@ -197,6 +195,17 @@ def test_three_machine_control_plane_survives_losing_the_first_machine_under_loa
     assert len(names(second, SLICES)) == 1
 
 
+def try_to_remove_only_the_member(machine: Machine, name: str) -> bool:
+    """Asks the machine's store to remove a member, as any client could. Returns whether the member is gone."""
+    record = load_cluster(machine.directory)
+    identity = ClusterCertificates(record, machine.directory / "pki").store_client_identity()
+    flags = ["--endpoints", *record.store_urls, "--cacert", str(identity.ca_file)]
+    flags += ["--cert", str(identity.cert_file), "--key", str(identity.key_file)]
+    machine.run(MINIK8S, "store", "member", "remove", name, *flags, check=False)
+    members = machine.run(MINIK8S, "store", "member", "list", *flags, check=False)
+    return record.store_names[0] in members and name not in members
+
+
 def test_machines_know_each_other_return_in_any_order_and_stay_out_once_removed(machines: list[Machine]) -> None:
     first, second, third = machines
     first.minik8s("up", "--engine", "oci", "--advertise-address", FIRST, *SMALL, "--nodes", "1")
@@ -223,11 +232,7 @@ def test_machines_know_each_other_return_in_any_order_and_stay_out_once_removed(
 
     # A removal that was interrupted after its first step.
     third.minik8s("down")
-    record = load_cluster(second.directory)
-    identity = ClusterCertificates(record, second.directory / "pki").store_client_identity()
-    store = StoreMembership(record.store_urls, identity)
-    (member,) = (each for each in second.there(store.list_members).result() if each.name == "store-c-0")
-    wait_until(lambda: second.there(lambda: store.remove(member.ID)).result() is None, failures=StoreCallError)
+    wait_until(lambda: try_to_remove_only_the_member(second, "store-c-0"), "the removal of the member")
     slice_ = {"metadata": {"name": "kubernetes-192.0.2.3-1", "labels": {"kubernetes.io/service-name": "kubernetes"}}}
     slice_ |= {"addressType": "IPv4", "endpoints": [{"addresses": ["192.0.2.3"]}]}
     second.there(lambda: api_of(second.directory).create(SLICES.partition("?")[0], slice_)).result()

@@ -39,7 +39,10 @@ class Machine(Cluster):
         return run(self.line(*line), check=check, environment=self.environment, timeout_s=240).stdout
 
     def there(self, function: Callable[[], T]) -> "Future[T]":
-        """Call it in a thread that has this machine's network; what it starts has it, too."""
+        """Call it in a thread that has this machine's network; what it starts has it, too.
+
+        Do not call gRPC's library here: it opens its sockets in threads that an earlier test may have started.
+        """
         future: Future[T] = Future()
 
         def call() -> None:
