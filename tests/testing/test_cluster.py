@@ -35,3 +35,26 @@ def test_cluster_kept_running_after_the_tests_emits_no_resource_warning(
         supervisor.returncode = None
         supervisor.kill()
         supervisor.wait()
+
+
+def test_logs_of_a_cluster_that_does_not_start_are_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def start(directory, wanted, *_, **__):
+        resolve_settings(directory, wanted)
+        (directory / "logs").mkdir(exist_ok=True)
+        (directory / "logs/together.log").write_text("the cause")
+        (directory / "logs/dns.log").symlink_to("together.log")
+        (directory / "logs/proxy.log").symlink_to("never-written.log")
+        raise ClusterError("it did not start")
+
+    monkeypatch.setattr(cluster, "start_cluster", start)
+    with pytest.raises(ClusterError, match="it did not start"), cluster.Cluster(nodes=0, logs_dir=tmp_path / "kept"):
+        pass
+    logs = {log.name: log.read_text() for log in tmp_path.glob("kept/test-*/*")}
+    assert logs == {"together.log": "the cause", "dns.log": "the cause"}
+
+
+def test_directory_for_logs_that_cannot_be_created_is_refused_before_the_start(tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    refusal = pytest.raises(ClusterError, match=r"cannot keep the cluster's logs in .*/file: Not a directory")
+    with refusal, cluster.Cluster(logs_dir=tmp_path / "file"):
+        pass

@@ -123,9 +123,10 @@ def test_cluster_is_shared_between_tests_and_reused_across_runs_with_keep(place:
         assert done.returncode == 0, done.stdout + done.stderr
         return re.findall(r"^cluster (.*)$", done.stdout, re.MULTILINE)
 
-    shared = clusters("-n", "2", "--minik8s-share")
+    shared = clusters("-n", "2", "--minik8s-share", "--minik8s-logs=kept")
     assert len(shared) == 2
     assert len(set(shared)) == 1
+    assert "serving" in (place / "kept" / shared[0] / "apiserver-0.log").read_text()
     assert not strays(place)
     try:
         assert clusters("--minik8s-keep") == clusters("--minik8s-keep")

@@ -1,6 +1,7 @@
 """Starts and stops clusters for tests: the context manager `Cluster`, and access to clusters that already run."""
 
 import io
+import shutil
 import subprocess
 import threading
 import warnings
@@ -69,6 +70,7 @@ class Cluster(FaultInjection):
         kubernetes_version: str | None = None,
         pod_lifecycle: str | None = None,
         simulation: str | None = None,
+        logs_dir: str | Path | None = None,
     ) -> None:
         """Set the size of the cluster, and how its nodes run pods. The cluster starts with the `with` block.
 
@@ -88,7 +90,11 @@ class Cluster(FaultInjection):
 
         `simulation`: with the engine `fake`, `realistic` lets pods take time, attaches volumes, lets webhooks fail
         without a ready pod, and lets you add, lose and delete nodes through the API. Default: `instant`.
+
+        `logs_dir`: before the cluster is deleted, also after a failed start, the logs of its components are copied to a
+        folder with the cluster's name in this directory. Default: they are deleted with the cluster.
         """
+        self._logs_dir = Path(logs_dir).absolute() if logs_dir else None
         self._simulation = simulation
         self._pod_lifecycle = pod_lifecycle
         self._kubernetes_version = kubernetes_version
@@ -100,7 +106,13 @@ class Cluster(FaultInjection):
         self._plan: CopyPlan | None = None
 
     @classmethod
-    def copy_of(cls, source: "str | Path | CopyPlan", *, extra_config: Mapping[str, str] | None = None) -> Self:
+    def copy_of(
+        cls,
+        source: "str | Path | CopyPlan",
+        *,
+        extra_config: Mapping[str, str] | None = None,
+        logs_dir: str | Path | None = None,
+    ) -> Self:
         """Return a cluster that starts as the copy of a dump, as `minik8s up --from` does. Its pods are simulated.
 
         with Cluster.copy_of("must-gather.tar.gz") as copy:
@@ -109,7 +121,7 @@ class Cluster(FaultInjection):
         from minik8s.cluster_copy.planning import plan_copy  # It loads the API server, which other tests do not need.
         from minik8s.cluster_copy.sources.dumps import read_dump
 
-        cluster = cls(extra_config=extra_config)
+        cluster = cls(extra_config=extra_config, logs_dir=logs_dir)
         cluster._plan = plan_copy(read_dump(Path(source))) if isinstance(source, str | Path) else source
         return cluster
 
@@ -121,7 +133,9 @@ class Cluster(FaultInjection):
         name = f"test-{ids.random_name_suffix(ids.system_random(), 8)}"
         with ExitStack() as entered:
             directory = entered.enter_context(directory_for(name))
-            # Runs after the cluster has stopped, before its logs are deleted.
+            # These run after the cluster has stopped, before its logs are deleted.
+            if self._logs_dir:
+                entered.callback(_copy_logs, directory, _create_logs_folder(self._logs_dir / name))
             entered.callback(warn_of_crashes, directory)
             kubectl_fork_server.prepare()  # A start leaves one core idle at first.
             settings = self._requested_settings(name, directory)
@@ -192,6 +206,21 @@ class Cluster(FaultInjection):
         from minik8s.cluster_copy.starting import copy_settings
 
         return copy_settings(self._plan, settings)
+
+
+def _create_logs_folder(folder: Path) -> Path:
+    try:
+        folder.mkdir(mode=0o700, parents=True)
+    except OSError as error:
+        raise ClusterError(f"cannot keep the cluster's logs in {folder.parent}: {error.strerror}") from error
+    return folder
+
+
+def _copy_logs(directory: Path, folder: Path) -> None:
+    """Links are resolved, because archives of CI systems leave them out."""
+    for log in directory.glob("logs/*"):
+        if log.is_file():
+            shutil.copyfile(log, folder / log.name)
 
 
 def warn_of_crashes(directory: Path) -> None:

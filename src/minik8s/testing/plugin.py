@@ -66,6 +66,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "cluster during the test.",
     )
     group.addoption(
+        "--minik8s-logs",
+        metavar="DIR",
+        help="Copy the logs of the cluster's components to DIR/CLUSTER before the cluster is deleted.",
+    )
+    group.addoption(
         "--minik8s-show-secrets",
         action="store_true",
         help="Do not hide the values of the cluster's Secrets in the traceback and captured output of a failed test.",
@@ -241,7 +246,7 @@ def _new_cluster(config: pytest.Config) -> "Cluster":
     from minik8s.testing.cluster import Cluster
 
     if dump := config.getini("minik8s_from"):
-        return Cluster.copy_of(config.rootpath / dump)
+        return Cluster.copy_of(config.rootpath / dump, logs_dir=_logs_directory(config))
     stores, apiservers, nodes = (_int_setting(config, f"minik8s_{what}") for what in _SIZES)
     return Cluster(
         stores=stores,
@@ -250,7 +255,14 @@ def _new_cluster(config: pytest.Config) -> "Cluster":
         engine=config.getini("minik8s_engine"),
         compact=config.getini("minik8s_compact"),
         kubernetes_version=config.getini("minik8s_kubernetes_version") or None,
+        logs_dir=_logs_directory(config),
     )
+
+
+def _logs_directory(config: pytest.Config) -> str | None:
+    """Return `--minik8s-logs` as an absolute path, because a test may have changed the working directory."""
+    directory = config.getoption("--minik8s-logs")
+    return str(config.invocation_params.dir / directory) if directory else None
 
 
 def _int_setting(config: pytest.Config, setting: str) -> int:
