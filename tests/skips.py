@@ -23,8 +23,6 @@ _EXPECTED = re.compile(
             "names are kept for good",
             # Versions of kubectl other than the installed one.
             r"needs kubectl 1\.\d+",
-            # The checkout.
-            "needs a clone with its history",
             # Tests that run only on request.
             "run it with --timed",
             "needs MINIK8S_THOROUGH",

@@ -4,7 +4,6 @@ The releases run from the repository's history, with today's dependencies.
 """
 
 import json
-import subprocess
 import sys
 import tomllib
 from collections.abc import Callable, Iterator
@@ -15,12 +14,12 @@ import pytest
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.store.backups import backup
-from tests.e2e.harness import ROOT, Cluster, run
+from tests.e2e.harness import Cluster, run
+from tests.released.releases import RELEASES, Release
 from tests.thorough import IS_THOROUGH
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH")]
 
-FIRST, *LATER = "3ff2f9a", "380055c6", "08831e02", "5af74755", "fac8f40e", "ab656611", "ecdfc659"
 # So few entries make each member write snapshots, and drop a part of its log.
 FLAGS = ("--engine=fake", "--stores=3", "--apiservers=1", "--nodes=1", "--extra-config=store.snapshot-count=100")
 OBJECTS = [
@@ -37,10 +36,9 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     made.minik8s("down", "--delete", check=False)
 
 
-def released_command(commit: str, folder: Path, environment: dict[str, str]) -> Callable[..., object]:
-    """Returns a function that runs the `minik8s` of a commit."""
-    archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit, "src", "pyproject.toml"])
-    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+def released_command(release: Release, folder: Path, environment: dict[str, str]) -> Callable[..., object]:
+    """Returns a function that runs the `minik8s` of a release."""
+    release.unpack(folder, "src", "pyproject.toml")
     module, function = tomllib.loads((folder / "pyproject.toml").read_text())["project"]["scripts"]["minik8s"].split(
         ":"
     )
@@ -52,9 +50,9 @@ def kept_objects(cluster: Cluster) -> list[dict]:
     return cluster.get("configmaps,secrets", "--selector=kept")["items"]
 
 
-@pytest.mark.parametrize("commit", [FIRST, *LATER])
-def test_cluster_and_backups_of_a_release_open_whole(commit: str, cluster: Cluster, tmp_path: Path) -> None:
-    old = released_command(commit, tmp_path, cluster.environment)
+@pytest.mark.parametrize("release", RELEASES, ids=str)
+def test_cluster_and_backups_of_a_release_open_whole(release: Release, cluster: Cluster, tmp_path: Path) -> None:
+    old = released_command(release, tmp_path, cluster.environment)
     selection = ("--name", cluster.name, "--data-dir", cluster.data_directory)
     old("up", *selection, "--kubeconfig", cluster.kubeconfig, *FLAGS)
     cluster.kubectl("create", "-f-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": OBJECTS}))
@@ -63,7 +61,7 @@ def test_cluster_and_backups_of_a_release_open_whole(commit: str, cluster: Clust
     client = ClusterCertificates(record, cluster.directory / "pki").store_client_identity()
     access = ("--endpoints", record.store_urls[0], "--cacert", client.ca_file, "--cert", client.cert_file)
     old("store", "snapshot", "save", tmp_path / "store.backup", *access, "--key", client.key_file)
-    if commit != FIRST:
+    if release != RELEASES[0]:
         old("backup", tmp_path / "cluster.backup", *selection)
     old("down", *selection)
     assert any(cluster.directory.glob("**/snap/*.snap"))
@@ -79,6 +77,6 @@ def test_cluster_and_backups_of_a_release_open_whole(commit: str, cluster: Clust
             str(key.mod_revision) for key in backup.read(file).space.mvcc.live_records() if b"/kept-" in key.key
         }
     assert revisions == {each["metadata"]["resourceVersion"] for each in written}
-    if commit != FIRST:
+    if release != RELEASES[0]:
         cluster.minik8s("restore", str(tmp_path / "cluster.backup"), "--kubeconfig", str(cluster.kubeconfig))
         assert kept_objects(cluster) == written

@@ -17,13 +17,12 @@ import pytest
 
 from tests import tutorials
 from tests.e2e.harness import ROOT, strays
+from tests.released.releases import RELEASES
 from tests.sweep.test_examples import CLASSES, OTHER_CLASSES
 from tests.thorough import IS_THOROUGH
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
-RELEASES = {"fac8f40e": 2, "ab656611": 2}
-"""The commit → the version of its sweep's checks. Newer checks can find further bugs in an example."""
 TESTS_OF_EXAMPLES = {
     "etcd_client.py": "tests/conformance/etcd/test_docs.py -k example",
     "faults/": "tests/testing/test_plugin.py",
@@ -45,14 +44,11 @@ VARYING_OUTPUT = (
 )
 
 
-@pytest.fixture(scope="module", params=RELEASES)
+@pytest.fixture(scope="module", params=RELEASES[-2:], ids=str)
 def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The files of a released commit."""
-    if (ROOT / ".git/shallow").exists() or not (ROOT / ".git").exists():
-        pytest.skip("needs a clone with its history")
-    folder = tmp_path_factory.mktemp(request.param, numbered=False)
-    archive = subprocess.check_output(["git", "-C", ROOT, "archive", request.param, "docs", "src"])
-    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+    folder = tmp_path_factory.mktemp(request.param.commit[:8], numbered=False)
+    request.param.unpack(folder, "docs", "src")
     return folder
 
 
@@ -90,8 +86,10 @@ def test_released_examples_pass_their_tests(release: Path, tmp_path: Path) -> No
 def test_released_corrections_of_sweep_examples_still_pass(release: Path) -> None:
     names = {file.stem for file in changed_files(release, "docs/examples/sweep")} & SWEEP_EXAMPLES.keys()
     sweep = [Path(sys.executable).with_name("minik8s"), "sweep", "--crds=website.crd.yaml", "--apply=website.yaml"]
+    # Newer checks can find further bugs in an example.
+    (checks,) = (each.sweep_checks for each in RELEASES if each.commit.startswith(release.name))
     for name in sorted(names):
-        flags = [f"--checks={RELEASES[release.name]}", f"--only={SWEEP_EXAMPLES[name][0]}", "--recover=2s"]
+        flags = [f"--checks={checks}", f"--only={SWEEP_EXAMPLES[name][0]}", "--recover=2s"]
         command = [*sweep, *flags, "--", sys.executable, f"{name}.py", "fixed"]
         done = subprocess.run(command, cwd=release / "docs/examples/sweep", capture_output=True, text=True)
         assert done.returncode == 0, f"{name}.py:\n{done.stdout}{done.stderr}"

@@ -3,7 +3,6 @@
 import asyncio
 import itertools
 import signal
-import subprocess
 from contextlib import suppress
 from pathlib import Path
 
@@ -12,23 +11,21 @@ import pytest
 
 from minik8s.store import errors, write_ids
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.e2e.harness import ROOT
 from tests.factories import scenario
+from tests.released.releases import RELEASE_OF_VERSION
 from tests.store.replicas import Replicas
 from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 
-WITHOUT_RECORD, WITHOUT_SESSIONS = "ab656611", "ecdfc659"
+WITHOUT_RECORD = "0.3.0"
+WITHOUT_SESSIONS = "0.4.0"
 
 
 @pytest.fixture
 def old_source(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    if (ROOT / ".git/shallow").exists() or not (ROOT / ".git").exists():
-        pytest.skip("needs a clone with its history")
     folder = tmp_path_factory.mktemp("old")
-    archive = subprocess.check_output(["git", "-C", ROOT, "archive", request.param, "src"])
-    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+    RELEASE_OF_VERSION[request.param].unpack(folder, "src")
     return folder / "src"
 
 

@@ -14,10 +14,9 @@ from minik8s.cluster.backups import volumes
 from minik8s.node.disks.driver_socket import driver_socket_path
 from minik8s.wire.csi import csi_pb2 as csi
 from tests.chaos.volume_records import check_records, write_record
-from tests.e2e.harness import ROOT
 from tests.node.disks.machine import DiskMachine, disk_machine
 from tests.node.disks.test_sanity import DEVICE, MIB, USE, Driver, needs_loops, refused
-from tests.released.test_data import LATER
+from tests.released.releases import RELEASES, Release
 from tests.thorough import IS_THOROUGH
 from tests.waiting import until
 
@@ -56,14 +55,10 @@ def check_disks(machine: DiskMachine, ids: dict[str, str]) -> None:
         machine.unstage(id_)
 
 
-@pytest.mark.parametrize("commit", dict.fromkeys([*LATER, "ecdfc659"]))
-def test_volumes_snapshots_and_their_backups_of_a_release_open_whole(commit: str, tmp_path_factory) -> None:
+@pytest.mark.parametrize("release", RELEASES[1:], ids=str)
+def test_volumes_snapshots_and_their_backups_of_a_release_open_whole(release: Release, tmp_path_factory) -> None:
     home: Path = tmp_path_factory.mktemp("old")
-    subprocess.run(
-        ["tar", "-x", "-C", home],
-        input=subprocess.check_output(["git", "-C", ROOT, "archive", commit, "src"]),
-        check=True,
-    )
+    release.unpack(home, "src")
     environment = os.environ | {"PYTHONPATH": str(home / "src")}
 
     def archive(function: str, root: Path) -> io.BytesIO:
@@ -84,7 +79,7 @@ def test_volumes_snapshots_and_their_backups_of_a_release_open_whole(commit: str
                 saved = archive("pack_disks", machine.disks)
             finally:
                 old.kill()
-        assert not [*machine.disks.glob("*/*/content.json")] or commit not in ("ab656611", "ecdfc659")
+        assert not [*machine.disks.glob("*/*/content.json")] or release.version not in ("0.3.0", "0.4.0")
         machine.power_off()
         machine.power_on()
         check_disks(machine, ids)
