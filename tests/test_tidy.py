@@ -38,6 +38,7 @@ ALLOWED = {
     "control": {"client", "api", "kit", "wire"},
     "node": {"client", "api", "kit", "wire"},
     "kubectl": {"client", "api", "kit", "wire"},
+    "operators": {"kubectl", "client", "api", "kit"},
     "cluster": {"kubectl", "node", "client", "api", "kit", "wire"},
     "cluster_copy": {"cluster", "kubectl", "store", "control", "node", "client", "api", "kit", "wire"},
     "why": {"control", "kubectl", "client", "api", "kit"},

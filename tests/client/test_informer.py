@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from typing import Literal
 
 import msgspec
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from minik8s.api import errors
 from minik8s.api.core_v1 import CONFIGMAPS, SERVICES, ConfigMap
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.api.request import WatchEvent
+from minik8s.api.request import APPLY_PATCH, WatchEvent
 from minik8s.client.client import Client, ObjectList
 from minik8s.client.informer import Informer, Store, reach_all, stale_watches_error
 from minik8s.control.apiserver.reads.watch_cache import revision_too_large_error
@@ -356,3 +357,38 @@ def test_waiting_for_a_revision_does_not_bury_a_slow_watch_in_bookmarks():
                     await informer.reach(int(created.metadata.resourceVersion))
 
     run(main())
+
+
+def test_object_that_does_not_fit_the_model_keeps_its_last_state_and_affects_no_other(caplog):
+    class Picky(msgspec.Struct):
+        metadata: ObjectMeta
+        data: dict[str, Literal["good", "better"]]
+
+    async def main():
+        async with local_api(clock=LoopClock()) as api:
+            client = Client(api.as_user(ADMIN), field_manager="test")
+
+            async def put(name: str, value: str) -> int:
+                document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"v": value}}
+                made = await client.patch(CONFIGMAPS, name, document, namespace="default", patch_type=APPLY_PATCH)
+                return int(made.metadata.resourceVersion)
+
+            kind = CONFIGMAPS.read_as(Picky)
+            informer = Informer(client, kind, namespace="default", clock=LoopClock(), rng=random.Random(1))
+            await put("listed", "bad")
+            await put("spoiled", "good")
+            async with running(informer.run()):
+                await informer.synced.wait()
+                await put("spoiled", "bad")
+                await put("fine", "better")
+                await informer.reach(await put("watched", "bad"))
+                assert {key: obj.data["v"] for key, obj in informer.items.items()} == {
+                    "default/spoiled": "good",
+                    "default/fine": "better",
+                }
+                await put("listed", "good")
+                await informer.reach(await client.delete(CONFIGMAPS, "spoiled", namespace="default"))
+                assert sorted(informer.items) == ["default/fine", "default/listed"]
+
+    run(main())
+    assert len([line for line in caplog.messages if "does not fit" in line and "$.data" in line]) == 3

@@ -1,6 +1,5 @@
 """The examples of the README and of docs/controllers.md run as they are printed."""
 
-import os
 import re
 import shutil
 import subprocess
@@ -17,9 +16,8 @@ pytestmark = pytest.mark.slow
 OPERATOR_FILES = ROOT / "src/minik8s/examples/fix-an-operator"
 
 
-def python_of(page: str) -> str:
-    """All blocks of Python on a page, as one program."""
-    return "\n".join(re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL))
+def python_blocks(page: str) -> list[str]:
+    return re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
 
 
 def test_pods_of_the_readme_answer_behind_their_service(directory: Path) -> None:
@@ -36,25 +34,21 @@ def test_pods_of_the_readme_answer_behind_their_service(directory: Path) -> None
 
 def test_test_of_the_readme_passes() -> None:
     definitions = {}
-    exec(python_of("README.md"), definitions)
+    exec("\n".join(python_blocks("README.md")), definitions)
     with Cluster(engine="fake") as cluster, cluster.namespace() as namespace:
         definitions["test_a_deployment_starts_while_the_leader_is_dead"](cluster, namespace)
 
 
-def test_controller_of_the_guide_creates_updates_and_repairs_its_page(tmp_path: Path) -> None:
-    (tmp_path / "controller.py").write_text(python_of("docs/controllers.md"))
-    with Cluster(engine="fake", stores=1, apiservers=1, nodes=1) as cluster:
-        cluster.install_crds(OPERATOR_FILES / "crd.yaml")
-        cluster.kubectl("apply", "-f", str(OPERATOR_FILES / "website.yaml"))
-        environment = os.environ | {"KUBECONFIG": str(cluster.kubeconfig)}
-        with subprocess.Popen([sys.executable, "controller.py"], cwd=tmp_path, env=environment) as controller:
-            try:
-                cluster.wait("configmap/home", r"jsonpath={.data.index\.html}=Welcome")
-                cluster.kubectl("patch", "website/home", "--type=merge", "-p", '{"spec": {"text": "Bye"}}')
-                cluster.wait("configmap/home", r"jsonpath={.data.index\.html}=Bye")
-                cluster.kubectl("delete", "configmap/home", "--wait=false")
-                cluster.wait("configmap/home", r"jsonpath={.data.index\.html}=Bye")
-                cluster.kubectl("delete", "website/home")
-                cluster.wait("configmap/home", "delete")
-            finally:
-                controller.kill()
+def test_controller_of_the_guide_passes_its_test(tmp_path: Path) -> None:
+    *program, test = python_blocks("docs/controllers.md")
+    (tmp_path / "controller.py").write_text("\n".join(program))
+    (tmp_path / "test_controller.py").write_text(test)
+    for name in ("crd.yaml", "website.yaml"):
+        shutil.copy(OPERATOR_FILES / name, tmp_path)
+    settings = ["engine=fake", "stores=1", "apiservers=1", "nodes=1"]
+    line = [sys.executable, "-m", "pytest", "-s", "-p", "no:cacheprovider", *(f"-ominik8s_{each}" for each in settings)]
+    done = subprocess.run(line, cwd=tmp_path, capture_output=True, text=True, timeout=300)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "home is offline" in done.stdout
+    assert "reconcile failed (controller=websites-controller key=" in done.stderr
+    assert "Traceback" not in done.stderr

@@ -9,8 +9,8 @@ reach the server's current revision: then the write is visible, or will never ha
 after its timeout. That is rare, and deterministic names and preconditions make it harmless.)
 
 A failed key returns to the queue with exponential back-off, unless its namespace is being deleted: then nothing can be
-created there, and the changes of the deletion add the key again. An exception other than StatusError is a bug: it is
-logged as an error and counted in `faults`, but the other keys are still processed.
+created there, and the changes of the deletion add the key again. An unexpected exception is a bug: it is
+logged as an error and counted in `faults`, but the other keys are still processed. Each cause is logged once for a key.
 """
 
 import asyncio
@@ -24,6 +24,7 @@ from minik8s.api.errors import NAMESPACE_TERMINATING, StatusError
 from minik8s.api.kind import Kind, T
 from minik8s.api.request import MERGE_PATCH
 from minik8s.client.client import Client
+from minik8s.client.failure_log import FailureLog
 from minik8s.client.informer import Informer
 from minik8s.client.places import Place
 from minik8s.client.workqueue import WorkQueue
@@ -38,6 +39,10 @@ S = TypeVar("S", bound=msgspec.Struct)
 
 # These responses prove that nothing was written. After every other failure, the outcome is unknown.
 _REFUSALS = range(400, 500)
+
+
+class ReconcileError(Exception):
+    """Says why a key cannot be reconciled. The message is logged without a traceback, and the key is tried again."""
 
 
 class Writes:
@@ -133,6 +138,7 @@ class Controller:
         self._slow_after_s = slow_after_s
         self.faults = 0  # exceptions that no reconcile should raise
         self._pending: dict[str, Writes] = {}  # key → writes that its informers may not show yet
+        self._failures: dict[str, FailureLog] = {}  # of the keys whose last reconcile has failed
 
     async def run(self) -> None:
         """Wait for the informers' first lists, and then process keys until cancelled."""
@@ -162,7 +168,7 @@ class Controller:
             await self._wait_for_own_writes(key)
             await self._wait_for_relists()
         except (StatusError, TimeoutError) as error:
-            self._retry_later(key, "cache is not up to date", error)
+            self._retry(key).warn("cache is not up to date", str(error) or "its watch lags")
             return
         writes = Writes(self._client)
         try:
@@ -170,35 +176,35 @@ class Controller:
         except StatusError as error:
             if error.has_cause(NAMESPACE_TERMINATING):
                 self.queue.forget(key)
+                self._failures.pop(key, None)
                 return
-            delay_s = self.queue.retry(key)
-            log.info(
-                "reconcile failed",
-                controller=self.name,
-                key=key,
-                reason=error.reason,
-                error=error.message,
-                retry_s=round(delay_s, 2),
-            )
+            self._retry(key).warn_of_response("reconcile failed", error)
+            return
+        except ReconcileError as error:
+            self._retry(key).warn("reconcile failed", str(error))
             return
         except TimeoutError as error:  # as from `Informer.reach`, if a watch lags
-            self._retry_later(key, "reconcile timed out", error)
+            self._retry(key).warn("reconcile timed out", str(error) or "TimeoutError")
             return
-        except Exception:
+        except Exception as error:
             self.faults += 1
-            self.queue.retry(key)
-            log.error("reconcile raised an exception", controller=self.name, key=key, exc_info=True)
+            self._retry(key).report_exception("reconcile raised an exception", error)
             return
         finally:
             if writes.floors or writes.doubtful:
                 self._pending[key] = writes
         self.queue.forget(key)
+        if failures := self._failures.pop(key, None):
+            failures.resolve("reconcile no longer fails")
         if again_s is not None:
             self.queue.add_after(key, again_s)
 
-    def _retry_later(self, key: str, why: str, error: Exception) -> None:
-        delay_s = self.queue.retry(key)
-        log.info(why, controller=self.name, key=key, error=str(error), retry_s=round(delay_s, 2))
+    def _retry(self, key: str) -> FailureLog:
+        """Add the key after its back-off, and return the log for the cause."""
+        self.queue.retry(key)
+        if key not in self._failures:
+            self._failures[key] = FailureLog(__name__, controller=self.name, key=key)
+        return self._failures[key]
 
     async def _wait_for_relists(self) -> None:
         """Wait until no informer is older than the last list of another one.

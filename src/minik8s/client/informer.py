@@ -10,6 +10,9 @@ Guarantees: handlers receive the states of each object in the store's order, and
 between two lists are combined. A list replaces the copy, so `revision` and the versions of objects fall when the store
 is restored from a backup. Objects are shared: do not modify them. Handlers are plain functions that must not block: let
 them add a key to a queue.
+
+An object that does not fit the model is logged. The copy keeps its last state that did fit, as a controller would take
+its absence for a deletion.
 """
 
 import asyncio
@@ -28,15 +31,17 @@ from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind, T
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.request import WatchEvent
-from minik8s.client.client import Client
+from minik8s.client.client import Client, ObjectList
+from minik8s.client.failure_log import FailureLog
 from minik8s.client.independent_writes import is_server_failure
 from minik8s.client.transport import WatchStream
+from minik8s.client.unstructured import PartialObject
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
-from minik8s.kit.process.log import get_logger
+from minik8s.kit.process.log import get_library_logger
 from minik8s.kit.time.clock import Clock
 
-log = get_logger(__name__)
+log = get_library_logger(__name__)
 
 Handler = Callable[[str, Any, Any], None]
 """Called with (type, old, new). The type is ADDED (old is None), MODIFIED, or DELETED (new is the last known state)."""
@@ -58,6 +63,16 @@ class Change(Generic[T]):
     key: str
     old: T | None
     new: T
+
+
+class _Undecoded(msgspec.Struct):
+    """The model of objects that stay JSON."""
+
+    text: bytes
+
+    @staticmethod
+    def from_json(text: bytes | msgspec.Raw) -> "_Undecoded":
+        return _Undecoded(bytes(text))
 
 
 class Store(Generic[T]):
@@ -224,6 +239,8 @@ class Informer(Generic[T]):
         self._handlers = list(self.observers)
         self._relist_handlers: list[Callable[[], None]] = []
         self._decode = model_decoder(kind.model)
+        self._failures = FailureLog(__name__, kind=kind.name)
+        self._misfits: dict[str, str] = {}  # key → why the object does not fit the model
         self._stream: WatchStream | None = None
         self._moved = LightweightAsyncEvent()  # set and replaced whenever `revision` changes
 
@@ -308,8 +325,14 @@ class Informer(Generic[T]):
                 self.store.must_list |= self._relists
                 delay_s = self._backoff.next_delay_s()
                 if self._backoff.attempts > 3:
-                    log.warning("watch interrupted", kind=self.kind.name, reason=error.reason, error=error.message)
+                    self._failures.warn("cannot watch", self._describe_failure(error), reason=error.reason)
                 await sleep(delay_s)
+
+    def _describe_failure(self, error: StatusError) -> str:
+        if error.code != 404:
+            return error.message
+        kind = self.kind
+        return f"the cluster has no {kind.plural} in {kind.api_version}. Is their CustomResourceDefinition installed?"
 
     def _record_failure(self, error: StatusError) -> None:
         now_s = self._clock.monotonic_s()
@@ -328,16 +351,47 @@ class Informer(Generic[T]):
         reached = self.store.revision if expects_event else self.store.complete_revision
         return reached >= revision and not self.store.must_list
 
-    async def _list_and_replace(self) -> None:
-        listed = await self._client.list(
-            self.kind,
+    async def _list(self, kind: Kind[Any]) -> ObjectList[Any]:
+        return await self._client.list(
+            kind,
             namespace=self._namespace,
             label_selector=self._label_selector,
             field_selector=self._field_selector,
             page_size=_PAGE_OBJECTS,
         )
+
+    async def _list_what_fits(self) -> ObjectList[T]:
+        try:
+            listed = await self._list(self.kind)
+        except msgspec.ValidationError:  # Rare, so other lists are decoded page by page.
+            listed = await self._list(self.kind.read_as(_Undecoded))
+            decoded = [self._decode_or_last_state(item.text) for item in listed.items]
+            return ObjectList([obj for obj in decoded if obj is not None], listed.revision)
+        self._misfits.clear()
+        return listed
+
+    def _decode_or_last_state(self, text: bytes) -> T | None:
+        """Return the object; if it does not fit the model, its state in the copy, or None."""
+        try:
+            obj = self._decode(text)
+        except msgspec.ValidationError as error:
+            misfit = model_decoder(PartialObject)(text)
+            key = key_of(misfit)
+            if self._misfits.get(key) != str(error):
+                self._misfits[key] = str(error)
+                log.warning("ignoring an object that does not fit its class", kind=self.kind.name, key=key, error=error)
+            last = self.get(key)
+            return last if last is not None and _object_uid(last) == misfit.metadata.uid else None
+        if self._misfits:
+            self._misfits.pop(_object_key(obj), None)
+        return obj
+
+    async def _list_and_replace(self) -> None:
+        listed = await self._list_what_fits()
         if self.synced.is_set():
             self.relisted_revision = listed.revision
+        else:
+            self._failures.resolve("the watch no longer fails")
         for changes in self.store.replace_in_steps(listed.items, listed.revision):
             self._notify_handlers(changes)
             if self.store.must_list:
@@ -393,9 +447,20 @@ class Informer(Generic[T]):
         if event.type == "BOOKMARK":
             self.store.advance(event.revision)
         else:
-            change = self.store.apply(event.type, self._decode(event.object), event.revision)
+            change = self._apply_event(event)
             self._notify_handlers([change] if change else [])
+        self._failures.resolve("the watch no longer fails")
         self._announce_news()
+
+    def _apply_event(self, event: WatchEvent) -> Change[T] | None:
+        obj: Any = self._decode_or_last_state(event.object)
+        type_ = event.type
+        if obj is None:  # The copy lacks it, but must reach its revision.
+            obj = model_decoder(PartialObject)(event.object)
+            type_ = "DELETED"
+        if event.type == "DELETED" and self._misfits:
+            self._misfits.pop(_object_key(obj), None)
+        return self.store.apply(type_, obj, event.revision)
 
     def _notify_handlers(self, changes: Iterable[Change[T]]) -> None:
         for change in changes:

@@ -22,12 +22,13 @@ from typing import Any
 from minik8s.api.coordination_v1 import LEASES, Lease
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
+from minik8s.client.failure_log import FailureLog
 from minik8s.kit.process.health import Check
-from minik8s.kit.process.log import get_logger
+from minik8s.kit.process.log import get_library_logger
 from minik8s.kit.time.aligned_ticks import seconds_until_next_tick
 from minik8s.kit.time.clock import Clock, clock_without_offset, micro_timestamp
 
-log = get_logger(__name__)
+log = get_library_logger(__name__)
 
 _JUST_AFTER_S = 0.01  # A candidate tries when a Lease has just expired, however long its retry period is.
 _STALE = "minik8s.io/stale-watches"
@@ -129,6 +130,7 @@ class LeaderElection:
         self._first_offer_s = math.inf
         self._transitions: int | None = None  # of the Lease in this candidate's last term
         self._is_out_of_touch = False
+        self._failures = FailureLog(__name__, lease=name)
         self.is_leader = False
         self.is_resumed = False
         """Whether the present term follows one of this candidate, without another leader in between."""
@@ -207,13 +209,16 @@ class LeaderElection:
                     held, self._held = self._held, None
                     self._held = await self._renew(held)
                     return True
-                return await self._acquire_or_renew_lease()
+                is_held = await self._acquire_or_renew_lease()
         except TimeoutError:
+            self._failures.warn("cannot acquire the lease", "the API server did not respond in time")
             return False
         except StatusError as error:
             if error.reason not in ("Conflict", "AlreadyExists"):
-                log.info("cannot acquire the lease", lease=self._name, reason=error.reason, error=error.message)
+                self._failures.warn("cannot acquire the lease", error.message, reason=error.reason)
             return False
+        self._failures.resolve("the requests for the lease no longer fail")
+        return is_held
 
     async def _acquire_or_renew_lease(self) -> bool:
         try:

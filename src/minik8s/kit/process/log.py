@@ -41,9 +41,26 @@ class Logger:
             self._logger.log(level, message, extra={"facts": facts}, exc_info=exc_info)
 
 
+class _LibraryLogger(Logger):
+    """A logger whose texts contain the facts, as the handlers of other programs print nothing else."""
+
+    __slots__ = ()
+
+    def _emit(self, level: int, message: str, facts: dict[str, Any], *, exc_info: bool = False) -> None:
+        if self._logger.isEnabledFor(level):
+            subject = " ".join(f"{key}={value}" for key, value in facts.items() if key != "error")
+            text = message + (f" ({subject})" if subject else "") + (f": {facts['error']}" if "error" in facts else "")
+            self._logger.log(level, text, extra={"event": message, "facts": facts}, exc_info=exc_info)
+
+
 def get_logger(name: str) -> Logger:
     """Returns the logger of a module. Pass `__name__`."""
     return Logger(logging.getLogger(name))
+
+
+def get_library_logger(name: str) -> Logger:
+    """Returns the logger of a module that also runs in the programs of users."""
+    return _LibraryLogger(logging.getLogger(name))
 
 
 class _Formatter(logging.Formatter):
@@ -53,7 +70,7 @@ class _Formatter(logging.Formatter):
         at = datetime.fromtimestamp(record.created, UTC).strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3] + "Z"
         facts = "".join(f" {key}={_quote_if_needed(value)}" for key, value in getattr(record, "facts", {}).items())
         name = record.name.removeprefix("minik8s.")
-        line = f"{at} {record.levelname} {name} {record.getMessage()}{facts}"
+        line = f"{at} {record.levelname} {name} {getattr(record, 'event', None) or record.getMessage()}{facts}"
         if record.exc_info:
             line += "\n" + self.formatException(record.exc_info)
         return line

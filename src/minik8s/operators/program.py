@@ -1,0 +1,73 @@
+"""Runs an `ObjectController` as a process: connects it, elects a leader, and stops at a signal."""
+
+import asyncio
+import contextlib
+import socket
+import sys
+from collections.abc import Sequence
+from typing import Any
+
+from minik8s.api.kind import Kind, T
+from minik8s.client.leader import LeaderElection
+from minik8s.kit.data import ids
+from minik8s.kit.process.run import StartError, run_until_signalled
+from minik8s.kit.time.clock import SystemClock
+from minik8s.kubectl.api_client import connect
+from minik8s.kubectl.connection.clientconfig import resolve_server_access
+from minik8s.kubectl.connection.command_line import parse
+from minik8s.kubectl.connection.session import GLOBAL_FLAGS
+from minik8s.operators.object_controller import ControllerDefinition, ObjectController, ObjectHandler
+
+
+def run_controller(
+    kind: Kind[T],
+    reconcile: ObjectHandler[T],
+    *,
+    owns: Sequence[Kind[Any]] = (),
+    finalize: ObjectHandler[T] | None = None,
+    name: str = "",
+    namespace: str = "",
+    leader_election: bool = False,
+    workers: int = 4,
+) -> None:
+    """Call `await reconcile(obj, reconciliation)` for each object of `kind`, and after each change, until SIGTERM or
+    SIGINT. The cluster is that of the kubeconfig, or else that of the pod.
+
+    `owns`: the kinds of the children. A change of a child also reconciles its owner.
+
+    `finalize`: is called in place of `reconcile` when an object is being deleted. The finalizer `GROUP/NAME` keeps
+    the object until this function has returned None.
+
+    `name`: of the finalizer, the field manager and the Lease. Default: `PLURAL-controller`.
+
+    `namespace`: limits the controller to one namespace.
+
+    `leader_election`: of several instances, only one works. The Lease is in `namespace`, or else in that of the pod or
+    of the kubeconfig's context.
+
+    `workers`: how many objects are reconciled at the same time.
+    """
+    try:
+        definition = ControllerDefinition(kind, reconcile, owns, finalize, name, namespace, workers)
+    except ValueError as error:
+        sys.exit(f"run_controller: {error}")
+    if code := run_until_signalled(definition.name, lambda: _run(definition, leader_election), asyncio.new_event_loop):
+        sys.exit(code)
+
+
+async def _run(definition: ControllerDefinition, leader_election: bool) -> None:
+    clock = SystemClock()
+    rng = ids.system_random()
+    async with contextlib.AsyncExitStack() as stack:
+        try:
+            client = await stack.enter_async_context(connect(field_manager=definition.name))
+        except ValueError as error:
+            raise StartError(str(error)) from error
+        election = None
+        if leader_election:
+            namespace = definition.namespace or resolve_server_access(parse(GLOBAL_FLAGS, [])[1]).namespace
+            identity = f"{socket.gethostname()}_{ids.random_name_suffix(rng, 8)}"
+            election = LeaderElection(
+                client, definition.name, identity=identity, clock=clock, rng=rng, namespace=namespace
+            )
+        await ObjectController(definition, client, clock=clock, rng=rng).run(election)
