@@ -33,13 +33,16 @@ class FaultFile:
     hits: list[RequestSummary] = field(default_factory=list)
     _read: int = 0  # number of bytes read from the list of requests
 
+    def matches(self, request: Request, user: str, impersonator: str = "") -> bool:
+        """Whether the fault can hit this request."""
+        return any(self.fault.matches(request, each) for each in {user, impersonator or user})
+
     def record_and_decide_injection(self, request: Request, user: str, impersonator: str = "") -> bool:
         """Whether the fault hits this request. The request is recorded; without a record it is not hit.
 
         An impersonated request belongs to both users: a program does not escape its faults by acting as another user.
         """
-        is_match = any(self.fault.matches(request, each) for each in {user, impersonator or user})
-        if not is_match:
+        if not self.matches(request, user, impersonator):
             return False
         with contextlib.suppress(OSError), self.requests.open("r+b", buffering=0) as noted:
             fcntl.flock(noted, fcntl.LOCK_EX)

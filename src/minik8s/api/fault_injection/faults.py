@@ -13,7 +13,7 @@ from minik8s.api.request import VERBS, Request
 
 WRITES = ("create", "update", "patch", "delete", "deletecollection")
 KINDS: dict[str, tuple[str, tuple[str, ...]]] = {
-    "conflict": ("409, as if another client had changed the object", ("update", "patch", "delete")),
+    "conflict": ("409, as if another client had changed the object or its quota", ("update", "patch", "delete")),
     "throttled": ("429 with Retry-After", VERBS),
     "forbidden": ("403, as from a quota or an admission policy", WRITES),
     "error": ("500", VERBS),
@@ -26,7 +26,7 @@ KINDS: dict[str, tuple[str, tuple[str, ...]]] = {
     "watch-ended": ("the watch ends without an error", ("watch",)),
     "watch-expired": ("the watch ends with 410, so the client must list again", ("watch",)),
     "watch-slow": ("events are delayed", ("watch",)),
-    "watch-repeated": ("each event is delivered twice", ("watch",)),
+    "watch-repeated": ("each event is delivered twice, as to a client that resumes from an older version", ("watch",)),
     "watch-skipped": ("events are delayed, and only the newest state of each object is delivered", ("watch",)),
     "stale": ("reads that allow an older state return that at the start of the fault", ("get", "list", "watch")),
 }
@@ -36,6 +36,7 @@ PASSED_ON = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 """Subresources that the API server passes on to a kubelet or pod. Faults can only hit the start of such requests."""
 _AFTERWARDS = ("timeout", "cut-answer", "slow-answer")
 _WATCH_REFUSALS = ("throttled", "error", "unavailable", "cut")
+_NEVER_EVENTS = ("throttled", "unavailable")
 
 
 def request_allows_stale_read(verb: str, query: Mapping[str, str]) -> bool:
@@ -88,6 +89,14 @@ class Fault(msgspec.Struct, frozen=True):
         if self.kind == "cut" and not (self.times or self.skip) and self.probability == 1:
             return True
         return self.kind.startswith("watch-") or (self.kind in _WATCH_REFUSALS and "watch" in self.meant.verbs)
+
+    @property
+    def refuses_next_watch(self) -> bool:
+        """Whether an open watch ends without an error, so that the fault hits the request that resumes it.
+
+        kube-apiserver sends 429 and 503 only in place of a watch. Its error events are 410, and 500 from etcd.
+        """
+        return self.kind in _NEVER_EVENTS
 
     @property
     def events_before_end(self) -> int | None:

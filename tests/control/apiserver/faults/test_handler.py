@@ -78,6 +78,14 @@ async def test_injected_error_describes_the_failure(
 
 
 @scenario
+async def test_deletion_is_forbidden_by_a_policy_and_not_by_a_quota(tmp_path: Path) -> None:
+    async with hurt(tmp_path) as maps:
+        await maps.call("create")
+        with maps.fault("forbidden"), pytest.raises(StatusError, match="ValidatingAdmissionPolicy"):
+            await maps.call("delete")
+
+
+@scenario
 async def test_cut_faults_drop_the_connection_before_or_after_the_write(tmp_path: Path) -> None:
     async with hurt(tmp_path) as maps:
         for kind, there in (("cut", 0), ("cut-answer", 1)):

@@ -56,8 +56,6 @@ async def watching(maps: Hurt) -> AsyncIterator[list[str]]:
         (Fault("cut"), "DropConnection"),
         (Fault("cut", OF_WATCHES, times=1), "DropConnection"),
         (Fault("error", OF_WATCHES), "InternalError"),
-        (Fault("unavailable", OF_WATCHES), "ServiceUnavailable"),
-        (Fault("throttled", OF_WATCHES), "TooManyRequests"),
     ],
 )
 @scenario
@@ -66,6 +64,20 @@ async def test_fault_ends_an_open_watch_without_events(tmp_path: Path, fault: Fa
         with activate_fault(fault, tmp_path, "a") as file:
             assert await until(lambda: seen, within_s=10) == [end]
         assert len(file.hits) == 1
+
+
+@pytest.mark.parametrize(("kind", "code"), [("throttled", 429), ("unavailable", 503)])
+@scenario
+async def test_refusal_is_no_event_but_the_response_to_the_next_watch(tmp_path: Path, kind: str, code: int) -> None:
+    async with hurt(tmp_path) as maps, watching(maps) as seen:
+        with activate_fault(Fault(kind, OF_WATCHES, times=1), tmp_path, "a") as file:
+            assert await until(lambda: seen) == ["end"]
+            with pytest.raises(StatusError) as refused:
+                await maps.handler.watch(WATCH)
+            async with watching(maps) as resumed:
+                await maps.call("create")
+                assert await until(lambda: resumed) == ["ADDED"]
+        assert (refused.value.code, len(file.hits)) == (code, 1)
 
 
 @scenario

@@ -19,12 +19,17 @@ def _throttling_error(request: Request, fault: Fault) -> StatusError:
     return error
 
 
+def _admission_error(request: Request, fault: Fault) -> StatusError:
+    why = "exceeded quota: injected-fault"
+    if request.verb.startswith("delete"):  # No quota refuses a deletion.
+        why = "ValidatingAdmissionPolicy 'injected-fault' with binding 'injected-fault' denied request"
+    return errors.forbidden(request.resource, request.group, request.name, why)
+
+
 REFUSALS: dict[str, Callable[[Request, Fault], StatusError | DropConnection]] = {
     "conflict": lambda request, fault: errors.conflict(request.resource, request.group, request.name),
     "throttled": _throttling_error,
-    "forbidden": lambda request, fault: errors.forbidden(
-        request.resource, request.group, request.name, "exceeded quota: injected-fault"
-    ),
+    "forbidden": _admission_error,
     "error": lambda request, fault: errors.internal("etcdserver: request timed out"),
     "unavailable": lambda request, fault: errors.service_unavailable(
         "the server is currently unable to handle the request", retry_after_s=0

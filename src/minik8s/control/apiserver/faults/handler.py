@@ -69,7 +69,7 @@ class FaultInjectingHandler:
         watcher = await (
             stale_reads.open_stale_watch(self._handler, request, stale) if stale else self._handler.watch(request)
         )
-        is_hit = partial(self._record_and_decide, request)
+        is_hit = partial(self._acts_on_open_watch, request)
         return FaultInjectingWatcher(watcher, request, self._faults, decided=decided, hits=hits, is_hit=is_hit)
 
     async def inject_request_faults(self, request: Request) -> list[FaultFile]:
@@ -89,6 +89,11 @@ class FaultInjectingHandler:
             if refuse := REFUSALS.get(file.fault.kind):
                 raise refuse(request, file.fault)
         return hits
+
+    def _acts_on_open_watch(self, request: Request, file: FaultFile) -> bool:
+        if file.fault.refuses_next_watch:  # The end of this watch is no hit.
+            return file.matches(request, self._user.name, (self._user.impersonator or self._user).name)
+        return self._record_and_decide(request, file)
 
     def _record_and_decide(self, request: Request, file: FaultFile) -> bool:
         sender = self._user.impersonator or self._user

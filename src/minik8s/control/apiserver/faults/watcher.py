@@ -75,7 +75,7 @@ class FaultInjectingWatcher:
             if self._ended_by:
                 break
             yield self._distort(events) if self._hits else events
-        if self._ended_by is None:
+        if self._ended_by is None or self._ended_by.refuses_next_watch:
             return
         if self._ended_by.kind == "watch-expired":
             raise errors.expired("too old resource version")
