@@ -8,15 +8,18 @@ import math
 from collections.abc import Collection, Container
 from typing import Any
 
-from minik8s.api.core_v1 import Pod
+from msgspec.structs import replace
+
+from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.kind import Kind
 from minik8s.client.compact_pods import COMPACT_PODS
-from minik8s.client.events import EventRecorder
+from minik8s.client.events import WARNING, EventRecorder
 from minik8s.node.kubelet.node.heartbeat import IMAGES_S, STATUS_S
 from minik8s.node.kubelet.pods.copied_pods import CopiedPods
 from minik8s.node.kubelet.pods.hosts_files import EtcHostsWriter
 from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
+from minik8s.node.kubelet.pods.simulated_annotations import IGNORED_ANNOTATION, describe_ignored_node_annotations
 from minik8s.node.kubelet.pods.simulated_attachments import SimulatedAttachments
 from minik8s.node.kubelet.pods.simulated_delays import with_delays
 from minik8s.node.kubelet.pods.simulated_events import RoutineEventFilter
@@ -43,6 +46,7 @@ class SimulatedSubsystems:
         )
         recorder = RoutineEventFilter if config.has_short_lifecycle else EventRecorder
         self.events = recorder(client, "kubelet", clock=context.clock, host=machine.name)
+        context.own_node.add_handler(self._report_ignored_annotations)
         self._attachments = None
         if config.realistic_delays:
             self._attachments = SimulatedAttachments(
@@ -102,3 +106,9 @@ class SimulatedSubsystems:
             if self._copied:
                 group.create_task(self._copied.run())
             await self.events.run()
+
+    def _report_ignored_annotations(self, type_: str, old: Node | None, new: Node) -> None:
+        known = (old.metadata.annotations if old else None) or {}
+        added = {key: value for key, value in (new.metadata.annotations or {}).items() if key not in known}
+        for message in describe_ignored_node_annotations(added):
+            self.events.event(replace(new, apiVersion="v1", kind="Node"), WARNING, IGNORED_ANNOTATION, message)

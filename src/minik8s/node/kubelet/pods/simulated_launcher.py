@@ -12,6 +12,7 @@ from minik8s.node.kubelet.devices.claim_preparation import reserved_claims
 from minik8s.node.kubelet.images.puller import ImagePuller
 from minik8s.node.kubelet.pods import cri_configs
 from minik8s.node.kubelet.pods.launcher import PodLauncher
+from minik8s.node.kubelet.pods.simulated_annotations import IGNORED_ANNOTATION, describe_ignored_pod_annotations
 from minik8s.node.kubelet.pods.simulated_attachments import SimulatedAttachments
 from minik8s.node.kubelet.pods.simulated_pods import (
     describe_ignore_missing_setting,
@@ -62,7 +63,10 @@ class SimulatedLauncher(PodLauncher, frozen=True):
             await self.attachments.release(uid)
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> None:
-        """As `PodLauncher`. An event names the missing objects that the pod starts without."""
+        """As `PodLauncher`. Events name ignored annotations, and the missing objects that the pod starts without."""
+        containers = [container.name for container in all_containers(pod)]
+        for message in describe_ignored_pod_annotations(pod.metadata.annotations or {}, containers):
+            self.events.event(event_reference(pod), WARNING, IGNORED_ANNOTATION, message)
         if ignores_missing_references(pod):
             await self._report_missing_objects(without_api_access_volumes(pod))
         await super().run_sandbox(pod, attempt)

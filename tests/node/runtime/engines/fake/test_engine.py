@@ -94,6 +94,23 @@ def test_fake_container_exits_with_the_annotated_exit_code(tmp_path):
     run(tmp_path, scenario)
 
 
+def test_fake_container_runs_out_of_memory_unless_it_is_stopped_earlier(tmp_path):
+    async def scenario(runtime: Runtime, group):
+        ended = await runtime.ended(await runtime.launch({"fake.minik8s.io/oom-killed": "true"}))
+        assert (ended.exit_code, ended.reason) == (137, "OOMKilled")
+
+    async def stopped(runtime: Runtime, group):
+        container = await runtime.launch(
+            {"fake.minik8s.io/oom-killed": "true", "fake.minik8s.io/exit-after-seconds": "3600"}
+        )
+        await runtime.service.stop_container(cri.StopContainerRequest(container_id=container, timeout=10))
+        assert (runtime.status(container).exit_code, runtime.status(container).reason) == (143, "Error")
+
+    for test in (scenario, stopped):
+        (tmp_path / test.__name__).mkdir()
+        run(tmp_path / test.__name__, test)
+
+
 def test_exit_after_seconds_annotation_follows_the_cluster_clock(tmp_path):
     async def scenario(runtime: Runtime, group):
         container = await runtime.launch({"fake.minik8s.io/exit-after-seconds": "3600"})

@@ -19,6 +19,7 @@ DOMAIN = "fake.minik8s.io"
 RESTART_POLICY = "minik8s.io/restart-policy"  # an annotation of the container, which only our kubelet sets
 MEMORY_BYTES = 4 * 2**20  # not 0, as metrics servers omit containers without usage
 SECONDS_MAX = 10**9 - 1
+_KILLED = 137
 
 
 class FakeBehaviour(msgspec.Struct, frozen=True):
@@ -29,6 +30,7 @@ class FakeBehaviour(msgspec.Struct, frozen=True):
     exits_at_start: bool = False  # before its status can be read
     runs_s: float | None = None  # the duration; None: until it is stopped
     exit_code: int = 0
+    exit_reason: str = ""  # "": derived from the exit code
     cpu_milli: int = 0
     memory_bytes: int = MEMORY_BYTES
 
@@ -70,6 +72,9 @@ def behaviour_from_annotations(
     )
     for of_kubelet in ("ready-after-seconds", "shutdown-seconds"):  # The kubelet uses these; they are validated here.
         number(of_kubelet, SECONDS_MAX)
+    oom_killed = annotation("oom-killed")
+    if oom_killed not in (None, "true", "false"):
+        raise invalid_argument(f'annotation {DOMAIN}/oom-killed: "{oom_killed}" is neither "true" nor "false"')
     if times is not None and attempt >= times:
         return usual
     behaviour = replace(
@@ -77,6 +82,9 @@ def behaviour_from_annotations(
     )
     if behaviour.hook_error:
         return replace(behaviour, runs_s=None)
+    if oom_killed == "true":
+        behaviour = replace(behaviour, exit_reason="OOMKilled")
+        exit_code = exit_code or _KILLED
     if exit_code is None and runs_s is None:
         return behaviour
     return replace(behaviour, runs_s=runs_s or 0, exit_code=exit_code or 0, exits_at_start=not runs_s)

@@ -113,7 +113,7 @@ class FakeEngine:
 
     def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
         program = self._programs.pop(bundle.id, None)
-        return ContainerExit(program.exit_code, self._clock.now_s()) if program else None
+        return ContainerExit(program.exit_code, self._clock.now_s(), reason=program.exit_reason) if program else None
 
     def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
         """Does nothing, as there is nothing to limit."""
@@ -137,6 +137,7 @@ class _SimulatedProgram:
 
     def __init__(self, part: FakeBehaviour, says: str, clock: Clock) -> None:
         self.exit_code = part.exit_code
+        self.exit_reason = part.exit_reason
         self.outputs = {"stdout": _FixedTextOutput(says.encode())}
         self._part = part
         self._clock = clock
@@ -170,6 +171,7 @@ class _SimulatedProgram:
     def end(self, exit_code: int) -> None:
         """Ends the program. Can be called from any thread."""
         self.exit_code = exit_code
+        self.exit_reason = ""
         self._loop.call_soon_threadsafe(self._ended.set)
 
 
