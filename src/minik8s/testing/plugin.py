@@ -18,17 +18,26 @@ if TYPE_CHECKING:
     from minik8s.api.redaction import Redactor
     from minik8s.testing.cluster import Cluster
     from minik8s.testing.fault_injection import FaultInjection
+    from minik8s.testing.isolation import Isolation
     from minik8s.testing.store_cluster import StoreCluster
 
 _USED: "pytest.StashKey[tuple[FaultInjection, str]]" = pytest.StashKey()
 _REDACTOR: "pytest.StashKey[Redactor]" = pytest.StashKey()
 _STARTED_S: "pytest.StashKey[float]" = pytest.StashKey()
 _SHARED: "pytest.StashKey[tuple[ExitStack, str]]" = pytest.StashKey()
+_ENVIRONMENTS: "pytest.StashKey[list[dict[str, str]]]" = pytest.StashKey()
+_ISOLATION: "pytest.StashKey[Isolation]" = pytest.StashKey()
+_ISOLATED_FOR: "pytest.StashKey[set[str]]" = pytest.StashKey()
+"""Our fixtures that the running test uses."""
+_KUBECONFIG: "pytest.StashKey[str]" = pytest.StashKey()
+_SEEN_EVENTS: "pytest.StashKey[set[str]]" = pytest.StashKey()
 _SIZES = {"stores": "3", "apiservers": "2", "nodes": "2"}
 _DIRECTORY = "minik8s_directory"
 """The key under which pytest-xdist's workers receive the directory of the cluster that they share."""
 _WITHOUT_HITS = "minik8s_fault_without_hits"
 """The property of a test, also in JUnit files, that names an API fault which hit nothing."""
+_IGNORED_ANNOTATION = "minik8s_ignored_annotation"
+_SUMMARIES = {_WITHOUT_HITS: "faults that hit nothing", _IGNORED_ANNOTATION: "annotations without effect"}
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -51,6 +60,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "Run scheduler, controllers and DNS in one process until a fault hits one (default: up to three nodes).",
         type="bool",
         default=None,
+    )
+    parser.addini(
+        "minik8s_allow_servers",
+        "Your own servers that tests with the fixtures may reach, as URLs or HOST:PORT; * for all (none).",
+        type="args",
     )
     group = parser.getgroup("minik8s")
     group.addoption(
@@ -76,6 +90,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="Do not hide the values of the cluster's Secrets in the traceback and captured output of a failed test.",
     )
     group.addoption("--minik8s-share", action="store_true", help="Start one cluster for all workers of pytest-xdist.")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Remember the variables that name the user's servers."""
+    config.stash[_ENVIRONMENTS] = [dict(os.environ)]
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Remember them again, as the imported modules may have set further ones."""
+    session.config.stash.setdefault(_ENVIRONMENTS, []).append(dict(os.environ))
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -114,8 +138,11 @@ def minik8s(pytestconfig: pytest.Config) -> "Iterator[FaultInjection]":
     """
     from minik8s.kit.net.proxy_bypass import bypass_proxy
 
+    _note_use(pytestconfig, "minik8s")
     with ExitStack() as stack:
         cluster = _session_cluster(pytestconfig, stack)
+        pytestconfig.stash[_KUBECONFIG] = cluster.kubeconfig
+        _new_annotation_warnings(pytestconfig, cluster)  # Those of earlier runs are not about these tests.
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setenv("KUBECONFIG", cluster.kubeconfig)
         for variable, value in bypass_proxy(os.environ).items():
@@ -143,6 +170,9 @@ def minik8s_store(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) 
     """
     from minik8s.testing import StoreCluster
 
+    _note_use(pytestconfig, "minik8s_store")
+    if not pytestconfig.getini("minik8s_allow_servers"):
+        monkeypatch.setenv("KUBECONFIG", pytestconfig.stash.get(_KUBECONFIG, os.devnull))
     with StoreCluster(_int_setting(pytestconfig, "minik8s_stores")) as store:
         monkeypatch.setenv("ETCDCTL_ENDPOINTS", ",".join(store.endpoints))
         for credential in ("CACERT", "CERT", "KEY", "USER", "PASSWORD"):
@@ -150,25 +180,61 @@ def minik8s_store(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) 
         yield store
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Record when a test starts, for its HTML page."""
+    """Record when a test starts, for its HTML page. Isolate it before its first fixture, if it uses one of ours."""
     item.config.stash[_STARTED_S] = time.time()
+    definitions = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {})
+    for name in ("minik8s", "minik8s_store"):
+        for definition in reversed(definitions.get(name, ())):
+            if definition.func.__module__ == __name__:
+                _note_use(item.config, name)
+            if name not in definition.argnames:  # A project may have a fixture of its own with this name.
+                break
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_teardown(item: pytest.Item) -> Iterator[None]:
+    """End the isolation after the test's fixtures."""
+    yield
+    item.config.stash[_ISOLATED_FOR] = set()
+    _isolate(item.config, set())
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(fixturedef: "pytest.FixtureDef[Any]", request: pytest.FixtureRequest) -> Iterator[None]:
+    """Let a fixture that outlives its test end as isolated as it began, in whichever test that happens."""
+    yield
+    if fixturedef.scope != "function":
+        fixtures = set(request.config.stash.get(_ISOLATED_FOR, set()))
+        fixturedef.addfinalizer(lambda: _isolate(request.config, fixtures))  # The last one runs first.
+
+
+def pytest_fixture_post_finalizer(request: pytest.FixtureRequest) -> None:
+    """Return to the isolation of the running test."""
+    _isolate(request.config, request.config.stash.get(_ISOLATED_FOR, set()))
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Iterator[None]:
     """Add the events, pods and logs of the test's namespace to the report of a failed test, write its page, and hide
-    the values of Secrets. Record the faults of a test that hit nothing."""
+    the values of Secrets. Record the faults of a test that hit nothing. Fail a test that has left its cluster."""
+    used = (getattr(item, "funcargs", None) or {}).get("minik8s")
+    if not hasattr(used, "record"):  # A project may have a fixture of its own with this name.
+        used = None
+    if call.when == "call" and used:
+        item.user_properties += [(_IGNORED_ANNOTATION, line) for line in _new_annotation_warnings(item.config, used)]
     if call.when == "teardown" and (injection := sys.modules.get("minik8s.testing.fault_injection")):
         item.user_properties += [(_WITHOUT_HITS, fault) for fault in injection.faults_without_hits]
         injection.faults_without_hits.clear()
     outcome = yield
     report = outcome.get_result()  # type: ignore[attr-defined]
+    if _ISOLATION in item.config.stash and (refusals := item.config.stash[_ISOLATION].take_refusals()):
+        _fail_report(report, refusals)
     if call.when == "call" and report.failed and _USED in item.stash:
         cluster, namespace = item.stash[_USED]
         report.sections.append((f"minik8s namespace {namespace}", cluster.describe(namespace)))
-    used = (getattr(item, "funcargs", None) or {}).get("minik8s")
-    if used is None or not hasattr(used, "record"):  # A project may have a fixture of its own with this name.
+    if used is None:
         return
     if report.failed and call.excinfo and (directory := item.config.getoption("--minik8s-report")):
         report.sections.append(("minik8s report", _write_page(directory, item, call.excinfo.exconly(), used)))
@@ -177,14 +243,70 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
 
 
 def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None:
-    """Name the API faults that hit nothing. A warning would fail the tests of projects that make warnings errors."""
-    lines = []
-    for report in chain.from_iterable(terminalreporter.stats.values()):
-        if isinstance(report, pytest.TestReport) and report.when == "teardown":
-            lines += [f"{report.nodeid}: {fault}" for name, fault in report.user_properties if name == _WITHOUT_HITS]
-    if lines:
-        terminalreporter.section("minik8s: faults that hit nothing", yellow=True)
-        terminalreporter.line("\n".join(lines))
+    """Name the faults that had no effect. A warning would fail the tests of projects that make warnings errors."""
+    for kind, title in _SUMMARIES.items():
+        lines = []
+        for report in chain.from_iterable(terminalreporter.stats.values()):
+            if isinstance(report, pytest.TestReport) and report.when == "teardown":
+                lines += [f"{report.nodeid}: {text}" for name, text in report.user_properties if name == kind]
+        if lines:
+            terminalreporter.section(f"minik8s: {title}", yellow=True)
+            terminalreporter.line("\n".join(lines))
+
+
+def _note_use(config: pytest.Config, fixture: str) -> None:
+    """Isolate the running test, because it uses this fixture."""
+    fixtures = config.stash.setdefault(_ISOLATED_FOR, set())
+    fixtures.add(fixture)
+    _isolate(config, fixtures)
+
+
+def _isolate(config: pytest.Config, fixtures: set[str]) -> None:
+    """Set the isolation that a test with these fixtures needs."""
+    if _ISOLATION not in config.stash:
+        if not fixtures or sys.platform != "linux" or "*" in config.getini("minik8s_allow_servers"):
+            return
+        config.stash[_ISOLATION] = _new_isolation(config)
+    config.stash[_ISOLATION].switch_to(fixtures)
+
+
+def _new_isolation(config: pytest.Config) -> "Isolation":
+    from pathlib import Path
+
+    from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
+    from minik8s.testing.isolation import Isolation
+
+    worker = getattr(config, "workerinput", {})
+    name = config.getoption("--minik8s-use") or (config.getoption("--minik8s-keep") and _kept_name(config))
+    directory = default_data_directory() / name if name else worker.get(_DIRECTORY)
+    try:
+        own = load_cluster(Path(directory)) if directory else None
+    except ClusterError:  # The fixture reports it.
+        own = None
+    return Isolation(config.stash.get(_ENVIRONMENTS, []), config.getini("minik8s_allow_servers"), own)
+
+
+def _fail_report(report: pytest.TestReport, refusals: list[str]) -> None:
+    """Make refused connections the failure, also if the code under test has caught their exceptions."""
+    report.longrepr = "\n\n".join([*refusals, *([report.longreprtext] if report.failed else [])])
+    report.outcome = "failed"
+    vars(report).pop("wasxfail", None)
+
+
+def _new_annotation_warnings(config: pytest.Config, cluster: "FaultInjection") -> list[str]:
+    """Return the warnings of simulated nodes about annotations that were not returned before."""
+    from minik8s.testing.report import annotation_warnings
+
+    if cluster.record.engine != "fake":
+        return []
+    seen = config.stash.setdefault(_SEEN_EVENTS, set())
+    warnings = {uid: line for uid, line in annotation_warnings(cluster._api).items() if uid not in seen}
+    seen.update(warnings)
+    return list(warnings.values())
+
+
+def _kept_name(config: pytest.Config) -> str:
+    return "-".join(filter(None, ("pytest", getattr(config, "workerinput", {}).get("workerid", ""))))
 
 
 def _hide_secrets(item: pytest.Item, report: pytest.TestReport, cluster: "FaultInjection") -> None:
@@ -236,7 +358,7 @@ def _session_cluster(config: pytest.Config, stack: ExitStack) -> "FaultInjection
         if shared := worker.get(_DIRECTORY):
             return existing(Path(shared))
         if config.getoption("--minik8s-keep"):
-            return _new_cluster(config).keep("-".join(filter(None, ("pytest", worker.get("workerid", "")))))
+            return _new_cluster(config).keep(_kept_name(config))
         return stack.enter_context(_new_cluster(config))
     except (ClusterError, pytest.UsageError) as error:  # The message says what to do; a traceback would hide it.
         raise pytest.fail.Exception(str(error), pytrace=False) from None

@@ -29,6 +29,15 @@ def describe(api: ApiClient, namespace: str) -> str:
     return "\n".join(lines) or f"no events, and all {len(pods)} pods are ready or succeeded"
 
 
+def annotation_warnings(api: ApiClient) -> dict[str, str]:
+    """Return the events about annotations that the engine `fake` ignores, by their uid. Does not raise."""
+    try:
+        events = api.get("/api/v1/events?fieldSelector=reason%3DIgnoredAnnotation", _TIMEOUT_S)["items"]
+    except (OSError, http.client.HTTPException):
+        return {}
+    return {event["metadata"]["uid"]: event_line(event) for event in events}
+
+
 def redact_in_place(failure: Any, redactor: Redactor) -> Any:
     """Hide the values of Secrets in pytest's description of a failure, a text or a tree of dataclasses. Returns it."""
     if isinstance(failure, str):

@@ -18,6 +18,9 @@ PORTS = range(20000, 30000)
 # for the host's name, so 127.1 is left out, too.
 NETWORKS = range(2, 254, 2)
 
+avoided_ports: set[int] = set()
+"""Ports that this process gives to no cluster. The pytest plugin adds those to which it refuses connections."""
+
 
 class NoFreeAddressError(Exception):
     """Raised when a new cluster finds no free port or network."""
@@ -30,7 +33,7 @@ def find_free_port(taken: Collection[int], network: int, ip: str = "127.0.0.1") 
     data directories do not choose the same port.
     """
     for port in _iterate_with_wraparound(len(PORTS) * network // NETWORKS.stop, PORTS):
-        if port not in taken and is_port_free(port, ip):
+        if port not in taken and port not in avoided_ports and is_port_free(port, ip):
             return port
     raise NoFreeAddressError(f"no free port in {PORTS.start}-{PORTS.stop - 1}")
 

@@ -265,8 +265,11 @@ def _open_channel(api: ModuleType, address: str, tls: TlsFiles | None, ping_time
     timeout_ms = int(1000 * min(max(ping_timeout_s, 1.0), _KEEPALIVE_TIMEOUT_MAX_S))
     options = (*_OPTIONS, ("grpc.keepalive_timeout_ms", timeout_ms), ("grpc.http2.ping_timeout_ms", timeout_ms))
     if tls:
-        return api.secure_channel(target, grpc.ssl_channel_credentials(tls.cacert, tls.key, tls.cert), options)
-    return api.insecure_channel(target, options)
+        channel = api.secure_channel(target, grpc.ssl_channel_credentials(tls.cacert, tls.key, tls.cert), options)
+    else:
+        channel = api.insecure_channel(target, options)
+    channel.target = target  # The pytest plugin reads it to keep tests away from the user's store.
+    return channel
 
 
 def _count_cancellations() -> int:

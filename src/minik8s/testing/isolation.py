@@ -1,0 +1,69 @@
+"""Keeps a test with our fixtures away from the user's clusters and stores: hides variables, and refuses connections.
+
+The plugin turns it on for such a test, from before its first fixture until after its teardown.
+"""
+
+import os
+from collections.abc import Collection, Sequence
+from contextlib import ExitStack
+
+from minik8s.cluster.directory import addresses
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.testing.connection_guard import ConnectionGuard
+from minik8s.testing.outer_servers import (
+    DEFAULT_STORE,
+    Address,
+    Environment,
+    find_outer_servers,
+    find_outer_variables,
+    parse_addresses,
+)
+
+
+class Isolation:
+    """The isolation of the tests of one pytest run."""
+
+    def __init__(self, environments: Sequence[Environment], allowed: Collection[str], own: Cluster | None) -> None:
+        """`environments` are the user's. `allowed` are URLs or HOST:PORT. `own` is a cluster that the tests use."""
+        self.refusals: list[str] = []
+        self._fixtures: set[str] = set()
+        self._allowed = parse_addresses([*allowed, *(_urls_of(own) if own else [])])
+        self._servers: dict[Address, str] = {}
+        self._variables: dict[str, str] = {}
+        for environment in environments:
+            self._servers |= find_outer_servers(environment)
+            self._variables |= find_outer_variables(environment, self._allowed)
+        # A stopped cluster of the user is still in the kubeconfig. A test cluster must not get its ports.
+        addresses.avoided_ports.update(port for _, port in self._servers)
+        self._exit = ExitStack()
+
+    def switch_to(self, fixtures: set[str]) -> None:
+        """Isolate the process as a test with these fixtures of ours needs it. Without any, end the isolation."""
+        if fixtures == self._fixtures:
+            return
+        self._exit.close()
+        self._fixtures = set(fixtures)
+        if not fixtures:
+            return
+        for name, value in self._variables.items():
+            if os.environ.get(name) == value:  # Another value is from a fixture.
+                del os.environ[name]
+                self._exit.callback(os.environ.setdefault, name, value)
+        servers = (DEFAULT_STORE if "minik8s_store" in fixtures else {}) | self._servers
+        refused = {address: server for address, server in servers.items() if address not in self._allowed}
+        if refused:
+            is_in_pod = "KUBERNETES_SERVICE_HOST" in self._variables
+            self._exit.enter_context(ConnectionGuard(refused, self.refusals, hides_service_account=is_in_pod))
+
+    def take_refusals(self) -> list[str]:
+        """Return the messages about the connections that were refused since the last call, each once."""
+        messages = self.refusals[:]
+        del self.refusals[: len(messages)]
+        return list(dict.fromkeys(messages))
+
+
+def _urls_of(cluster: Cluster) -> list[str]:
+    urls = [cluster.api_url, *cluster.store_urls]
+    for port in cluster.ports.values():
+        urls += [f"localhost:{port}", f"{cluster.outer_ip}:{port}"]
+    return urls

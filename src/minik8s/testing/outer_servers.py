@@ -1,0 +1,102 @@
+"""Finds the clusters and stores of the user who runs the tests: in variables, and in kubeconfig files."""
+
+import os
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
+from ipaddress import IPv6Address, ip_address
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from minik8s.kubectl.connection.clientconfig import read_kubeconfig
+from minik8s.kubectl.connection.errors import CommandError
+
+Address = tuple[str, int]
+Environment = Mapping[str, str]
+
+DEFAULT_STORE: dict[Address, str] = {("localhost", 2379): "the store of clients that have no $ETCDCTL_ENDPOINTS"}
+_POD = "KUBERNETES_SERVICE_HOST"
+_POD_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
+_VARIABLES = {
+    _POD: ("KUBERNETES_SERVICE_", "KUBERNETES_PORT"),
+    "KUBERNETES_MASTER": (),
+    "HELM_KUBEAPISERVER": ("HELM_KUBE",),
+    "ETCDCTL_ENDPOINTS": ("ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY", "ETCDCTL_USER", "ETCDCTL_PASSWORD"),
+    "MINIK8S_REST_ENDPOINT": ("MINIK8S_CONTEXT", "MINIK8S_CACERT", "MINIK8S_CERT", "MINIK8S_KEY"),
+    "MINIK8S_GRPC_ENDPOINTS": ("MINIK8S_GRPC_ENDPOINT",),
+}
+"""A variable that names servers → the beginnings of the names of those that belong to it."""
+
+
+def parse_address(text: str) -> Address | None:
+    """Return host and port of a URL or of HOST:PORT; None if it has none. All forms of a host give the same."""
+    with suppress(ValueError):
+        url = urlsplit(text.strip() if "://" in text else f"//{text.strip()}")
+        if url.hostname:
+            return canonical_host(url.hostname), url.port or (80 if url.scheme == "http" else 443)
+    return None
+
+
+def canonical_host(host: str) -> str:
+    """Return one spelling for a name or an IP. The usual addresses of loopback are `localhost`."""
+    try:
+        ip = ip_address(host)
+    except ValueError:
+        return host.lower().rstrip(".")
+    if isinstance(ip, IPv6Address) and ip.ipv4_mapped:
+        ip = ip.ipv4_mapped
+    return "localhost" if ip.is_unspecified or str(ip) in ("127.0.0.1", "::1") else str(ip)
+
+
+def find_outer_servers(environment: Environment) -> dict[Address, str]:
+    """Return the addresses of the user's servers, each with a description of where it is named."""
+    servers: dict[Address, str] = {}
+    for variable in _VARIABLES:
+        servers |= dict.fromkeys(_addresses_in(variable, environment), f"a server of ${variable}")
+    if environment.get(_POD):
+        servers |= dict.fromkeys([(name, 443) for name in _POD_NAMES], "the cluster in which the tests run")
+    if environment.get("ETCDCTL_ENDPOINTS"):  # Clients turn to it when the variable is hidden.
+        servers = DEFAULT_STORE | servers
+    for path in _kubeconfig_files(environment):
+        with suppress(CommandError, OSError):  # No client can use such a file either.
+            for entry in read_kubeconfig(path).get("clusters") or []:
+                cluster = entry.get("cluster") or {}
+                urls = [str(cluster[field]) for field in ("server", "proxy-url") if cluster.get(field)]
+                servers |= dict.fromkeys(parse_addresses(urls), f"the cluster {entry['name']} of {path}")
+    return servers
+
+
+def find_outer_variables(environment: Environment, allowed: Collection[Address]) -> dict[str, str]:
+    """Return the variables that lead to the user's servers, except those of the `allowed` ones."""
+    variables = {}
+    for variable, companions in _VARIABLES.items():
+        addresses = _addresses_in(variable, environment)
+        if addresses and addresses.issubset(allowed):
+            continue
+        for name, value in environment.items():
+            if name == variable or name.startswith(companions):
+                variables[name] = value
+    return variables
+
+
+def parse_addresses(texts: Iterable[str]) -> set[Address]:
+    """Return the addresses in the texts that have one."""
+    return set(filter(None, map(parse_address, texts)))
+
+
+def _addresses_in(variable: str, environment: Environment) -> set[Address]:
+    value = environment.get(variable, "")
+    if variable == _POD and value:
+        host = f"[{value}]" if ":" in value else value
+        value = f"{host}:{environment.get('KUBERNETES_SERVICE_PORT', '')}"
+    return parse_addresses(value.split(","))
+
+
+def _kubeconfig_files(environment: Environment) -> Iterator[Path]:
+    """Some clients read the default file although $KUBECONFIG is set."""
+    for name in ("~/.kube/config", *environment.get("KUBECONFIG", "").split(os.pathsep)):
+        with suppress(OSError, RuntimeError):  # The user may have no home.
+            path = Path(name)
+            if name.startswith("~/"):
+                path = Path(environment.get("HOME") or Path.home(), name[2:])
+            if path.is_file():  # Reading a pipe would take its content away.
+                yield path

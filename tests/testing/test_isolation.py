@@ -1,0 +1,162 @@
+"""A test with our fixtures reaches no server of the user's. Mocks on loopback stand for those servers."""
+
+import json
+import os
+import shutil
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from minik8s.cluster.directory import addresses
+from minik8s.cluster.directory.requested_settings import resolve_settings
+from minik8s.testing.connection_guard import ConnectionGuard, OuterServerRefused
+from minik8s.testing.isolation import Isolation
+from minik8s.testing.outer_servers import find_outer_servers, find_outer_variables
+from tests.cluster.factories import wanted
+
+
+class Recorder(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def parse_request(self) -> bool:
+        self.server.lines.append(self.raw_requestline.decode(errors="replace"))
+        return super().parse_request()
+
+    def do_GET(self) -> None:
+        body = b'{"gitVersion": "v1.34.0"}' if "version" in self.path else b"{}"
+        self.send_response(200)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *arguments: object) -> None:
+        pass
+
+
+@pytest.fixture
+def mock() -> Iterator[ThreadingHTTPServer]:
+    with ThreadingHTTPServer(("127.0.0.1", 0), Recorder) as server:
+        server.lines = []
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.fixture(autouse=True)
+def forget_avoided_ports() -> Iterator[None]:
+    before = set(addresses.avoided_ports)
+    yield
+    addresses.avoided_ports &= before
+
+
+def home_with(directory: Path, server: str) -> dict[str, str]:
+    """Writes the user's kubeconfig, and returns the environment that leads to it."""
+    kubeconfig = {
+        "current-context": "prod",
+        "contexts": [{"name": "prod", "context": {"cluster": "prod", "user": "me"}}],
+        "clusters": [{"name": "prod", "cluster": {"server": server}}],
+        "users": [{"name": "me", "user": {"token": "t"}}],
+    }
+    (directory / ".kube").mkdir()
+    (directory / ".kube/config").write_text(json.dumps(kubeconfig))
+    return {"HOME": str(directory)}
+
+
+@pytest.mark.slow
+def test_clients_that_were_configured_earlier_send_nothing_and_fail_their_tests(mock, tmp_path: Path) -> None:
+    address = f"127.0.0.1:{mock.server_port}"
+    shutil.copy(Path(__file__).with_name("isolated_user_tests.py"), tmp_path / "test_user.py")
+    environment = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
+    environment |= home_with(tmp_path, f"http://{address}")
+    with socket.create_server(("127.0.0.1", 0)) as pod:
+        environment |= {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(pod.getsockname()[1])}
+        environment |= {"MOCK_URL": f"http://{address}", "ETCDCTL_ENDPOINTS": address}
+        environment |= {"https_proxy": f"http://{address}", "no_proxy": "127.0.0.1,localhost"}
+        settings = [f"-ominik8s_{each}" for each in ("engine=fake", "stores=1", "apiservers=1", "nodes=1")]
+        line = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--junitxml=junit.xml", *settings]
+        done = subprocess.run(line, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=300)
+    print(done.stdout, done.stderr)
+
+    names = [line.split()[1].rstrip("/").rpartition("/")[2] for line in mock.lines]
+    assert names == ["at-import", "version", "on-purpose", "cleanup"]
+    assert "12 failed, 2 passed" in done.stdout
+    results = ElementTree.parse(tmp_path / "junit.xml")
+    problems = [*results.iter("failure"), *results.iter("error")]
+    assert len(problems) == 13
+    for problem in problems:
+        assert problem.text.startswith("minik8s refused a connection to localhost:")
+        assert "minik8s_allow_servers=localhost:" in problem.text
+    assert "test_in_its_cluster: Warning IgnoredAnnotation pod/a: the annotation fake.minik8s.io/exitc" in done.stdout
+
+
+@pytest.mark.parametrize("is_allowed", [False, True])
+def test_server_is_reached_only_if_it_is_allowed_or_the_test_has_ended(mock, tmp_path: Path, is_allowed: bool) -> None:
+    allowed = [f"localhost:{mock.server_port}"] if is_allowed else []
+    isolation = Isolation([home_with(tmp_path, f"https://127.0.0.1:{mock.server_port}")], allowed, None)
+    isolation.switch_to({"minik8s"})
+    try:
+        with socket.socket() as connection:
+            connection.connect(mock.server_address)
+    except OuterServerRefused as refusal:
+        assert f"the cluster prod of {tmp_path}/.kube/config" in str(refusal)
+    finally:
+        isolation.switch_to(set())
+    assert len(isolation.take_refusals()) == (not is_allowed)
+    socket.create_connection(mock.server_address).close()
+
+
+def test_cluster_that_the_tests_are_told_to_use_is_no_outer_one(tmp_path: Path, monkeypatch) -> None:
+    cluster = resolve_settings(tmp_path / "a", wanted())
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", ",".join(cluster.store_urls))
+    environment = home_with(tmp_path, cluster.api_url) | {"ETCDCTL_ENDPOINTS": os.environ["ETCDCTL_ENDPOINTS"]}
+    isolation = Isolation([environment], [], cluster)
+    isolation.switch_to({"minik8s"})
+    try:
+        assert "ETCDCTL_ENDPOINTS" in os.environ
+        sys.audit("socket.connect", None, ("127.0.0.1", int(cluster.api_url.rpartition(":")[2])))
+    finally:
+        isolation.switch_to(set())
+
+
+def test_test_cluster_gets_no_port_of_a_stopped_cluster_of_the_user(tmp_path: Path) -> None:
+    port = addresses.find_free_port((), 2)
+    Isolation([home_with(tmp_path, f"https://127.0.0.1:{port}")], [], None)
+    assert addresses.find_free_port((), 2) != port
+
+
+def test_token_of_the_pod_is_hidden() -> None:
+    guard = ConnectionGuard({}, [], hides_service_account=True)
+    with pytest.raises(FileNotFoundError, match="hides the pod's ServiceAccount"):
+        guard.check_event("open", ("/var/run/secrets/kubernetes.io/serviceaccount/token", "r", 0))
+
+
+def test_servers_are_found_in_variables_and_in_all_usable_kubeconfig_files(tmp_path: Path) -> None:
+    (tmp_path / "broken").write_text("clusters: 7")
+    (tmp_path / "other").write_text("clusters: [{name: a, cluster: {server: 'https://API.example.com'}}, {name: b}]")
+    environment = home_with(tmp_path, "https://[::1]:6443") | {
+        "KUBECONFIG": f"{tmp_path}/broken::{tmp_path}/missing:~/other",
+        "ETCDCTL_ENDPOINTS": "192.0.2.1:2379, https://192.0.2.2:2379,:no:address",
+    }
+    assert find_outer_servers(environment).keys() == {
+        ("localhost", 6443),
+        ("api.example.com", 443),
+        ("192.0.2.1", 2379),
+        ("192.0.2.2", 2379),
+        ("localhost", 2379),
+    }
+
+
+def test_variables_of_an_allowed_server_stay() -> None:
+    of_pod = {"KUBERNETES_SERVICE_HOST": "2001:db8::1", "KUBERNETES_SERVICE_PORT": "443"}
+    of_store = {"ETCDCTL_ENDPOINTS": "192.0.2.1:2379", "ETCDCTL_USER": "me"}
+    environment = of_pod | of_store | {"PATH": "/bin"}
+    assert find_outer_variables(environment, ()) == of_pod | of_store
+    assert find_outer_variables(environment, {("2001:db8::1", 443)}) == of_store
