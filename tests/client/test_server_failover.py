@@ -23,11 +23,13 @@ class Server:
     def __init__(self, address: str) -> None:
         self.address, self.is_ready, self.closes = address, True, 0
         self.check_s = 0.01
+        self.checks = 0
         self.refusal: StatusCode | None = None
         self.reports: asyncio.Queue[bytes] = asyncio.Queue()
         self.reports.put_nowait(SERVING)
 
     async def call(self, path, message, *, timeout_s):
+        self.checks += 1
         if self.refusal:
             raise RpcError(self.refusal, "")
         loop = asyncio.get_running_loop()
@@ -109,6 +111,35 @@ async def test_no_server_is_left_on_a_starved_machine_whose_checks_take_very_dif
                 server.reports.put_nowait(NOT_SERVING)
             await asyncio.sleep(3)
         assert (a.closes, b.closes) == (0, 0)
+
+
+@in_virtual_time
+async def test_checks_become_rare_while_all_servers_are_slow_and_a_later_failure_is_noticed_at_once():
+    async with two_servers() as (a, b, left):
+        a.check_s = b.check_s = 0.5
+        for _ in range(60):
+            a.reports.put_nowait(NOT_SERVING)
+            await asyncio.sleep(1)
+        assert a.checks <= 10
+        a.check_s = b.check_s = 0.01
+        await asyncio.sleep(9)
+        a.check_s = math.inf
+        a.reports.put_nowait(NOT_SERVING)
+        await asyncio.sleep(0.6)
+        assert left() == ["a"]
+
+
+@in_virtual_time
+async def test_one_slow_check_of_the_healthy_server_delays_a_failover_only_by_its_own_time():
+    async with two_servers() as (a, b, left):
+        a.check_s = math.inf
+        a.reports.put_nowait(NOT_SERVING)
+        await asyncio.sleep(0.15)
+        b.check_s = 0.55
+        await asyncio.sleep(0.65)
+        b.check_s = 0.01
+        await asyncio.sleep(0.4)
+        assert left() == ["a"]
 
 
 @in_virtual_time

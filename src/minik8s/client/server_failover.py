@@ -9,11 +9,13 @@ a check (grpc.health.v1) when it has read the store, and its cache has caught up
 the connection, so that its watches and requests end, and continue at another one.
 
 No server is left for a slowness that all share, as on a busy machine or during an election in the store. The other
-server must pass check after check while this one passes none, and for ten times as long as the slowest of them took.
-A server that passes a check soon after it was left was only busy, so the client's patience with it doubles.
+server must pass check after check while this one passes none, and for twenty times as long as the second slowest took.
+A server that passes a check soon after it was left was only busy, so the client's patience with it doubles. While all
+are slow, comparisons become rarer: those of all clients would take the little time that the servers have.
 """
 
 import asyncio
+import bisect
 import math
 from asyncio import sleep
 from collections.abc import Sequence
@@ -33,7 +35,9 @@ _REWATCH_S = 1.0
 _UPGRADE_S = 30.0  # until a server of an earlier release is asked for reports again
 _PROMPT_CHECKS = 4  # in a row, before a server is used again
 _LOOKS = 5  # The patience is counted in looks, so that a pause of our own event loop counts as only one.
-_SLOWER_FACTOR = 10.0  # On a starved machine, the checks of healthy servers differ by less.
+_SLOWER_FACTOR = 20.0  # On a starved machine, the checks of healthy servers differ by less.
+_PAUSE_FACTOR = 4.0  # between comparisons that are slow
+_PAUSE_MAX_S = 8.0
 _FALSE_ALARM_S = 3.0  # A server that passes a check within this time should not have been left.
 _PATIENCE_FACTOR_MAX = 16.0
 _PATIENCE_HALF_LIFE_S = 60.0
@@ -97,7 +101,11 @@ class ServerFailover:
                 tasks.create_task(self._resolve_doubts(server))
 
     async def _resolve_doubts(self, server: ServerStanding) -> None:
+        loop = asyncio.get_running_loop()
+        pause_s = _CHECK_EVERY_S
+        slow_s = -math.inf  # when the pause after the last slow comparison ended
         while await server.doubt.wait():
+            begun_s = loop.time()
             server.doubt.clear()
             server.is_compared = True
             try:
@@ -106,9 +114,14 @@ class ServerFailover:
                 server.is_compared = False
             if is_worse:
                 await self._stay_away(server)
-            else:
-                server.is_left = False
-                await sleep(_CHECK_EVERY_S)
+                continue
+            server.is_left = False
+            is_slow = loop.time() - begun_s > self._prompt_s
+            is_slow_again = is_slow and begun_s - slow_s < _FALSE_ALARM_S
+            pause_s = min(_PAUSE_FACTOR * pause_s, _PAUSE_MAX_S) if is_slow_again else _CHECK_EVERY_S
+            await sleep(pause_s)
+            if is_slow:
+                slow_s = loop.time()
 
     async def _is_another_server_better(self, server: ServerStanding) -> bool:
         """Wait until any server passes a check. Returns whether `server` then stays far behind that one."""
@@ -162,14 +175,15 @@ async def _keep_passing(channel: Channel, patience: Patience, delay_s: float) ->
     loop = asyncio.get_running_loop()
     begun_s = loop.time()
     look_s = patience.seconds(begun_s) / _LOOKS
-    looks = 0
+    took_s: list[float] = []
     needed_s = 0.0
-    while looks < _LOOKS or loop.time() - begun_s < needed_s:
+    while len(took_s) < _LOOKS or loop.time() - begun_s < needed_s:
         asked_s = loop.time()
         await _check_until_passed(channel)
-        needed_s = max(needed_s, min(_SLOWER_FACTOR * (loop.time() - asked_s), _PATIENCE_FACTOR_MAX * patience.least_s))
+        bisect.insort(took_s, loop.time() - asked_s)
+        usual_s = took_s[-2:][0]  # One slow check says nothing about the machine.
+        needed_s = min(_SLOWER_FACTOR * usual_s, _PATIENCE_FACTOR_MAX * patience.least_s)
         await sleep(max(0.0, asked_s + look_s - loop.time()))
-        looks += 1
 
 
 async def _follow_reports(server: ServerStanding) -> None:
