@@ -17,6 +17,7 @@ class Member:
     def __init__(self):
         self.term, self.is_frozen, self.write_s, self.writes = 1, False, 0.0, 0
         self.has_leader = True
+        self.read_s = 0.0
 
 
 class MemberChannel:
@@ -30,7 +31,7 @@ class MemberChannel:
         member.writes += is_write
         hangs = member.is_frozen or not (member.has_leader or path.endswith("/Status"))
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(timeout_s if hangs else member.write_s * is_write):
+            async with asyncio.timeout(timeout_s if hangs else member.write_s if is_write else member.read_s):
                 await self.closed.wait()
                 raise RpcError(StatusCode.UNAVAILABLE, "closed")
         if hangs:
@@ -103,6 +104,20 @@ def test_pending_store_write_is_abandoned_on_leader_change_or_frozen_member(
         await store.close()
 
     run(main())
+
+
+def test_member_is_not_left_on_a_starved_machine_although_another_one_responds_sooner():
+    members = {name: Member() for name in "ab"}
+    members["a"].write_s, members["a"].read_s, members["b"].read_s = 4.0, 1.5, 0.2
+
+    async def main():
+        store = store_of(members)
+        for _ in range(5):
+            await store.txn(rpc.TxnRequest())
+        await store.close()
+
+    run(main())
+    assert [member.writes for member in members.values()] == [5, 0]
 
 
 def test_member_without_a_leader_is_left_but_repeated_changes_become_rarer():

@@ -20,6 +20,7 @@ HEALTH_READ = rpc.RangeRequest(key=b"/registry/health", count_only=True).Seriali
 _SLOW_S = 0.25  # minik8s's own store usually has a new leader sooner, and then continues its writes by itself
 _LOOK_EVERY_S = 0.05  # while a call is slow
 _BEHIND_S = 0.3  # how much later than another member the one in use may respond
+_SLOWER_FACTOR = 20.0  # On a starved machine, the reads of healthy members differ by less.
 _SILENT_S = 3.0  # as long as one attempt of a read may take
 # If all members are overloaded, or a large list blocks each in turn, a change only adds work. So each change within
 # this time doubles _BEHIND_S, up to _SILENT_S.
@@ -88,6 +89,7 @@ class StalledCallDetector:
                         questions[channel, ask] = tasks.create_task(ask(channel))
 
     async def _probe_member(self, channel: Channel) -> None:
+        asked_s = asyncio.get_running_loop().time()
         try:
             data = await channel.call("/etcdserverpb.KV/Range", HEALTH_READ, timeout_s=_SILENT_S)
         except RpcError:
@@ -97,15 +99,16 @@ class StalledCallDetector:
         if not (oldest := self._oldest_call()) or now_s - oldest[2] < _SLOW_S:
             return
         stuck, term, _ = oldest
-        if 0 < term < new_term or (stuck is not channel and self._is_left_behind(stuck, now_s)):
+        if 0 < term < new_term or (stuck is not channel and self._is_left_behind(stuck, now_s, now_s - asked_s)):
             self._overtaken_s.clear()
             await self._abandon(stuck, channel, new_term)
 
-    def _is_left_behind(self, stuck: Channel, now_s: float) -> bool:
-        """Another member has served a read. Returns whether `stuck` has had enough time to do the same."""
+    def _is_left_behind(self, stuck: Channel, now_s: float, read_s: float) -> bool:
+        """Another member has served a read in `read_s`. Returns whether `stuck` has had enough time to do the same."""
         if now_s - self._changed_s > _CHANGE_MEMORY_S:
             self._behind_s = _BEHIND_S
-        if now_s - self._overtaken_s.setdefault(stuck, now_s) < self._behind_s:
+        allowed_s = max(self._behind_s, min(_SLOWER_FACTOR * read_s, _SILENT_S))
+        if now_s - self._overtaken_s.setdefault(stuck, now_s) < allowed_s:
             return False
         self._behind_s, self._changed_s = min(2 * self._behind_s, _SILENT_S), now_s
         return True
