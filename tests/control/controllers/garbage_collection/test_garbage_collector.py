@@ -13,6 +13,7 @@ from minik8s.api.errors import not_found
 from minik8s.api.networking_v1 import INGRESSES
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
+from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.controllers.garbage_collection.garbage_collector import (
     ABSENT,
     SOLID,
@@ -109,16 +110,17 @@ async def test_foreground_deletion_completes_for_an_ownership_cycle():
         await until(gone)
 
 
+@pytest.mark.parametrize("propagation", ["Foreground", "Background"])
 @scenario
-async def test_foreground_deletion_handles_owner_references_with_a_removed_api_group():
-    async with local_api() as api, controllers(api, GarbageCollector):
+async def test_a_dependent_that_names_its_owner_by_an_older_group_goes_if_that_group_is_served(propagation):
+    async with local_api(config=CoreConfig(kubernetes_release=21)) as api, controllers(api, GarbageCollector):
         client = Client(api.as_user(ADMIN), field_manager="test")
         spec = {"defaultBackend": {"service": {"name": "s", "port": {"number": 80}}}}
         owner = await client.create(INGRESSES, {"metadata": {"name": "owner"}, "spec": spec}, namespace="default")
         older = {"apiVersion": "extensions/v1beta1", "kind": "Ingress", "blockOwnerDeletion": True}
         meta = {"name": "child", "ownerReferences": [reference(owner, **older)]}
         await client.create(SECRETS, {"metadata": meta}, namespace="default")
-        await client.delete(INGRESSES, "owner", namespace="default", propagation="Foreground")
+        await client.delete(INGRESSES, "owner", namespace="default", propagation=propagation)
 
         async def gone():
             return not (await client.list(INGRESSES)).items and not (await client.list(SECRETS)).items

@@ -151,3 +151,16 @@ async def test_a_dependent_stays_if_it_names_its_deleted_owner_by_a_version_that
         await client.delete(CONFIGMAPS, "owner", **HERE)
         await settle(60)
         assert await left(client) == {"child": ["owner"]}
+
+
+@pytest.mark.parametrize("api_version", ["extensions/v1beta1", "v1beta1"])
+@in_virtual_time
+async def test_such_a_dependent_stays_in_a_foreground_deletion_until_its_reference_is_corrected(api_version):
+    async with collecting() as (client, _):
+        owner = await create_owner(client)
+        await create_dependent(client, "child", owner | {"apiVersion": api_version})
+        await client.delete(CONFIGMAPS, "owner", propagation="Foreground", **HERE)
+        await settle(60)
+        assert (await left(client), await left(client, CONFIGMAPS)) == ({"child": ["owner"]}, {"owner": []})
+        await client.patch(SECRETS, "child", {"metadata": {"ownerReferences": [owner]}}, **HERE)
+        assert (await left(client), await left(client, CONFIGMAPS)) == ({}, {})

@@ -11,8 +11,8 @@ Each object is checked in two roles:
 
 An owner must have the UID in the reference, and be in the dependent's namespace or cluster-scoped. As upstream, a
 reference to an object in another namespace counts as a reference to a missing owner. An object whose reference
-names a kind or version that is not served stays, unless that kind was deleted with the owner, or the owner is deleted
-in the foreground: upstream lets such an owner wait for ever.
+names a kind or version that is not served stays, unless that kind was deleted with the owner. If it blocks an
+owner that is deleted in the foreground, that owner waits until a user corrects the reference, as upstream.
 
 The objects of aggregated API servers have no caches and no keys. One further key lists and checks them all.
 
@@ -36,7 +36,7 @@ from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING, InvolvedObject
 from minik8s.client.informer import BROKEN_AFTER_S, Informer
 from minik8s.client.unstructured import PartialObject, list_metadata, metadata_kind
-from minik8s.client.victims import Victim, read_again
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.garbage_collection.uncached_dependents import lagging_caches, list_dependents
 from minik8s.control.controllers.shared.aggregated_kinds import discover_aggregated_kinds
 from minik8s.control.controllers.shared.builtin_kinds import KINDS
@@ -52,6 +52,7 @@ log = get_logger(__name__)
 ORPHAN = "orphan"
 FOREGROUND = "foregroundDeletion"
 
+_FROM_EXTENSIONS = ("apps", "networking.k8s.io")  # An API server may serve their kinds in that older group, too.
 _GONE_MAX = 500  # as upstream
 _ABSENT_S = 30.0  # A UID that is gone can only return when the store is restored from a backup.
 _AGGREGATED = "aggregated"  # the key for all objects of aggregated API servers
@@ -295,13 +296,7 @@ class GarbageCollector:
 
     async def _owner_state(self, owner: OwnerReference, dependent: ObjectWithMetadata) -> str:
         """Returns the state of an owner. The cache is trusted only if it says SOLID, which destroys nothing."""
-        kind, version = self._kind_of_owner(owner), owner.apiVersion.rpartition("/")[2]
-        if kind is None or version != kind.version:
-            for true_kind, waiting in self._objects_with_uid(owner.uid):
-                if _is_deleting_dependents(waiting) and _was_served_as(true_kind, waiting, owner, dependent):
-                    live = await read_again(self._client, metadata_kind(true_kind), waiting)
-                    if live is not None and _is_deleting_dependents(live):
-                        return WAITING
+        kind = self._kind_of_owner(owner)
         if kind is None:
             gone = self._gone.get(owner.uid)  # Its kind may have been deleted with it.
             return ABSENT if gone and _names_kind(owner, gone) else SOLID
@@ -309,13 +304,15 @@ class GarbageCollector:
         cached = self._cached_owner(owner, namespace)
         if cached is not None and not _is_deleting_dependents(cached):
             return SOLID
+        group, _, version = owner.apiVersion.rpartition("/")
+        named = replace(metadata_kind(kind), group=group, version=version)
         try:
-            owner_object = await self._read_owner(replace(metadata_kind(kind), version=version), owner, namespace)
+            owner_object = await self._read_owner(named, owner, namespace)
         except StatusError as error:
             if error.code != 404:
                 raise
             gone = self._gone.get(owner.uid)
-            return ABSENT if gone and _names_kind(owner, gone) and gone.version == version else _UNSERVED
+            return ABSENT if gone and _names_kind(owner, gone) and gone.api_version == owner.apiVersion else _UNSERVED
         if owner_object is None:
             return ABSENT
         return WAITING if _is_deleting_dependents(owner_object) else SOLID
@@ -482,20 +479,12 @@ def _owner_api_group(owner: OwnerReference) -> str:
 
 def _names_of(kind: Kind[Any]) -> tuple[tuple[str, str], ...]:
     """The group and the kind as a reference can name them. As upstream, the kind may be in lower case."""
-    return (kind.group, kind.name), (kind.group, kind.name.lower())
+    names = (kind.group, kind.name), (kind.group, kind.name.lower())
+    return (*names, ("extensions", kind.name)) if kind.group in _FROM_EXTENSIONS else names
 
 
 def _names_kind(owner: OwnerReference, kind: Kind[Any]) -> bool:
     return (_owner_api_group(owner), owner.kind) in _names_of(kind)
-
-
-def _was_served_as(
-    kind: Kind[Any], obj: ObjectWithMetadata, owner: OwnerReference, dependent: ObjectWithMetadata
-) -> bool:
-    """Whether a reference names an object, perhaps by a group or version of earlier releases."""
-    is_kind = owner.kind == kind.name and _owner_api_group(owner) in (kind.group, "extensions")
-    is_near = obj.metadata.namespace in (None, "", dependent.metadata.namespace)
-    return is_kind and is_near and obj.metadata.name == owner.name
 
 
 def _is_deleting_dependents(obj: ObjectWithMetadata) -> bool:
