@@ -14,11 +14,11 @@ from minik8s.api.networking_v1 import INGRESSES
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
 from minik8s.control.apiserver.core import CoreConfig
-from minik8s.control.controllers.garbage_collection.garbage_collector import (
+from minik8s.control.controllers.garbage_collection.garbage_collector import GarbageCollector
+from minik8s.control.controllers.garbage_collection.ownership import (
     ABSENT,
     SOLID,
     WAITING,
-    GarbageCollector,
     dependent_action,
     is_deletion_blocked,
 )

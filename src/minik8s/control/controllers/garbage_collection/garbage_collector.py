@@ -16,15 +16,13 @@ owner that is deleted in the foreground, that owner waits until a user corrects 
 
 The objects of aggregated API servers have no caches and no keys. One further key lists and checks them all.
 
-`dependent_action` and `is_deletion_blocked` are pure.
+`ownership` has the rules.
 """
 
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from typing import Any
-
-import msgspec
 
 from minik8s.api.apiregistration_v1 import APISERVICES
 from minik8s.api.conditions import find_condition
@@ -37,6 +35,24 @@ from minik8s.client.events import WARNING, InvolvedObject
 from minik8s.client.informer import BROKEN_AFTER_S, Informer
 from minik8s.client.unstructured import PartialObject, list_metadata, metadata_kind
 from minik8s.client.victims import Victim
+from minik8s.control.controllers.garbage_collection.ownership import (
+    ABSENT,
+    FOREGROUND,
+    ORPHAN,
+    SOLID,
+    WAITING,
+    can_change_ownership,
+    dependent_action,
+    is_deleting_dependents,
+    is_deletion_blocked,
+    names_kind,
+    names_of,
+    own_uids,
+    owner_api_group,
+    owner_uids,
+    remove_owners_patch,
+    unblock_owners_patch,
+)
 from minik8s.control.controllers.garbage_collection.uncached_dependents import lagging_caches, list_dependents
 from minik8s.control.controllers.shared.aggregated_kinds import discover_aggregated_kinds
 from minik8s.control.controllers.shared.builtin_kinds import KINDS
@@ -49,10 +65,6 @@ from minik8s.kit.time.cluster_timers import RoutineDelay
 
 log = get_logger(__name__)
 
-ORPHAN = "orphan"
-FOREGROUND = "foregroundDeletion"
-
-_FROM_EXTENSIONS = ("apps", "networking.k8s.io")  # An API server may serve their kinds in that older group, too.
 _GONE_MAX = 500  # as upstream
 _ABSENT_S = 30.0  # A UID that is gone can only return when the store is restored from a backup.
 _AGGREGATED = "aggregated"  # the key for all objects of aggregated API servers
@@ -63,44 +75,7 @@ _COMPONENT = "garbage-collector-controller"
 Dependents = list[tuple[Kind[Any], InvolvedObject]]
 """Objects, each with its kind."""
 
-SOLID, WAITING, ABSENT = "solid", "waiting", "absent"
-"""The states of an owner: it exists; it is being deleted in the foreground; it is gone."""
 _UNSERVED = "unserved"  # The kind of the owner is known, but not the version in the reference.
-
-
-@dataclass(slots=True)
-class DependentAction:
-    """What the garbage collector does with a dependent: delete it, or remove references to its owners."""
-
-    delete: str = ""  # the propagation policy of the deletion; "": do not delete
-    drop: list[str] = field(default_factory=list)  # UIDs of owners whose references are removed
-
-
-def dependent_action(finalizers: Sequence[str], owners: dict[str, str], *, has_dependents: bool) -> DependentAction:
-    """Decides what to do with a dependent, as upstream's attemptToDeleteItem.
-
-    `owners`: UID → SOLID, WAITING or ABSENT.
-    """
-    gone = [uid for uid, state in owners.items() if state != SOLID]
-    if not gone:
-        return DependentAction()
-    if len(gone) < len(owners):
-        return DependentAction(drop=gone)
-    if WAITING in owners.values() and has_dependents:
-        # The owner is deleted in the foreground, so its dependents must be, too.
-        return DependentAction(delete="Foreground")
-    if ORPHAN in finalizers:
-        return DependentAction(delete="Orphan")
-    return DependentAction(delete="Foreground" if FOREGROUND in finalizers else "Background")
-
-
-def is_deletion_blocked(owner_uid: str, dependents: Iterable[ObjectWithMetadata]) -> bool:
-    """Whether a dependent blocks the foreground deletion of an owner."""
-    return any(
-        reference.uid == owner_uid and reference.blockOwnerDeletion
-        for dependent in dependents
-        for reference in dependent.metadata.ownerReferences or ()
-    )
 
 
 class GarbageCollector:
@@ -119,7 +94,7 @@ class GarbageCollector:
         self._kinds = {kind.plural: kind for kind in kinds if kind.plural != EVENTS.plural}
         self._places: dict[tuple[str, str], str] = {}  # by group and kind
         for plural, kind in self._kinds.items():
-            self._places |= dict.fromkeys(_names_of(kind), plural)
+            self._places |= dict.fromkeys(names_of(kind), plural)
         self._informers: dict[str, Informer[Any]] = {
             plural: context.informer(kind) for plural, kind in self._kinds.items()
         }
@@ -140,7 +115,7 @@ class GarbageCollector:
 
     def watches(self) -> Iterable[Watch]:
         for plural, kind in self._kinds.items():
-            yield Watch(kind, self._event_key_mapper_for_resource(plural, kind), _can_change_ownership)
+            yield Watch(kind, self._event_key_mapper_for_resource(plural, kind), can_change_ownership)
         yield Watch(APISERVICES, lambda api_service: [_AGGREGATED] if api_service.spec.service else [])
         yield Watch(DEFINITIONS, self._keys_naming_definition)
 
@@ -165,7 +140,7 @@ class GarbageCollector:
             return
         if place in self._kinds:
             gone = self._kinds.pop(place)
-            for name in _names_of(gone):
+            for name in names_of(gone):
                 self._places.pop(name, None)
             # The objects still exist if the definition is only temporarily not served.
             informer = self._informers[place]
@@ -175,11 +150,11 @@ class GarbageCollector:
             informer.store.remove_index("owner")
         if kind is not None:
             informer = self._context.follow(
-                self.name, Watch(kind, self._event_key_mapper_for_resource(place, kind), _can_change_ownership)
+                self.name, Watch(kind, self._event_key_mapper_for_resource(place, kind), can_change_ownership)
             )
             self._kinds[place], self._informers[place] = kind, informer
             self._add_indexes(place)
-            self._places |= dict.fromkeys(_names_of(kind), place)
+            self._places |= dict.fromkeys(names_of(kind), place)
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if key == _AGGREGATED:
@@ -236,7 +211,7 @@ class GarbageCollector:
             if uid in living or uid in self._by_own_uid:
                 continue
             for key, dependent in dependents.items():
-                if any(_names_kind(reference, kind) for reference in dependent.metadata.ownerReferences or ()):
+                if any(names_kind(reference, kind) for reference in dependent.metadata.ownerReferences or ()):
                     yield key, dependent
 
     def _event_key_mapper_for_resource(
@@ -254,7 +229,7 @@ class GarbageCollector:
             if is_gone or meta.deletionTimestamp is not None:
                 yield from self._by_owner_uid.get(meta.uid, ())
             # Owners whose foreground deletion may wait for this object.
-            for uid in _owner_uids(obj):
+            for uid in owner_uids(obj):
                 for key, owner in self._by_own_uid.get(uid, {}).items():
                     if owner.metadata.deletionTimestamp is not None:
                         yield key
@@ -286,10 +261,10 @@ class GarbageCollector:
         # The server has confirmed the states. The version matters, too: a reference may just have been removed.
         victim: Victim[ObjectWithMetadata] | None = Victim.unchanged(kind, obj)
         if victim and verdict.drop:
-            await victim.patch(self._client, _remove_owners_patch(obj, verdict.drop))
-        if victim and verdict.delete and WAITING in states.values() and any(map(_is_deleting_dependents, dependents)):
+            await victim.patch(self._client, remove_owners_patch(obj, verdict.drop))
+        if victim and verdict.delete and WAITING in states.values() and any(map(is_deleting_dependents, dependents)):
             # Objects that own each other would otherwise block each other for ever.
-            victim = await victim.patch(self._client, _unblock_owners_patch(obj))
+            victim = await victim.patch(self._client, unblock_owners_patch(obj))
         if victim and verdict.delete:
             await victim.delete(self._client, propagation=verdict.delete)
         return None
@@ -299,10 +274,10 @@ class GarbageCollector:
         kind = self._kind_of_owner(owner)
         if kind is None:
             gone = self._gone.get(owner.uid)  # Its kind may have been deleted with it.
-            return ABSENT if gone and _names_kind(owner, gone) else SOLID
+            return ABSENT if gone and names_kind(owner, gone) else SOLID
         namespace = (dependent.metadata.namespace or "") if kind.namespaced else ""
         cached = self._cached_owner(owner, namespace)
-        if cached is not None and not _is_deleting_dependents(cached):
+        if cached is not None and not is_deleting_dependents(cached):
             return SOLID
         group, _, version = owner.apiVersion.rpartition("/")
         named = replace(metadata_kind(kind), group=group, version=version)
@@ -312,20 +287,20 @@ class GarbageCollector:
             if error.code != 404:
                 raise
             gone = self._gone.get(owner.uid)
-            return ABSENT if gone and _names_kind(owner, gone) and gone.api_version == owner.apiVersion else _UNSERVED
+            return ABSENT if gone and names_kind(owner, gone) and gone.api_version == owner.apiVersion else _UNSERVED
         if owner_object is None:
             return ABSENT
-        return WAITING if _is_deleting_dependents(owner_object) else SOLID
+        return WAITING if is_deleting_dependents(owner_object) else SOLID
 
     def _kind_of_owner(self, owner: OwnerReference) -> Kind[Any] | None:
-        group_kind = _owner_api_group(owner), owner.kind
+        group_kind = owner_api_group(owner), owner.kind
         if group_kind in self._places:
             return self._kinds[self._places[group_kind]]
         return (self._aggregated or {}).get(group_kind)
 
     def _cached_owner(self, owner: OwnerReference, namespace: str) -> ObjectWithMetadata | None:
         """Returns the cached owner of an object in a namespace; None if the cache lacks it, or has another UID."""
-        place = self._places.get((_owner_api_group(owner), owner.kind))
+        place = self._places.get((owner_api_group(owner), owner.kind))
         if place is None:
             return None
         key = f"{namespace}/{owner.name}" if namespace and self._kinds[place].namespaced else owner.name
@@ -377,7 +352,7 @@ class GarbageCollector:
         """A dependent that is not orphaned is deleted later, so a short failure of its kind must not hide it."""
 
         async def orphan(dependent_kind: Kind[Any], dependent: ObjectWithMetadata) -> None:
-            patch = _remove_owners_patch(dependent, [obj.metadata.uid])
+            patch = remove_owners_patch(dependent, [obj.metadata.uid])
             await Victim.unchanged(dependent_kind, dependent).patch(self._client, patch)
 
         cached, listed, skipped = await self._all_dependents(obj)
@@ -419,7 +394,7 @@ class GarbageCollector:
         outdated = [kind for kind in uncached if kind not in skipped]
         cached = [entry for entry in self._dependents_of(obj.metadata.uid) if entry[0] not in outdated]
         for kind in skipped:
-            cached += [(kind, each) for each in self._polled.get(kind, ()) if obj.metadata.uid in _owner_uids(each)]
+            cached += [(kind, each) for each in self._polled.get(kind, ()) if obj.metadata.uid in owner_uids(each)]
         return cached, [*listed], skipped
 
     def _failing_kinds(self) -> dict[Kind[Any], float]:
@@ -441,8 +416,8 @@ class GarbageCollector:
 
     def _add_indexes(self, plural: str) -> None:
         store, prefix = self._informers[plural].store, f"{plural}/"
-        store.add_index("uid", _own_uids, buckets=self._by_own_uid, prefix=prefix)
-        store.add_index("owner", _owner_uids, buckets=self._by_owner_uid, prefix=prefix)
+        store.add_index("uid", own_uids, buckets=self._by_own_uid, prefix=prefix)
+        store.add_index("owner", owner_uids, buckets=self._by_owner_uid, prefix=prefix)
 
     def _dependents_of(self, uid: str) -> Dependents:
         """The cached objects that name this UID as an owner."""
@@ -451,57 +426,3 @@ class GarbageCollector:
     def _objects_with_uid(self, uid: str) -> list[tuple[Kind[Any], ObjectWithMetadata]]:
         """The cached objects with this UID, each with its kind."""
         return [(self._kind_of_key(key), obj) for key, obj in self._by_own_uid.get(uid, {}).items()]
-
-
-def _can_change_ownership(type_: str, old: ObjectWithMetadata | None, new: ObjectWithMetadata) -> bool:
-    """Whether an event matters to the garbage collector. As upstream, most changes of an object do not."""
-    if old is None or type_ != "MODIFIED":
-        return True
-    before, after = old.metadata, new.metadata
-    return bool(
-        before.ownerReferences != after.ownerReferences
-        or before.finalizers != after.finalizers
-        or before.deletionTimestamp != after.deletionTimestamp
-    )
-
-
-def _own_uids(obj: ObjectWithMetadata) -> list[str]:
-    return [obj.metadata.uid]
-
-
-def _owner_uids(obj: ObjectWithMetadata) -> list[str]:
-    return [reference.uid for reference in obj.metadata.ownerReferences or ()]
-
-
-def _owner_api_group(owner: OwnerReference) -> str:
-    return owner.apiVersion.rpartition("/")[0]
-
-
-def _names_of(kind: Kind[Any]) -> tuple[tuple[str, str], ...]:
-    """The group and the kind as a reference can name them. As upstream, the kind may be in lower case."""
-    names = (kind.group, kind.name), (kind.group, kind.name.lower())
-    return (*names, ("extensions", kind.name)) if kind.group in _FROM_EXTENSIONS else names
-
-
-def _names_kind(owner: OwnerReference, kind: Kind[Any]) -> bool:
-    return (_owner_api_group(owner), owner.kind) in _names_of(kind)
-
-
-def _is_deleting_dependents(obj: ObjectWithMetadata) -> bool:
-    """Whether the object is deleted in the foreground, after its dependents."""
-    return obj.metadata.deletionTimestamp is not None and FOREGROUND in (obj.metadata.finalizers or ())
-
-
-def _unblock_owners_patch(obj: ObjectWithMetadata) -> dict[str, Any]:
-    references = [
-        msgspec.to_builtins(reference) | {"blockOwnerDeletion": False}
-        for reference in obj.metadata.ownerReferences or ()
-    ]
-    return {"metadata": {"ownerReferences": references}}
-
-
-def _remove_owners_patch(obj: ObjectWithMetadata, uids: Sequence[str]) -> dict[str, Any]:
-    left = [
-        msgspec.to_builtins(reference) for reference in obj.metadata.ownerReferences or () if reference.uid not in uids
-    ]
-    return {"metadata": {"ownerReferences": left or None}}
