@@ -7,6 +7,7 @@ A list is a TOML file with a table for each bug:
     [snapshot-not-synced]
     about = "A snapshot is renamed without a sync."
     quick = true                            # CI plants it
+    beside = ["the store was restored"]     # the excuses of the cluster's rules that must not hide it
     file = "store/raft/snapshots.py"        # below src/minik8s
     old = "os.fsync(self._file)"            # must occur once; a short text survives more edits
     new = "pass"
@@ -16,7 +17,7 @@ Further edits of a bug are tables `[[NAME.also]]` with `file`, `old` and `new`. 
 
 import re
 import tomllib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -39,6 +40,7 @@ class Mutant(NamedTuple):
     edits: list[Edit]
     checks: list[str]
     is_quick: bool = False
+    beside: Sequence[str] = ()
 
     def mutated_files(self, source: Path = SOURCE) -> dict[str, str]:
         """Return the new text of each file. Raises ValueError if the bug does not apply."""
@@ -68,7 +70,8 @@ def read_mutants(paths: Iterable[Path] = (KEPT,)) -> Iterator[Mutant]:
             checks = tables.pop("checks", [])
             for name, table in tables.items():
                 edits = [Edit(edit["file"], edit["old"], edit["new"]) for edit in (table, *table.get("also", ()))]
-                yield Mutant(name, edits, table.get("checks", checks), table.get("quick", False))
+                own_checks = table.get("checks", checks)
+                yield Mutant(name, edits, own_checks, table.get("quick", False), table.get("beside", ()))
 
 
 def _edits_of_patch(patch: str) -> Iterator[Edit]:

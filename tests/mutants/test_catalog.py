@@ -1,8 +1,10 @@
 """The kept bugs still fit the source."""
 
+import re
+
 import pytest
 
-from tests.mutants.catalog import Edit, Mutant, read_mutants
+from tests.mutants.catalog import KEPT, Edit, Mutant, read_mutants
 
 
 @pytest.mark.parametrize("mutant", list(read_mutants()), ids=lambda mutant: mutant.name)
@@ -11,6 +13,12 @@ def test_kept_bug_applies_to_the_source(mutant):
         mutant.mutated_files()
     except ValueError as error:
         pytest.fail(f"{error}: adapt the bug in tests/mutants, and run `scripts/mutants {mutant.name}`")
+
+
+def test_each_excuse_in_the_rules_of_the_cluster_has_a_kept_bug_beside_it():
+    rules = "".join(path.read_text() for path in (KEPT.parent / "sim/cluster").rglob("*.py"))
+    named = {excuse for mutant in read_mutants() for excuse in mutant.beside}
+    assert named == set(re.findall(r'\.excuses\(\s*"(.*?)"', rules))
 
 
 @pytest.mark.parametrize("edit", [("a.py", "z", "y"), ("a.py", "1", "2"), ("a.py", "x", "("), ("b.py", "x", "y")])

@@ -74,7 +74,9 @@ def _informers(world: World) -> Iterator[tuple[str, Informer[Any], dict[str, Any
 def _is_readable(world: World, kind: str) -> bool:
     if kind == "Secret":
         return world.serves("secrets")
-    return kind != "Widget" or (world.history.now.is_served(kind) and world.serves("webhook"))
+    return kind != "Widget" or (
+        world.history.now.is_served(kind) and world.serves("webhook") and world.serves("conversion")
+    )
 
 
 def _selected(world: World, informer: Informer[Any]) -> list[Object]:

@@ -72,7 +72,7 @@ def _check_collector(world: World, change: Change, inquiry: Inquiry) -> None:
     if begins_deletion(victim, change.after) and not (change.after and _FOREGROUND in change.after.finalizers):
         owners = filter(None, (world.history.now.owner(victim, reference) for reference in victim.owners))
         is_awaited = any(_FOREGROUND in owner.finalizers and owner.kind != "Widget" for owner in owners)
-        if is_awaited and not world.is_restored and _has_cached_dependents(world, victim, inquiry):
+        if is_awaited and not world.is_restored(victim) and _has_cached_dependents(world, victim, inquiry):
             world.fail("an owner goes after its dependents", f"{host} deletes {victim} in the background", victim)
 
 

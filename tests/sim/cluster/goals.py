@@ -4,13 +4,30 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from tests.sim.cluster import devices, jobs, nodes, placement, programs, service_goals, storage_goals, workload_goals
-from tests.sim.cluster.objects import HOLD, JOB_TRACKING, Object, State, is_finished, is_ready, taints, tolerated_s
+from tests.sim.cluster.objects import (
+    HOLD,
+    JOB_TRACKING,
+    NEIGHBOUR,
+    Object,
+    State,
+    is_finished,
+    is_ready,
+    taints,
+    tolerated_s,
+)
 from tests.sim.cluster.reasons import is_blocked_by_dependents, is_claim_in_use, is_range_in_use
 from tests.sim.cluster.schedulers import wrong_counts
 from tests.sim.cluster.world import World
 
 _SHORT_TOLERATION_S = 60
 _RENEWAL_S = 15
+_COUNTED = {
+    "configmaps": "ConfigMap",
+    "count/jobs.batch": "Job",
+    "count/widgets.example.com": "Widget",
+    "pods": "Pod",
+    "secrets": "Secret",
+}
 
 
 class Complaint(NamedTuple):
@@ -57,13 +74,20 @@ def _needs_broken_part(world: World, obj: Object) -> bool:
         checked = {"Widget", "CustomResourceDefinition", "ConfigMap", "Namespace", "ResourceQuota"}
         if world.excuses("an object needs a webhook that fails", related & checked):
             return True
-    if not world.serves("secrets"):
-        secrets = [change.obj for change in world.history.changes_of("Secret")] if obj.is_deleting else []
-        owners = [owner["uid"] for secret in secrets for owner in secret.owners]
-        if world.excuses("an object needs the cache of Secrets", "Secret" in related or obj.uid in owners):
+    for part, kind in (("secrets", "Secret"), ("conversion", "Widget")):
+        is_needed = not world.serves(part) and (kind in related or _owns(world, obj, kind))
+        if world.excuses("an object needs a kind that cannot be read", is_needed):
             return True
+    if world.excuses("the neighbour's webhook fails", obj.namespace == NEIGHBOUR and not world.serves("neighbour")):
+        return True
     is_waiting = obj.kind == "Namespace" and obj.is_deleting and not world.serves("aggregated server")
     return world.excuses("a namespace waits for an aggregated server", is_waiting)
+
+
+def _owns(world: World, obj: Object, kind: str) -> bool:
+    """Whether an object is being deleted, and has had a dependent of a kind."""
+    changes = world.history.changes_of(kind) if obj.is_deleting else []
+    return any(owner["uid"] == obj.uid for change in changes for owner in change.obj.owners)
 
 
 def _deletion_ends(world: World, state: State, obj: Object) -> str | None:
@@ -142,12 +166,18 @@ def _definition_is_established(world: World, state: State, definition: Object) -
 def _usage_is_true(world: World, state: State, quota: Object) -> str | None:
     if quota["status.hard"] != quota["spec.hard"]:
         return "has a wrong limit in its status"
-    if quota["spec.hard.pods"]:
-        counted = [pod for pod in state.all("Pod") if not is_finished(pod)]
-    else:
-        counted = [obj for obj in state.all("ConfigMap") if obj.namespace == quota.namespace]
-    is_certain = not any(obj.kind == "Pod" and obj.is_deleting for obj in counted)  # It counts for its grace period.
-    return "has a wrong usage" if is_certain and [*quota["status.used"].values()] != [str(len(counted))] else None
+    for name in quota["spec.hard"]:
+        kind = _COUNTED[name]
+        is_unreadable = kind == "Widget" and not world.serves("conversion")
+        if world.excuses("an object needs a kind that cannot be read", is_unreadable):
+            continue
+        counted = [obj for obj in state.all(kind) if obj.namespace == quota.namespace and not is_finished(obj)]
+        is_certain = not any(
+            obj.kind == "Pod" and obj.is_deleting for obj in counted
+        )  # It counts for its grace period.
+        if is_certain and (quota["status.used"] or {}).get(name) != str(len(counted)):
+            return f"has a wrong usage of {name}"
+    return None
 
 
 def _token_is_valid(world: World, state: State, secret: Object) -> str | None:
@@ -181,6 +211,7 @@ _GOALS: dict[str, tuple[Goal, ...]] = {
         workload_goals.history_is_short,
     ),
     "DaemonSet": (workload_goals.members_are_claimed, workload_goals.daemons_exist, workload_goals.history_is_short),
+    "HorizontalPodAutoscaler": (workload_goals.target_is_scaled,),
     "PodDisruptionBudget": (workload_goals.budget_status_is_true,),
     "Job": (jobs.job_goes_on, jobs.results_are_counted),
     "Node": (nodes.lease_is_renewed,),

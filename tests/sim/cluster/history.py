@@ -27,6 +27,7 @@ USER, RESTORE = "user", "restore"
 SERVERS = "apiserver"
 _RECONNECT_S = 3.0  # After a fault, a request may wait this long for a connection.
 AGGREGATED_GROUP = "notes.example.com"
+CUSTOM_METRICS, EXTERNAL_METRICS = "custom.metrics.k8s.io", "external.metrics.k8s.io"
 UNREAD = ("events", "ranges", "clusterroles", "clusterrolebindings", "roles")
 _RESERVATIONS = b"/registry/ranges/"
 
@@ -75,7 +76,7 @@ class Delay:
     end_s: float = math.inf
     reorders: bool = False  # A write may take effect after its sender, or a successor, has gone on without it.
     breaks_watches: bool = True  # Then they, and requests, may wait for their next attempt.
-    may_end_terms: bool = True  # False: the renewals of Leases still come in time.
+    may_end_terms: bool = True  # False: the renewals of Leases still come in time, and no server is worse than another.
 
 
 class History:

@@ -22,7 +22,7 @@ def check_limits(world: World, change: Change) -> None:
         _check_unique_values(world, obj)
     if change.before is None and len(_creations(world, obj.kind)) > _CREATIONS_MAX:
         world.fail("nothing is created without bound", f"more than {_CREATIONS_MAX} times a {obj.kind}", obj)
-    if not world.is_restored and (change.after or obj.kind == "Pod"):
+    if not world.is_restored(obj) and (change.after or obj.kind == "Pod"):
         for check in _CHECKS.get(obj.kind, ()):
             check(world, change)
 

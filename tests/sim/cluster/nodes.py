@@ -63,20 +63,20 @@ class Node:
 
     def on_start(self, container: str, uid: str, name: str) -> None:
         world, pod = self.world, self._find_pod(uid)
-        if pod and not world.is_restored and (why := self._objection_to_start(pod, name)):
+        if pod and not world.is_restored(pod) and (why := self._objection_to_start(pod, name)):
             world.fail("a pod runs once", f"{self.name} starts the container {name} of {pod}, {why}", pod)
         self.running[container], self._results[uid, name] = uid, None
         pods = [
             pod for pod in world.history.now.all("Pod") if pod.uid in self.running.values() and self._takes_room(pod)
         ]
         is_overfull = sum(map(cpus, pods)) > CPUS or sum(bool(host_ports(pod)) for pod in pods) > 1
-        if is_overfull and pod in pods and not world.is_restored:
+        if is_overfull and pod in pods and not world.is_restored(*pods):
             world.fail("a node's room is given out once", f"{self.name} runs {_with_cpus(pods)}", *pods)
 
     def on_stop(self, uid: str) -> None:
         """A kubelet stops a pod that has not ended only to make room for a critical one."""
         pod = self._find_pod(uid)
-        if pod is None or not is_active(pod) or self._reboots or self.world.is_restored:
+        if pod is None or not is_active(pod) or self._reboots or self.world.is_restored(pod):
             return
         if not self.has_had_critical_pod():
             self.world.fail("nothing is destroyed without a reason", f"{self.name} stops a container of {pod}", pod)

@@ -7,6 +7,8 @@ from typing import Any
 Document = dict[str, Any]
 HOLD = "example.com/hold"
 """The finalizer that simulated users add and remove."""
+NEIGHBOUR = "neighbour"
+"""The namespace of another team."""
 OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 HOSTNAME = "kubernetes.io/hostname"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

@@ -6,13 +6,17 @@ from typing import NamedTuple
 
 from tests.sim.cluster.connections import CREATES, DELETES, DESTROYS, WRITES
 from tests.sim.cluster.samples import Sample
-from tests.sim.cluster.themes import ROTATION, THEMES, Theme
+from tests.sim.cluster.themes import INDEPENDENT_PARTS, ROTATION, THEMES, Theme
 
 UNDO = "undo"
 APPLY = "apply"
 """Users create those objects of their manifests that are missing, and let some of their deletions end."""
 WAIT = "wait"
 """Users wait until the work so far is done, unless a fault goes on. Their next steps could hide that it is not."""
+CALM = "calm"
+"""The faults end that are not meant to last."""
+CROWD = "crowd"
+"""The neighbour gives components more objects than they have workers."""
 IDLE = "idle"
 """Users do nothing until just before the next full minute, at which schedules are due."""
 MISLEAD = "mislead"
@@ -55,7 +59,7 @@ class Step(NamedTuple):
     sample: int = 0  # its place in the theme
     choice: int = 0  # among the objects of the sample
     moment: str = ""  # The step waits for the next component that is about to do this, and holds its write.
-    is_lasting: bool = False  # The cluster has to do its work although this fault goes on.
+    is_lasting: bool = False  # The cluster has to do its work although this fault goes on, or in this wait.
     is_brief: bool = False  # The fault ends within a few seconds.
     span_s: float = 0.0  # how long the fault lasts; 0: it chooses
 
@@ -89,6 +93,9 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
     if theme.calls and theme.nodes:
         steps += _replace_in_use(rng)
         at_s = calls_s = steps[-1].at_s
+    for _ in range(theme.regrets):
+        steps += _regret(rng, theme, at_s)
+        at_s = steps[-1].at_s
     for number in range(theme.episodes):
         if rng.random() < theme.idleness:
             steps += [Step(IDLE, 0, at_s), Step(APPLY, rng.getrandbits(32), at_s)]
@@ -109,8 +116,8 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
         steps += [Step(APPLY, rng.getrandbits(32), at_s + 0.1), Step(OUTWAIT, rng.getrandbits(32), at_s + 0.05)]
         steps += _change_some(rng, theme, at_s + 0.1)
         at_s += 0.4
-    if rng.random() < (0.4 if theme.broken_parts else 0.08):
-        steps += _work_beside_broken_part(rng, theme, at_s)
+    if theme.crowd or rng.random() < (0.4 if theme.broken_parts else 0.08):
+        steps += _work_beside_broken_parts(rng, theme, at_s)
         return Plan(seed, name, steps[-1].at_s + 0.5, _in_order(steps, at_s))
     if rng.random() < 0.35:
         lasting = [*_LASTING_FAULTS, *(fault for fault in _LASTING_FAULTS_OF_THEMES * 4 if fault in theme.faults)]
@@ -124,14 +131,35 @@ def _in_order(steps: list[Step], end_s: float) -> tuple[Step, ...]:
     return tuple(sorted(steps, key=lambda step: step.at_s))
 
 
-def _work_beside_broken_part(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
-    """Yield a part that breaks when most other faults are over, and the steps of users once that is old news."""
+def _work_beside_broken_parts(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
+    """Yield parts that break when the other faults are over, and the steps of users once that is old news."""
+    yield Step(CALM, 0, at_s + 13)
     yield Step(APPLY, rng.getrandbits(32), at_s + 14)
-    yield Step(rng.choice(theme.broken_parts or ["starve"]), rng.getrandbits(32), at_s + 16, is_lasting=True)
-    yield Step(APPLY, rng.getrandbits(32), at_s := at_s + 40)
-    places = [place for place, sample in enumerate(theme.samples) if sample.names]
-    for _ in range(4):
-        yield Step("delete", rng.getrandbits(32), at_s := at_s + 0.3, rng.choice(places), rng.randrange(12))
+    parts = [rng.choice(theme.broken_parts or ["starve"])]
+    for part in INDEPENDENT_PARTS if parts[0] in INDEPENDENT_PARTS else ():
+        if part in theme.broken_parts and part not in parts and rng.random() < 0.6:
+            parts.append(part)
+    for part in parts:
+        yield Step(part, rng.getrandbits(32), at_s + 16, is_lasting=True)
+    if theme.crowd and parts[0] in INDEPENDENT_PARTS:
+        yield Step(CROWD, rng.getrandbits(32), at_s + 20)
+    at_s += 40
+    for number in range(3 if theme.crowd else 1):
+        if number:
+            yield Step(WAIT, 0, at_s := at_s + 0.5, is_lasting=True)
+        yield Step(APPLY, rng.getrandbits(32), at_s)
+        for _ in range(4):
+            action, place = rng.choice(("delete", "delete", "change")), rng.randrange(len(theme.samples))
+            yield Step(action, rng.getrandbits(32), at_s := at_s + 0.3, place, rng.randrange(12))
+
+
+def _regret(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
+    """Yield changes that cannot take effect, as webhooks fail, and that users take back in time."""
+    yield Step("fail webhooks", rng.getrandbits(32), at_s + 0.1, span_s=3)
+    for change in _change_some(rng, theme, at_s + 0.2):
+        yield change
+        yield Step(UNDO, rng.getrandbits(32), change.at_s + 1)
+    yield Step(WAIT, 0, at_s + 2)
 
 
 def _apply_manifests(rng: random.Random, theme: Theme) -> Iterator[Step]:

@@ -125,7 +125,7 @@ async def run_controllers(process: Process) -> None:
     chosen = [controller for controller in ALL if controller.name in theme.controllers]
     assert len(chosen) == len(theme.controllers), theme.controllers
     makers = [partial(make, kinds=kinds) if make.name in _CONTROLLERS_OF_ALL_KINDS else make for make in chosen]
-    config = ControllersConfig(cluster_cidr="127.77.0.0/16", account_key=tokens.signing_key(), workers=3)
+    config = ControllersConfig(cluster_cidr="127.77.0.0/16", account_key=tokens.signing_key(), workers=theme.workers)
     client, identity = connect(process, _CONTROLLERS_USER), _stand_for_election(process)
     await controllers.make_manager(
         config, client, clock=LoopClock(), rng=process.rng, identity=identity, controllers=makers
@@ -135,7 +135,7 @@ async def run_controllers(process: Process) -> None:
 async def run_scheduler(process: Process) -> None:
     client, identity = connect(process, "system:kube-scheduler"), _stand_for_election(process)
     scheduler = process.world.schedulers[process.name] = Scheduler(
-        SchedulerConfig(),
+        SchedulerConfig(bindings_max=process.world.theme.bindings_max),
         client,
         clock=LoopClock(),
         rng=process.rng,

@@ -10,6 +10,8 @@ from typing import Any, NamedTuple
 from minik8s.api import apps_v1, batch_v1, core_v1, networking_v1, policy_v1, resource_v1
 from minik8s.api.admissionregistration_v1 import VALIDATINGWEBHOOKCONFIGURATIONS
 from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
+from minik8s.api.apiregistration_v1 import APISERVICES
+from minik8s.api.autoscaling_v2 import HORIZONTALPODAUTOSCALERS
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.api.kind import Kind
 from minik8s.api.scheduling_v1 import PRIORITYCLASSES
@@ -17,11 +19,13 @@ from minik8s.api.storage_v1 import STORAGECLASSES
 from minik8s.client.unstructured import PartialObject
 from minik8s.control.storage.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTCONTENTS, VOLUMESNAPSHOTS
 from tests.sim.cluster.driver import DRIVER
-from tests.sim.cluster.objects import DEVICES, HOLD, HOSTNAME, OUT_OF_SERVICE, REQUIRED, Document
+from tests.sim.cluster.history import CUSTOM_METRICS, EXTERNAL_METRICS
+from tests.sim.cluster.objects import DEVICES, HOLD, HOSTNAME, NEIGHBOUR, OUT_OF_SERVICE, REQUIRED, Document
 
 WIDGETS = Kind(PartialObject, "example.com", "v1", "widgets", name="Widget")
 _MEASURES = ("weight", "height", "depth")  # Each definition of widgets has some of these fields.
 _WEBHOOK = {"url": "https://webhook.invalid/"}
+_CONVERSION = {"strategy": "Webhook", "webhook": {"clientConfig": _WEBHOOK, "conversionReviewVersions": ["v1"]}}
 
 
 class Sample(NamedTuple):
@@ -81,6 +85,25 @@ def _deployment(rng: Random, name: str) -> Document:
 
 def _replicaset(rng: Random, name: str) -> Document:
     return _workload(rng, name, _template(rng, name), replicas=rng.randint(0, 2))
+
+
+def _small_replicaset(rng: Random, name: str) -> Document:
+    return _workload(rng, name, _template(rng, name, cpus=[0]), replicas=1)
+
+
+def _autoscaler(rng: Random, name: str, *, external_share: float = 0.2) -> Document:
+    """Draw an autoscaler for the ReplicaSet of its name. Its metric's name ends with the replicas that it asks for."""
+    target = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name}
+    source = {"metric": {"name": f"load-{rng.randint(1, 2)}"}, "target": {"type": "AverageValue", "averageValue": "1"}}
+    metric = {"type": "Object", "object": source | {"describedObject": target}}
+    if rng.random() < external_share:
+        metric = {"type": "External", "external": source}
+    behavior = {"scaleDown": {"stabilizationWindowSeconds": 0}}
+    return {"spec": {"scaleTargetRef": target, "maxReplicas": 2, "metrics": [metric], "behavior": behavior}}
+
+
+def _small_autoscaler(rng: Random, name: str) -> Document:
+    return {"spec": _autoscaler(rng, name, external_share=0.9)["spec"] | {"maxReplicas": 1}}
 
 
 def _daemonset(rng: Random, name: str) -> Document:
@@ -237,6 +260,15 @@ def _quota(rng: Random, name: str) -> Document:
     return {"spec": {"hard": {"configmaps": rng.choice("1233")} if name == "q" else {"pods": rng.choice("699")}}}
 
 
+def _wide_quota(rng: Random, name: str) -> Document:
+    further = _some(rng, 0.7, **{"count/widgets.example.com": "9"}) | _some(rng, 0.3, secrets="9")
+    return {"spec": {"hard": {"configmaps": rng.choice("2339")} | further}}
+
+
+def _job_quota(rng: Random, name: str) -> Document:
+    return {"spec": {"hard": {"count/jobs.batch": rng.choice("2349")}}}
+
+
 def _local_volume(rng: Random, name: str) -> Document:
     term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [rng.choice(("n0", "n0", "n1"))]}]}
     spec = {"capacity": {"storage": rng.choice(("1Gi", "2Gi"))}, "accessModes": ["ReadWriteOnce"], "claimRef": None}
@@ -307,10 +339,25 @@ def _secret(rng: Random, name: str) -> Document:
 
 def _admission_webhook(rng: Random, name: str) -> Document:
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"], "operations": ["*"]}
-    webhook = {"name": "check.example.com", "clientConfig": _WEBHOOK, "rules": [rule], "sideEffects": "None"}
-    return {
-        "webhooks": [webhook | {"admissionReviewVersions": ["v1"], "failurePolicy": rng.choice(("Fail", "Ignore"))}]
+    check = {"name": "check.example.com", "clientConfig": _WEBHOOK, "rules": [rule], "sideEffects": "None"}
+    return {"webhooks": [check | {"admissionReviewVersions": ["v1"], "failurePolicy": rng.choice(("Fail", "Ignore"))}]}
+
+
+def webhook(name: str, operations: Sequence[str], resource: str, policy: str) -> Document:
+    """Return a webhook that allows everything. Its name is also its path."""
+    rule = {"apiGroups": ["*"], "apiVersions": ["*"], "resources": [resource], "operations": operations}
+    document = {"name": f"{name}.example.com", "clientConfig": {"url": _WEBHOOK["url"] + name}, "sideEffects": "None"}
+    return document | {
+        "rules": [rule | {"scope": "Namespaced"}],
+        "admissionReviewVersions": ["v1"],
+        "failurePolicy": policy,
     }
+
+
+def _api_service(rng: Random, name: str) -> Document:
+    version, _, group = name.partition(".")
+    spec = {"group": group, "version": version, "groupPriorityMinimum": 100, "versionPriority": 100}
+    return {"spec": spec | {"service": {"namespace": "default", "name": "apis"}, "insecureSkipTLSVerify": True}}
 
 
 def _definition(rng: Random, name: str) -> Document:
@@ -329,10 +376,15 @@ def _definition(rng: Random, name: str) -> Document:
         "subresources": {"status": {}, "scale": scale},
     }
     versions = [{"name": version, "storage": version == stored, **served} for version in ("v1", "v2")]
-    webhook = {"strategy": "Webhook", "webhook": {"clientConfig": _WEBHOOK, "conversionReviewVersions": ["v1"]}}
     names = {"plural": plural, "singular": plural[:-1], "kind": "Widget" if plural == "widgets" else "Gadget"}
     spec = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": versions}
-    return {"spec": spec | {"conversion": rng.choice((webhook, webhook, {"strategy": "None"}))}}
+    return {"spec": spec | {"conversion": rng.choice((_CONVERSION, _CONVERSION, {"strategy": "None"}))}}
+
+
+def _converted_definition(rng: Random, name: str) -> Document:
+    spec = _definition(rng, name)["spec"]
+    versions = [version | {"storage": version["name"] == "v1"} for version in spec["versions"]]
+    return {"spec": spec | {"versions": versions, "conversion": _CONVERSION}}
 
 
 def _widget(rng: Random, name: str) -> Document:
@@ -435,6 +487,9 @@ OWNING_SECRET = PLAIN_SECRET._replace(fields=(), actions=("add owner", "create a
 ACCOUNT = Sample(core_v1.SERVICEACCOUNTS, ["robot"])
 QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["q"], _quota, ["spec"])
 POD_QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["pods"], _quota)
+WIDE_QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["q"], _wide_quota, ["spec"])
+JOB_QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["jobs"], _job_quota, ["spec"], share=0.5)
+AUTOSCALER = Sample(HORIZONTALPODAUTOSCALERS, ["solo"], _autoscaler, ["spec.metrics"])
 WEBHOOK = Sample(VALIDATINGWEBHOOKCONFIGURATIONS, ["check"], _admission_webhook, ["webhooks"])
 DEFINITION = Sample(
     CUSTOMRESOURCEDEFINITIONS, ["widgets.example.com"], _definition, ["spec.versions", "spec.conversion"]
@@ -442,7 +497,20 @@ DEFINITION = Sample(
 RIVAL_DEFINITION = Sample(CUSTOMRESOURCEDEFINITIONS, ["gadgets.example.com", "gizmos.example.com"], _definition)
 WIDGET = Sample(WIDGETS, ["w0", "w1"], _widget, ["spec"])
 
+# The neighbour creates these.
+_CROWD = [f"crowd-{number}" for number in range(6)]
+CROWD = (Sample(apps_v1.REPLICASETS, _CROWD, _small_replicaset), Sample(AUTOSCALER.kind, _CROWD, _small_autoscaler))
+
 # These are created before a run, and left alone.
+NAMESPACE_OF_NEIGHBOUR = Sample(core_v1.NAMESPACES, [NEIGHBOUR])
+CONVERTED_DEFINITION = Sample(CUSTOMRESOURCEDEFINITIONS, DEFINITION.names, _converted_definition)
+POD_WEBHOOK = Sample(
+    WEBHOOK.kind, ["pods"], lambda rng, name: {"webhooks": [webhook(name, ["CREATE", "DELETE"], "pods", "Fail")]}
+)
+BACKEND_OF_APIS = Sample(
+    core_v1.SERVICES, ["apis"], lambda rng, name: {"spec": {"type": "ExternalName", "externalName": "apis.invalid"}}
+)
+METRICS_API = Sample(APISERVICES, [f"v1beta2.{CUSTOM_METRICS}", f"v1beta1.{EXTERNAL_METRICS}"], _api_service)
 STORAGE_CLASS = Sample(STORAGECLASSES, ["disks", "late", "local"], _storage_class)
 PRIORITY_CLASS = Sample(PRIORITYCLASSES, ["high", "higher"], lambda rng, name: {"value": len(name)})
 DEVICE_CLASS = Sample(resource_v1.DEVICECLASSES, ["device"], lambda rng, name: {"spec": {}})

@@ -68,9 +68,9 @@ def check_waiting(world: World, change: Change) -> None:
 
 
 def wrong_counts(world: World) -> Iterator[str]:
-    """Compare the leader's snapshot with the store. A restore can unbind a pod, which no event does otherwise."""
+    """Compare the leader's snapshot with the store."""
     leader = world.leader("scheduler")
-    if leader and world.serves(leader.name) and leader.name in world.schedulers and not world.is_restored:
+    if leader and world.serves(leader.name) and leader.name in world.schedulers:
         for difference in _differences(world.schedulers[leader.name]._snapshot, world.history.now):
             yield f"{leader.name} {difference}"
 
@@ -86,7 +86,8 @@ def _differences(snapshot: Snapshot, state: State) -> Iterator[str]:
             yield f"has a wrong sum for {info.name}"
     for pod in state.all("Pod"):
         node, expected = counted.pop(pod.uid, None), None if is_finished(pod) else pod["spec.nodeName"]
-        if pod["spec.nodeName"] and node != expected:  # One without a node may be nominated or assumed anywhere.
+        is_planned = snapshot.is_assumed(pod.uid) or (node and snapshot.find_pod(pod.uid).presence == EXPECTED)
+        if node != expected and (pod["spec.nodeName"] or not is_planned):
             yield f"counts {pod} on {node or 'no node'}"
     for uid, node in counted.items():
         yield f"counts the pod {uid[:4]} on {node}, which is gone"

@@ -21,11 +21,12 @@ from minik8s.client.controller import Controller, Writes
 from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
 from minik8s.client.manager import Manager
+from minik8s.client.server_failover import ServerFailover
 from minik8s.client.workqueue import WorkQueue
 from minik8s.control.apiserver.aggregation import availability, remote_reads
 from minik8s.control.apiserver.aggregation.aggregator import Aggregator
 from minik8s.control.apiserver.storage.store import _EtcdWatch
-from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient, WebhookFailed
+from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient
 from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
 from minik8s.control.scheduler.queue import SchedulingQueue
 from minik8s.control.scheduler.scheduling_attempts import SchedulingAttemptRunner
@@ -40,8 +41,9 @@ from minik8s.node.kubelet.volumes.csi_paths import PodVolumeUseRecord
 from minik8s.node.runtime import server as runtime_server
 from minik8s.store.services.watch_stream import WatchStream
 from tests.large_clusters import SIZES
-from tests.sim.cluster.api import admission, library, workers
-from tests.sim.cluster.broken_parts import answer_as_aggregated_server
+from tests.sim.cluster.api import library, workers
+from tests.sim.cluster.backends import answer_as_aggregated_server, answer_as_webhook
+from tests.sim.cluster.broken_parts import checking_departures
 from tests.sim.cluster.connections import IS_WORKER
 from tests.sim.cluster.driver import DriverConnection
 from tests.sim.cluster.hosts import current_process
@@ -80,7 +82,8 @@ def install() -> None:
     Manager._build_controller = workers.checking_controllers(Manager._build_controller)
     for method in ("create", "patch", "delete"):
         setattr(Writes, method, library.recording_commits(getattr(Writes, method)))
-    WebhookClient._post = _answer_as_webhook
+    ServerFailover._stay_away = checking_departures(ServerFailover._stay_away)
+    WebhookClient._post = answer_as_webhook
     Aggregator.forward_request = answer_as_aggregated_server
     availability.read_bounded_body = remote_reads.read_bounded_body = lambda answer: answer.read()
     RpcServer.listen_unix = _do_nothing
@@ -149,25 +152,6 @@ async def _do_nothing(*arguments: Any) -> None:
 
 def _find_driver(folder: Path) -> dict[Path, tuple[int, int]]:
     return {folder / "csi.sock": (1, 1)} if "storage" in current_process().world.theme.components else {}
-
-
-async def _answer_as_webhook(client: WebhookClient, config: Any, url: Any, body: bytes, credentials: Any) -> bytes:
-    """Review each request, and convert each object, unless webhooks fail."""
-    process = current_process()
-    await asyncio.sleep(process.rng.random() * 0.05)
-    if "silent webhook" in process.world.weather.outages:
-        await asyncio.Event().wait()
-    if "webhook" in process.world.weather.outages:
-        process.scheduler.reach("a webhook that fails")
-        raise WebhookFailed("connection refused")
-    review = msgspec.json.decode(body)
-    request = review.pop("request")
-    if review["kind"] == "AdmissionReview":
-        response = admission.answer_review(url.path, request)
-    else:
-        converted = [obj | {"apiVersion": request["desiredAPIVersion"]} for obj in request["objects"]]
-        response = {"result": {"status": "Success"}, "convertedObjects": converted}
-    return msgspec.json.encode(review | {"response": response | {"uid": request["uid"]}})
 
 
 class _LogWatcher(logging.Handler):

@@ -20,14 +20,14 @@ from tests.sim.cluster.faults import FAULTS, Fault
 from tests.sim.cluster.goals import Complaint, complaints, missing_leaders
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.limits import check_limits
-from tests.sim.cluster.plan import IDLE, MISLEAD, OUTWAIT, UNDO, WAIT, Plan, Step
-from tests.sim.cluster.themes import Theme
+from tests.sim.cluster.plan import CALM, IDLE, MISLEAD, OUTWAIT, UNDO, WAIT, Plan, Step
+from tests.sim.cluster.themes import SLOW_PARTS, Theme
 from tests.sim.cluster.users import User, Users
 from tests.sim.cluster.weather import Lag, Refusal, lasting
 from tests.sim.cluster.world import World
 
 _BOUND_S = 200  # The longest back-offs are two minutes.
-_USUAL_S = 45  # in a world without pods, whose longest back-offs are half a minute
+_USUAL_S = 45  # without kubelets or drivers that back off; controllers do so for up to half a minute
 _QUIET_S = 5
 _HOLD_MAX_S = 4  # of a write, while a user acts
 _REACTION_S = 4  # An aimed fault waits this long for its write.
@@ -39,8 +39,7 @@ async def prepare(world: World, theme: Theme) -> None:
     """Bring a world whose API servers run to the start of all runs of a theme."""
     world.theme, users = theme, Users(world)
     for sample in theme.fixtures:
-        for choice in range(len(sample.names)):
-            await User(users, sample, Random(0)).create(choice)
+        await User(users, sample, Random(0)).create_all()
         await asyncio.sleep(0.5)
     for transport in users.transports.values():
         await transport.close()
@@ -66,22 +65,31 @@ async def tell(world: World, plan: Plan) -> None:
         world.weather.last_step_s = world.scheduler.now_s
         if step.action == IDLE:
             await asyncio.sleep(-(LoopClock().now_s() + 0.2) % 60)
+        elif step.action == CALM:
+            await _cancel([task for step, task in tasks if not step.is_lasting])
         elif step.action in STEPS:
             tasks.append((step, world.loop.spawn(clients.take(step))))
         elif step.action != WAIT:
             tasks.append((step, world.loop.spawn(_take_step(world, users, step))))
+        elif step.is_lasting:
+            await _expect_work(world, _bound_s(world.theme, plan))
         elif await _becomes_calm(world):
             await _expect_work(world)
     await asyncio.sleep(max(0.1, plan.duration_s - at_s))
-    await asyncio.gather(*(task for step, task in tasks if step.action == OUTWAIT))
+    await asyncio.gather(*(task for step, task in tasks if step.action == OUTWAIT and not task.done()))
     await _cancel([task for step, task in tasks if not step.is_lasting])
     world.scheduler.tell("the users stop, and so do the faults that do not last")
-    has_broken_part = any(step.action in BROKEN_PARTS for step in plan.steps)
-    is_quick = not world.theme.nodes and not world.theme.calls
-    await _expect_work(world, _USUAL_S if has_broken_part and is_quick else _BOUND_S)
+    await _expect_work(world, _bound_s(world.theme, plan))
     await _cancel([task for step, task in tasks if step.is_lasting])
     world.scheduler.tell("all faults have ended")
     await _expect_rest(world, users, clients)
+
+
+def _bound_s(theme: Theme, plan: Plan) -> int:
+    """Return the time for work beside the faults that last. Pods need many steps, and a slow part delays each."""
+    parts = {step.action for step in plan.steps}.intersection(BROKEN_PARTS)
+    is_quick = parts.isdisjoint(SLOW_PARTS) if theme.crowd else not theme.nodes and not theme.calls
+    return _USUAL_S if parts and is_quick else _BOUND_S
 
 
 async def _take_step(world: World, users: Users, step: Step) -> None:

@@ -27,13 +27,14 @@ def test_run_violates_no_rule(simulator, seed):
 
 
 def test_seed_gives_the_same_run_in_every_process_and_after_any_other_seed(simulator, monkeypatch):
-    seeds = (3, 12, 13, 5409047)  # In the last one, a kubelet unmounts two volumes of a pod.
-    forwards = [simulator.run(Order(seed)).fingerprint for seed in seeds]
+    # In the last one, a kubelet unmounts two volumes of a pod.
+    orders = (Order(3), Order(12), Order(13), Order(5409047, "volumes"))
+    forwards = [simulator.run(order).fingerprint for order in orders]
     monkeypatch.setenv("PYTHONHASHSEED", "7")
     with contextlib.closing(Simulator()) as other:
-        backwards = [other.run(Order(seed)).fingerprint for seed in reversed(seeds)]
+        backwards = [other.run(order).fingerprint for order in reversed(orders)]
     assert forwards == backwards[::-1]
-    assert len(set(forwards)) == len(seeds)
+    assert len(set(forwards)) == len(orders)
 
 
 def test_violation_is_shrunk_to_the_steps_that_it_needs(tmp_path, monkeypatch):

@@ -21,6 +21,11 @@ _NODE_CONTROLLERS = ("nodeipam", "nodelifecycle", "podgc", "garbage")
 _CLAIM_CONTROLLERS = ("claimbinder", "volumebinder", "pvcprotection", "pvprotection")
 _EXTERNAL = (samples.EXTERNAL_SERVICE, samples.EXTERNAL_ENDPOINTS)
 _BROKEN_PARTS = ("silence webhooks", "refuse webhooks", "damage a secret", "break an aggregated server", "starve")
+INDEPENDENT_PARTS = (
+    *("break a webhook of the neighbour", "break a conversion", "break an aggregated server", "damage a secret"),
+)
+"""These can be broken together, and leave the work that does not need them as fast as ever."""
+SLOW_PARTS = ("silence an ignored webhook", "starve the machine", "starve")
 _WITH_STANDBY = ("controllers", "controllers")
 _WITH_STORAGE = ("controllers", "scheduler", "storage")
 
@@ -36,6 +41,7 @@ class Theme(NamedTuple):
     faults: Sequence[str] = ()  # besides those of all worlds
     episode_faults: Sequence[str] = ()  # further faults that last just as long as an episode of users
     broken_parts: Sequence[str] = ()  # Many runs end with one of these, and with more work beside it.
+    crowd: Sequence[Sample] = ()  # The neighbour creates these beside a broken part. All runs then end with one.
     calls: Sequence[str] = ()  # of the driver, at which faults are aimed
     fixtures: Sequence[Sample] = ()
     namespace: str = "default"
@@ -44,6 +50,9 @@ class Theme(NamedTuple):
     ownership: float = 0.0  # the share of objects that users create with an owner
     idleness: float = 0.0  # the share of episodes before which users do nothing for up to a minute
     episodes: int = 12  # of users. Those that start no pods are cheap.
+    regrets: int = 0  # episodes whose changes users take back while webhooks fail
+    workers: int = 3  # of each controller
+    bindings_max: int = 32
 
     @property
     def resources(self) -> list[str]:
@@ -86,7 +95,7 @@ THEMES = {
         ["resourcequota", *_NODE_CONTROLLERS],
         components=["controllers", "scheduler", "scheduler"],
         derived=["csinodes"],
-        faults=["reboot"],
+        faults=["reboot", "restore", "restore"],
         episode_faults=["stall writes"] * 4,
         fixtures=[samples.PRIORITY_CLASS],
         episodes=16,
@@ -127,8 +136,8 @@ THEMES = {
         episodes=18,
     ),
     "jobs": Theme(
-        [samples.JOB, samples.JOB, samples.CRONJOB, samples.JOB_POD, samples.JOB_POD],
-        ["job", "cronjob", "ttlafterfinished", "nodeipam", "nodelifecycle", "podgc", "garbage"],
+        [samples.JOB, samples.JOB, samples.CRONJOB, samples.JOB_POD, samples.JOB_POD, samples.JOB_QUOTA],
+        ["job", "cronjob", "ttlafterfinished", "resourcequota", *_NODE_CONTROLLERS],
         nodes=1,
         faults=["reboot"],
         idleness=0.15,
@@ -172,16 +181,37 @@ THEMES = {
         ownership=0.7,
         episodes=20,
     ),
-    # These have no controllers. `api.traffic` says what their clients do.
+    # The next three have no controllers. `api.traffic` says what their clients do.
     "requests": Theme((), (), components=["operator"] * 2, nodes=0, fixtures=[api_samples.NAMESPACES]),
     "allocations": Theme((), (), components=(), nodes=0),
     "admission": Theme(
         (), (), components=(), nodes=0, fixtures=[api_samples.NAMESPACES, api_samples.POLICY_BINDING], namespace="shop"
     ),
+    "tenants": Theme(
+        [
+            *(samples.REPLICASET, samples.STATEFULSET, samples.OWNED_POD, samples.AUTOSCALER),
+            *(samples.CONFIGMAP, samples.WIDE_QUOTA, samples.WIDGET),
+        ],
+        ["replicaset", "statefulset", "horizontalpodautoscaler", "resourcequota", *_NODE_CONTROLLERS],
+        components=["controllers", "scheduler"],
+        nodes=1,
+        derived=["controllerrevisions", "secrets"],
+        faults=["fail webhooks"],
+        broken_parts=[*INDEPENDENT_PARTS, *SLOW_PARTS],
+        crowd=samples.CROWD,
+        fixtures=[
+            *(samples.NAMESPACE_OF_NEIGHBOUR, samples.CONVERTED_DEFINITION, samples.POD_WEBHOOK),
+            *(samples.BACKEND_OF_APIS, samples.METRICS_API),
+        ],
+        episodes=4,
+        regrets=2,
+        workers=1,  # A small crowd then fills all places.
+        bindings_max=1,
+    ),
 }
 ROTATION = [
     *THEMES,
     *("replicas", "requests", "definitions", "admission", "allocations", "volumes", "placement", "jobs"),
-    *("namespaces", "nodes"),
+    *("namespaces", "nodes", "tenants"),
 ]
 """The themes of successive seeds. Those with the most code get a second turn, the cheap ones first."""

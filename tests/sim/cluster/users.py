@@ -15,8 +15,18 @@ from minik8s.api.request import JSON, JSON_PATCH, MERGE_PATCH, Request
 from tests.sim.cluster import jobs
 from tests.sim.cluster.connections import SERVER_HOSTS, grpc_transport
 from tests.sim.cluster.history import USER
-from tests.sim.cluster.objects import HOLD, OUT_OF_SERVICE, Document, Object, field, is_active, is_finished, taints
-from tests.sim.cluster.plan import APPLY, GIVE_UP, REUSE, UNDO, Step
+from tests.sim.cluster.objects import (
+    HOLD,
+    NEIGHBOUR,
+    OUT_OF_SERVICE,
+    Document,
+    Object,
+    field,
+    is_active,
+    is_finished,
+    taints,
+)
+from tests.sim.cluster.plan import APPLY, CROWD, GIVE_UP, REUSE, UNDO, Step
 from tests.sim.cluster.samples import Sample
 from tests.sim.cluster.world import World
 from tests.waiting import until
@@ -40,6 +50,10 @@ class Users:
         if step.action == UNDO:
             if self.undos:
                 await self.undos.pop()()
+            return
+        if step.action == CROWD:
+            for sample in self.world.theme.crowd:
+                await User(self, sample, rng, NEIGHBOUR).create_all()
             return
         if step.action == APPLY or not self._has_living_object(samples[step.sample]):
             for sample in _distinct(samples):
@@ -92,9 +106,9 @@ class Users:
 class User:
     """The actions of one step, on the objects of one sample."""
 
-    def __init__(self, users: Users, sample: Sample, rng: Random) -> None:
+    def __init__(self, users: Users, sample: Sample, rng: Random, namespace: str = "") -> None:
         self._users, self._world, self._sample, self._rng = users, users.world, sample, rng
-        self._namespace = self._world.theme.namespace if sample.kind.namespaced else ""
+        self._namespace = (namespace or self._world.theme.namespace) if sample.kind.namespaced else ""
 
     def find(self, name: str) -> Object | None:
         return self._world.history.now.get(self._sample.kind.name, name, self._namespace)
@@ -120,6 +134,10 @@ class User:
         missing = [name for name in [*names[choice % (len(names) or 1) :], *names] if not self.find(name)]
         if missing and await self._create(missing[0], self._sample.draw(self._rng, missing[0])):
             self._users.undos.append(partial(self._delete, missing[0]))
+
+    async def create_all(self) -> None:
+        for choice in range(len(self._sample.names)):
+            await self.create(choice)
 
     async def create_missing(self) -> None:
         """Create most of the objects that are missing. Pods and Jobs that have ended make way."""

@@ -1,4 +1,4 @@
-"""The goals of Deployments, ReplicaSets, StatefulSets, DaemonSets and budgets: their pods, and a true status."""
+"""The goals of Deployments, ReplicaSets, StatefulSets, DaemonSets, autoscalers and budgets: pods, and a true status."""
 
 from collections.abc import Mapping
 
@@ -149,6 +149,17 @@ def history_is_short(world: World, state: State, workload: Object) -> str | None
     used = {pod.labels.get("controller-revision-hash") for pod in pods if pod.name.startswith(workload.name)}
     is_long = len(revisions) > workload["spec.revisionHistoryLimit"] + len(used) + 2
     return "keeps too many revisions" if is_long else None
+
+
+def target_is_scaled(world: World, state: State, autoscaler: Object) -> str | None:
+    """As upstream, a target without replicas is left alone."""
+    replicaset, [metric] = state.get("ReplicaSet", autoscaler.name, autoscaler.namespace), autoscaler["spec.metrics"]
+    is_unknown = metric["type"] == "External" and not world.serves("aggregated server")
+    if not replicaset or not replicaset["spec.replicas"] or world.excuses("the server of a metric fails", is_unknown):
+        return None
+    load = int(metric[metric["type"].lower()]["metric"]["name"][-1])
+    is_scaled = replicaset["spec.replicas"] == min(load, autoscaler["spec.maxReplicas"])
+    return None if is_scaled or replicaset.is_deleting else "does not scale its target"
 
 
 def budget_status_is_true(world: World, state: State, budget: Object) -> str | None:

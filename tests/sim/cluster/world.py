@@ -18,7 +18,7 @@ from tests.sim.cluster.driver import Driver
 from tests.sim.cluster.history import SERVERS, USER, Delay, History, Writer
 from tests.sim.cluster.hosts import Host, Process
 from tests.sim.cluster.nodes import Node
-from tests.sim.cluster.objects import Object
+from tests.sim.cluster.objects import Object, seconds
 from tests.sim.cluster.stores import RaftStore, Route, SingleStore
 from tests.sim.cluster.weather import Doubt, Lag, Weather, lasting
 from tests.sim.store.network import Network
@@ -37,6 +37,7 @@ _PROGRAMS = {
 }
 _RUN_CPU_MAX_S = 30  # A run that takes longer is in an endless loop.
 _AWAKENING_S = 3.0  # After a freeze, tasks run before the timers that are due.
+_RECOVERY_S = 60.0  # of all watches and their work, after a restore
 _DOUBT_AFTERMATH_S = 12.0  # The steps that follow a repeated write may wait this long for caches.
 
 
@@ -78,10 +79,14 @@ class World:
             self.scheduler.reach(f"the excuse «{excuse}»")
         return bool(applies)
 
-    @property
-    def is_restored(self) -> bool:
-        """Whether the store has forgotten writes. What they have given out can then be given out again."""
-        return self.excuses("the store was restored", self.history.restored_s > 0)
+    def is_restored(self, *objects: Object) -> bool:
+        """Whether the store has forgotten writes. What they have given out can then be given out again.
+
+        That ends when all watches have recovered, except for those of `objects` that are older than the restore.
+        """
+        restored_s = self.history.restored_s
+        is_older = any(seconds(obj["metadata.creationTimestamp"]) <= restored_s for obj in objects)
+        return self.excuses("the store was restored", is_older or self.scheduler.now_s < restored_s + _RECOVERY_S)
 
     def doubted_since_s(self, writer: Writer, pod: Object) -> float:
         """Return when a write for a pod may have been decided, if it can be a repetition; otherwise infinity.
@@ -146,7 +151,7 @@ class World:
     def was_forced(self, kind: str, *names: str | None) -> bool:
         """Whether a user has removed an object of a kind by force; with `names`, one that had such a name."""
         forced = [change.obj for change in self.history.changes_of(kind) if change.obj.uid in self.forced]
-        return self.excuses(f"a {kind} was forced to go", any(not names or obj.name in names for obj in forced))
+        return self.excuses("an object was forced to go", any(not names or obj.name in names for obj in forced))
 
     def may_be_unaware(self, host: Host) -> bool:
         """Whether a host may not have noticed yet that its Lease is lost."""

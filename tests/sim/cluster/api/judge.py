@@ -12,7 +12,7 @@ from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.client.transport import Transport, WatchStream
 from tests.sim.cluster.api import admission, reads, refusals, writes
 from tests.sim.cluster.api.calls import NUMBER, Call
-from tests.sim.cluster.history import AGGREGATED_GROUP, UNREAD
+from tests.sim.cluster.history import AGGREGATED_GROUP, CUSTOM_METRICS, EXTERNAL_METRICS, UNREAD
 from tests.sim.cluster.hosts import Process
 
 CALLS: ContextVar[list[Call]] = ContextVar("calls")
@@ -29,7 +29,7 @@ class JudgedTransport:
         self.close = inner.close
 
     async def call(self, request: Request) -> Response:
-        if request.resource in UNREAD or request.group == AGGREGATED_GROUP:
+        if request.resource in UNREAD or request.group in (AGGREGATED_GROUP, CUSTOM_METRICS, EXTERNAL_METRICS):
             return await self._inner.call(request)
         call, numbered = self._begin(request)
         try:

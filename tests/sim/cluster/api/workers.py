@@ -78,7 +78,7 @@ class _Workers:
         writes.commits = commits = self._written[key] = []
         inquiry = Inquiry(self._controller.name, [informer for _, informer in self._watches()])
         is_findable = self._process.host.component != "controllers" or self._is_findable(key)
-        is_probe = key in self._probes and not self._world.is_restored
+        is_probe = key in self._probes and not self._world.is_restored()
         self._probes.discard(key)
         token = INQUIRY.set(inquiry)
         try:
