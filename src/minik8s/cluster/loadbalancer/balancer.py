@@ -18,7 +18,7 @@ import contextlib
 import errno
 import socket
 import ssl
-from asyncio import StreamReader, StreamWriter, sleep
+from asyncio import sleep
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from pathlib import Path
@@ -35,6 +35,7 @@ from minik8s.cluster.loadbalancer.apiservers import (
     load_cached_addresses,
     save_cached_addresses,
 )
+from minik8s.cluster.loadbalancer.connections import BalancedClient, BalancedServer
 from minik8s.cluster.loadbalancer.stalled_backends import (
     SILENT_S_MAX,
     Liveness,
@@ -43,9 +44,9 @@ from minik8s.cluster.loadbalancer.stalled_backends import (
 )
 from minik8s.kit.crypto.tls import Identity, client_context, context_trusting_ca
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
-from minik8s.kit.net.bytestream import half_close, write_and_drain
 from minik8s.kit.net.http_client import open_session
 from minik8s.kit.process import health
+from minik8s.kit.process.listener import BACKLOG, ConnectionTasks, close_servers
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 
@@ -126,7 +127,8 @@ class ApiServerBalancer:
         self._grpc = dict.fromkeys(config.backends) | (load_cached_addresses(config.memory) if config.memory else {})
         self._grpc |= config.grpc_backends
         self.backends = ApiServerBackends(tuple(self._grpc), own=config.backends if self._followed else ())
-        self._connections: dict[asyncio.Task[None], Address | None] = {}  # with their backends
+        self._clients: set[BalancedClient] = set()
+        self._tasks = ConnectionTasks()  # They connect clients to backends.
         self._session: aiohttp.ClientSession  # for health checks, while it runs
         self._abandoned: set[Address] = set()
         self._stalls = StalledBackendDetector(
@@ -145,7 +147,7 @@ class ApiServerBalancer:
         self._accepted = Counter(f"{prefix}_connections", "Connections by backend", ["backend"], registry=registry)
         self._refused = Counter(f"{prefix}_refused", "Connections no backend took", registry=registry)
         self._open = Gauge(f"{prefix}_open_connections", "Open connections", registry=registry)
-        self._open.set_function(lambda: len(self._connections))
+        self._open.set_function(lambda: len(self._clients))
 
     def checks(self) -> Mapping[str, health.Check]:
         """The check for /readyz: healthy while any backend is."""
@@ -154,27 +156,22 @@ class ApiServerBalancer:
 
     async def run(self) -> None:
         """Accept and forward connections until cancelled. Raises StartError."""
-        async with contextlib.AsyncExitStack() as servers:
+        async with self._tasks, contextlib.AsyncExitStack() as stack:
+            stack.callback(self._close_clients)
             for address in (self._config.listen, self._config.advertised):
                 if address:
-                    await servers.enter_async_context(await self._listen(address, lambda backend: backend))
+                    await self._listen(stack, address, lambda backend: backend)
             for address in await self._virtual_addresses():
                 with contextlib.suppress(StartError):  # Another load balancer of the user listens there.
-                    await servers.enter_async_context(
-                        await self._listen(address, lambda backend: backend, may_come_later=True)
-                    )
+                    await self._listen(stack, address, lambda backend: backend, may_come_later=True)
             if self._config.grpc_listen:
-                await servers.enter_async_context(await self._listen(self._config.grpc_listen, self._grpc.get))
-            try:
-                async with self._open_http_session() as self._session, asyncio.TaskGroup() as group:
-                    group.create_task(self._run_health_checks(self._session))
-                    if self._config.ca_file:
-                        group.create_task(self._stalls.run())
-                    if self._followed:
-                        group.create_task(self._track_apiserver_addresses(self._followed))
-            finally:
-                for connection in self._connections:
-                    connection.cancel()
+                await self._listen(stack, self._config.grpc_listen, self._grpc.get)
+            async with self._open_http_session() as self._session, asyncio.TaskGroup() as group:
+                group.create_task(self._run_health_checks(self._session))
+                if self._config.ca_file:
+                    group.create_task(self._stalls.run())
+                if self._followed:
+                    group.create_task(self._track_apiserver_addresses(self._followed))
 
     async def _virtual_addresses(self) -> list[Address]:
         """Return the addresses of the user's endpoint that may move to this machine."""
@@ -191,22 +188,31 @@ class ApiServerBalancer:
         return [(host, endpoint[1]) for host in {str(place[0]) for *_, place in infos} - {advertised[0]}]
 
     async def _listen(
-        self, address: Address, face: Callable[[Address], Address | None], *, may_come_later: bool = False
-    ) -> asyncio.Server:
-        """Accept connections at `address`. `face` returns the address of a backend for them. Raises StartError."""
+        self,
+        stack: contextlib.AsyncExitStack,
+        address: Address,
+        face: Callable[[Address], Address | None],
+        *,
+        may_come_later: bool = False,
+    ) -> None:
+        """Accept connections at `address` until `stack` ends. Raises StartError.
+
+        `face` returns the address of a backend for them.
+        """
         host, port = address
-        limit, accept = self._config.buffer_bytes, partial(self._handle_connection, face)
+        loop = asyncio.get_running_loop()
+        on_open = partial(self._accept_client, face)
+        new_client = partial(BalancedClient, self._stalls, on_open=on_open, on_close=self._clients.discard)
         try:
             if may_come_later:
-                listener = _freebind_socket(address)
-                server = await asyncio.start_server(accept, sock=listener, limit=limit, backlog=1024)
+                server = await loop.create_server(new_client, sock=_freebind_socket(address), backlog=BACKLOG)
             else:
-                server = await asyncio.start_server(accept, host, port, limit=limit, backlog=1024)
+                server = await loop.create_server(new_client, host, port, backlog=BACKLOG)
         except OSError as error:
             why = "another program listens there" if error.errno == errno.EADDRINUSE else error.strerror
             raise StartError(f"cannot listen on {host}:{port}: {why}") from error
+        stack.push_async_callback(close_servers, server)
         log.info("listening", address=_format_address(address), backends=len(self.backends.addresses))
-        return server
 
     async def _track_apiserver_addresses(self, identity: Identity) -> None:
         """Update the addresses of the API servers of all machines. Any API server can provide them."""
@@ -306,14 +312,14 @@ class ApiServerBalancer:
 
     async def _check_backend_health(self, session: aiohttp.ClientSession, address: Address) -> None:
         if self._config.ca_file is None:
-            if address in self.backends.out and (opened := await self._connect_to_backend(address, address)):
-                opened[1].close()
+            if address in self.backends.out and (server := await self._connect_to_backend(address, address)):
+                server.close()
                 self._mark_healthy(address)
             return
         started_s = asyncio.get_running_loop().time()
         if problem := await self._readiness_problem(address):
             self._mark_unhealthy(address, problem)
-            if address in self._connections.values():
+            if any(client.backend == address for client in self._clients):
                 self._stalls.begin_wait(address, address)  # Watches send nothing, and wait all the same.
             return
         is_prompt = asyncio.get_running_loop().time() - started_s < _PROMPT_S
@@ -353,10 +359,10 @@ class ApiServerBalancer:
         """Close the connections of a backend, so that their clients connect to another one."""
         self._mark_unhealthy(address, why)
         self._abandoned.add(address)
-        if connections := [task for task, backend in self._connections.items() if backend == address]:
+        if clients := [client for client in self._clients if client.backend == address]:
             log.warning("closing the connections of a backend", backend=_format_address(address), why=why)
-        for task in connections:
-            task.cancel()
+        for client in clients:
+            client.close()
 
     def _mark_unhealthy(self, address: Address, why: str) -> None:
         if address not in self.backends.out:
@@ -372,42 +378,41 @@ class ApiServerBalancer:
         if self._first and not self._first.done():
             self._first.set_result(address)
 
-    async def _connect_to_backend(self, address: Address, place: Address) -> tuple[StreamReader, StreamWriter] | None:
+    async def _connect_to_backend(self, address: Address, place: Address) -> BalancedServer | None:
         """Connect to a backend. Returns None if that fails, and marks the backend as unhealthy."""
+        loop = asyncio.get_running_loop()
         try:
             async with asyncio.timeout(self._config.connect_timeout_s):
-                return await asyncio.open_connection(*place, limit=self._config.buffer_bytes)
+                _, server = await loop.create_connection(partial(BalancedServer, self._stalls), *place)
         except OSError as error:  # a TimeoutError is one
             self._mark_unhealthy(address, str(error) or "timeout")
             return None
+        return server
 
-    async def _handle_connection(
-        self, face: Callable[[Address], Address | None], reader: StreamReader, writer: StreamWriter
-    ) -> None:
-        task = asyncio.current_task()
-        assert task is not None
-        if len(self._connections) >= self._config.connections_max:
+    def _accept_client(self, face: Callable[[Address], Address | None], client: BalancedClient) -> None:
+        if len(self._clients) >= self._config.connections_max:
             self._refused.inc()
-            writer.close()
+            client.close()
             return
-        self._connections[task] = None
+        self._clients.add(client)
+        self._tasks.create_task(self._relay_to_any_backend(face, client))
+
+    async def _relay_to_any_backend(self, face: Callable[[Address], Address | None], client: BalancedClient) -> None:
+        """Return as soon as the relay has begun, which needs no task."""
         try:
             for address in await self._backends_to_try():
-                if (place := face(address)) and (opened := await self._connect_to_backend(address, place)):
+                if (place := face(address)) and (server := await self._connect_to_backend(address, place)):
                     self._accepted.labels(_format_address(address)).inc()
-                    self._connections[task] = address
-                    on_request = partial(self._stalls.begin_wait, task, address)
-                    await _relay_both_directions(
-                        (reader, writer), opened, on_request, partial(self._stalls.end_wait, task)
-                    )
+                    client.relay_to(address, server, buffer_bytes=self._config.buffer_bytes)
                     return
             self._refused.inc()
-        except asyncio.CancelledError:
-            return  # Return, as Python 3.11 would report a cancelled connection as an error.
         finally:
-            del self._connections[task]
-            self._stalls.end_wait(task)
-            writer.close()
+            if client.backend is None:
+                client.close()
+
+    def _close_clients(self) -> None:
+        for client in list(self._clients):
+            client.close()
 
 
 def _freebind_socket(address: Address) -> socket.socket:
@@ -421,32 +426,6 @@ def _freebind_socket(address: Address) -> socket.socket:
         listener.close()
         raise
     return listener
-
-
-async def _relay_both_directions(
-    client: tuple[StreamReader, StreamWriter],
-    backend: tuple[StreamReader, StreamWriter],
-    on_request: Callable[[], None],
-    on_response: Callable[[], None],
-) -> None:
-    """Forward data in both directions until both ends have closed, or one is gone."""
-    try:
-        async with asyncio.TaskGroup() as group:
-            group.create_task(_copy_stream(client[0], backend[1], on_request))
-            group.create_task(_copy_stream(backend[0], client[1], on_response))
-    except* OSError:
-        pass  # the peers notice a broken connection when the other side is closed
-    finally:
-        backend[1].close()
-
-
-async def _copy_stream(reader: StreamReader, writer: StreamWriter, on_data: Callable[[], None]) -> None:
-    if connection := writer.get_extra_info("socket"):  # None if the peer has reset the connection already
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    while data := await reader.read(64 * 1024):
-        on_data()
-        await write_and_drain(writer, data)  # a slow reader slows down its sender: at most one buffer is kept
-    half_close(writer)
 
 
 def _format_address(address: Address) -> str:
