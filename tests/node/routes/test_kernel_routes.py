@@ -1,12 +1,13 @@
 """Machines on two links, and a router between them that lets nothing through from the cluster's addresses."""
 
 import asyncio
+import os
 import shutil
 import socket
 import subprocess
 import threading
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
@@ -154,6 +155,25 @@ def test_routes_to_a_removed_machine_are_deleted_and_none_is_set_twice(machines:
     for line in Tunnel(NETWORK, FIRST).teardown_commands():
         first.call(lambda line=line: subprocess.run(["ip", *line.split()], capture_output=True, check=False))
     assert "m8s" not in first.call(lambda: _shown("link"))
+
+
+@needs_networks
+def test_last_other_machine_is_no_wireguard_peer_after_its_removal(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Not every kernel has WireGuard, so a script stands in for `wg`, and a link of another type for its link.
+    (tmp_path / "wg").write_text(f'#!/bin/sh\n(echo "$1"; cat) > {tmp_path}/settings\n')
+    (tmp_path / "wg").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    tunnel = Tunnel(NETWORK, FIRST, b"k" * 32)
+    with closing(Place()) as place:
+        place.call(lambda: asyncio.run(KernelRoutes(PODS, tunnel).update({})))
+        assert not (tmp_path / "settings").exists()
+        place.ip(f"link add {tunnel.link_name} type veth peer name other")
+        place.call(lambda: asyncio.run(KernelRoutes(PODS, tunnel).update({})))
+    settings = (tmp_path / "settings").read_text()
+    assert settings.startswith("syncconf\n[Interface]")
+    assert "[Peer]" not in settings
 
 
 @needs_networks

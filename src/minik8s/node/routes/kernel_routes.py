@@ -44,8 +44,7 @@ class KernelRoutes:
         desired = {cidr: routes[ip] for cidr, ip in behind.items() if ip in routes}
         if self._tunnel:
             far = {route.ip for route in routes.values() if route.is_far}
-            await self._update_tunnel(self._tunnel, far, is_whole=is_whole)
-            if self._tunnel.key and far:
+            if await self._update_tunnel(self._tunnel, far, is_whole=is_whole) and self._tunnel.key:
                 await self._configure_wireguard(
                     self._tunnel, self._tunnel.wireguard_settings(behind, far), is_whole=is_whole
                 )
@@ -73,8 +72,8 @@ class KernelRoutes:
             route["dst"]: DesiredRoute(route["gateway"], route["dev"] == link) for route in routes if "gateway" in route
         }
 
-    async def _update_tunnel(self, tunnel: Tunnel, ips: set[str], *, is_whole: bool) -> None:
-        """Updates the tunnel for these machines. It is created for the first one."""
+    async def _update_tunnel(self, tunnel: Tunnel, ips: set[str], *, is_whole: bool) -> bool:
+        """Updates the tunnel for these machines, and returns whether there is one. It is created for the first."""
         links = {link["ifname"]: link for link in await _query_ip_json("link", "show")}
         if ips:
             mtu_bytes = min(links[route["dev"]]["mtu"] for route in await _query_routes(ips))
@@ -83,7 +82,7 @@ class KernelRoutes:
                 tunnel.setup_commands(mtu_bytes, links.get(tunnel.link_name), await _query_ip_json("rule", "show")),
             )
         elif tunnel.link_name not in links:
-            return
+            return False
         present_ips = {
             route["dst"]
             for route in await _query_ip_json("route", "show", "table", tunnel.routing_table, "dev", tunnel.link_name)
@@ -93,6 +92,7 @@ class KernelRoutes:
         )
         await self._run_iproute2_batch("ip", route_commands)
         await self._run_iproute2_batch("bridge", bridge_commands)
+        return True
 
     async def _configure_wireguard(self, tunnel: Tunnel, settings: str, *, is_whole: bool) -> None:
         """Sets the keys of the other machines. The settings contain this machine's private key, so they are not
