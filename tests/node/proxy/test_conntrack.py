@@ -23,6 +23,11 @@ def test_conntrack_entries_of_removed_udp_endpoints_are_stale(flow, is_stale):
     assert bool(list(stale_flow_deletions(f"{flow}\n{flow}", {DNS: FrontendRule("d/dns", (A,))}))) == is_stale
 
 
+def test_conntrack_entry_of_a_draining_endpoint_is_kept():
+    flow = FLOW.format(to=DNS.ip, port=53, by=B.ip, by_port=8080)
+    assert list(stale_flow_deletions(flow, {DNS: FrontendRule("d/dns", (A,), draining=(B,))})) == []
+
+
 def test_syn_sent_conntrack_entry_of_a_removed_endpoint_is_deleted():
     web = ServiceFrontend(DNS.ip, 80)
     flow = FLOW.format(to=web.ip, port=80, by=B.ip, by_port=8080).replace("udp 17 29", "tcp 6 117 SYN_SENT")

@@ -26,7 +26,9 @@ def service(name: str = "web", **spec) -> Service:
     return msgspec.convert(document, Service)
 
 
-def endpoint_slice(*endpoints, service_name: str = "web", port_name: str = "http", port: int = 8080) -> EndpointSlice:
+def endpoint_slice(
+    *endpoints, service_name: str = "web", port_name: str = "http", port: int = 8080, protocol: str = "TCP"
+) -> EndpointSlice:
     return msgspec.convert(
         {
             "addressType": "IPv4",
@@ -36,7 +38,7 @@ def endpoint_slice(*endpoints, service_name: str = "web", port_name: str = "http
                 "labels": {"kubernetes.io/service-name": service_name},
             },
             "endpoints": list(endpoints),
-            "ports": [{"name": port_name, "port": port, "protocol": "TCP"}],
+            "ports": [{"name": port_name, "port": port, "protocol": protocol}],
         },
         EndpointSlice,
     )
@@ -86,6 +88,10 @@ HOST = ProxyNodeSets(
         pytest.param([endpoint("a", ready=False, terminating=True), endpoint("b")], ["b"], id="else not"),
         pytest.param([endpoint("a", ready=False, serving=False, terminating=True)], [], id="nor if they do not serve"),
         pytest.param([endpoint("a", ready=False, serving=None, terminating=True)], ["a"], id="unknown is serving"),
+        pytest.param(
+            [endpoint("a", ready=False, terminating=True), endpoint("a", ready=False)], [], id="address reused"
+        ),
+        pytest.param([endpoint("a", ready=False), endpoint("a", ready=False, terminating=True)], [], id="in any order"),
     ],
 )
 def test_endpoints_are_selected_by_readiness(endpoints, expected):
@@ -243,6 +249,27 @@ def test_endpoint_slices_of_other_services_and_port_names_are_ignored():
 def test_session_affinity_lasts_for_the_timeout_of_the_service(config, expected):
     (rule,) = render_rules([service(sessionAffinity="ClientIP", sessionAffinityConfig=config)], [], HOST).values()
     assert rule.affinity_s == expected
+
+
+@pytest.mark.parametrize(("protocol", "draining"), [("UDP", ["elsewhere", "terminating"]), ("TCP", [])])
+def test_udp_flows_stay_with_every_serving_endpoint_on_a_responsive_node(protocol, draining):
+    endpoints = endpoint_slice(
+        endpoint("new"),
+        endpoint("terminating", ready=False, terminating=True),
+        endpoint("elsewhere", node="n2"),
+        endpoint("stopped", ready=False, serving=False, terminating=True),
+        endpoint("lost", node="silent"),
+        protocol=protocol,
+    )
+    web = service(ports=[{"name": "http", "port": 80, "protocol": protocol}], internalTrafficPolicy="Local")
+    [rule] = render_rules([web], [endpoints], ProxyNodeSets(NODE_1, silent=frozenset(["silent"]))).values()
+    assert [[each.ip for each in endpoints] for endpoints in (rule.endpoints, rule.draining)] == [["new"], draining]
+
+
+def test_node_port_at_the_address_of_a_pod_with_host_network_is_marked_before_the_pod_is_ready():
+    web = service(type="NodePort", ports=[{"name": "http", "port": 80, "nodePort": 30080}])
+    rules = render_rules([web], [endpoint_slice(endpoint("127.2.255.1", ready=False), port=30080)], HOST)
+    assert [str(frontend) for frontend, rule in rules.items() if rule.is_endpoint_address] == ["127.2.255.1:30080/TCP"]
 
 
 def test_only_changed_services_are_recomputed():

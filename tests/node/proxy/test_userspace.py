@@ -246,6 +246,54 @@ def test_one_port_serves_tcp_and_udp(run):
     run(scenario)
 
 
+@pytest.mark.parametrize("has_successor", [True, False])
+def test_udp_flow_stays_with_a_draining_endpoint_until_it_no_longer_serves(run, has_successor):
+    async def scenario():
+        async with echo(b"old") as old, echo(b"new", "127.78.1.2") as new, proxied() as service:
+            address = (SERVICE_IP, service.frontend.port)
+            frontend, last = ServiceFrontend(*address, "UDP"), ServiceFrontend(*address)
+            service.proxy.apply({frontend: FrontendRule("s", (old,))})
+            await until(lambda: frontend in service.proxy._servers)
+            with datagram_client(address) as session:
+                assert await exchange(session) == b"old hello"
+                draining = FrontendRule("s", (new,) if has_successor else (), draining=(old,))
+                service.proxy.apply({frontend: draining, last: FrontendRule("s", (new,))})
+                await service.listening()
+                assert await exchange(session) == b"old hello"
+                service.proxy.apply({frontend: FrontendRule("s", (new,))})
+                assert await exchange(session) == b"new hello"
+
+    run(scenario)
+
+
+def test_address_of_a_pod_with_host_network_is_left_to_the_pod(run):
+    async def scenario():
+        async with backend(b"a") as a, proxied(a) as service:
+            service.proxy.apply({service.frontend: FrontendRule("s", (a,), is_endpoint_address=True)})
+            await until(lambda: service.frontend not in service.proxy._servers)
+            socket.create_server((service.frontend.ip, service.frontend.port)).close()
+            assert service.troubles == []
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("length", [1, 2])
+def test_endpoint_that_leads_back_to_its_frontend_is_skipped_and_reported_once(run, length):
+    async def scenario():
+        async with backend(b"a") as a, proxied() as service:
+            own = ServiceEndpoint(SERVICE_IP, service.frontend.port)
+            other = ServiceFrontend("127.78.0.3", free_port("127.78.0.3"))
+            back = own if length == 1 else ServiceEndpoint(other.ip, other.port)
+            service.proxy.apply({other: FrontendRule("o", (own,)), service.frontend: FrontendRule("s", (a, back))})
+            await service.listening()
+            assert [await service.ask() for _ in range(4)] == [b"a hello"] * 4
+            assert service.proxy._connections.labels("relayed")._value.get() == 4
+            [trouble] = service.troubles
+            assert f"the endpoint {back} is skipped" in trouble
+
+    run(scenario)
+
+
 def test_health_checks_report_the_number_of_local_endpoints(run):
     async def scenario():
         async with proxied() as service:

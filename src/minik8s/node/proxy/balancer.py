@@ -1,7 +1,8 @@
 """Chooses the endpoint of a new connection in user space: in turn, or by session affinity. No IO."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from ipaddress import ip_address
+from itertools import filterfalse
 
 from minik8s.kit.data.bounded_cache import ExpiringCache
 from minik8s.kit.time.clock import Clock
@@ -15,8 +16,17 @@ CLIENTS_MAX = 10_000  # clients per frontend for session affinity; the one longe
 class EndpointBalancer:
     """Chooses endpoints for the connections to one Service address."""
 
-    def __init__(self, rule: FrontendRule, *, clock: Clock, start: int = 0) -> None:
+    def __init__(
+        self,
+        rule: FrontendRule,
+        *,
+        clock: Clock,
+        start: int = 0,
+        is_skipped: Callable[[ServiceEndpoint], bool] = lambda endpoint: False,
+    ) -> None:
+        """`is_skipped` is asked about each endpoint just before it would be tried."""
         self.rule = rule
+        self._is_skipped = is_skipped
         self._rotation = EndpointRotation(clock, start=start)
         self._clients: ExpiringCache[str, ServiceEndpoint] = ExpiringCache(CLIENTS_MAX, clock)
 
@@ -29,7 +39,7 @@ class EndpointBalancer:
         if self.rule.sources and not any(ip_address(client_ip) in network for network in self.rule.sources):
             return
         kept = self._clients.get(client_ip) if self.rule.affinity_s else None
-        yield from self._rotation.next_order(self.rule.endpoints, preferred=kept)
+        yield from filterfalse(self._is_skipped, self._rotation.next_order(self.rule.endpoints, preferred=kept))
 
     def record_success(self, client_ip: str, endpoint: ServiceEndpoint) -> None:
         """Records a successful connection."""

@@ -1,4 +1,4 @@
-"""Finds connection tracking entries that lead to removed endpoints, and defines the timeouts of connections. Pure.
+"""Finds connection tracking entries whose endpoints no longer serve, and defines the timeouts of connections. Pure.
 
 The kernel applies the rules only to the first packet of a flow. A UDP client that keeps using one port, as resolvers
 do, would never switch from a removed endpoint, or notice a new one. The same applies to a TCP client that repeats the
@@ -37,7 +37,7 @@ def stale_flow_deletions(
     program, _, *which = lists[protocol]
     for frontend, server in dict.fromkeys(_parse_flows(listed, protocol)):
         rule = rules.get(frontend)
-        if rule and server not in rule.endpoints and server not in rule.for_pods:
+        if rule and not rule.keeps_flows_to(server):
             yield (
                 *(program, "-D", *which),
                 *("--orig-dst", frontend.ip, "--orig-port-dst", str(frontend.port)),

@@ -11,11 +11,11 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.api.core_v1 import Service
+from minik8s.api.core_v1 import Service, ServicePort
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.meta_v1 import split_key
 from minik8s.kit.net.canonical_address import canonical_address
-from minik8s.node.endpoints.choice import LocalNodesAndZones, in_family_of, select_endpoints
+from minik8s.node.endpoints.choice import LocalNodesAndZones, draining_endpoints, in_family_of, select_endpoints
 from minik8s.node.endpoints.slices import (
     ServiceEndpoint,
     SliceEndpoint,
@@ -55,6 +55,14 @@ class FrontendRule(msgspec.Struct, frozen=True):
     address then."""
     is_forwarded: bool = False
     """Whether all endpoints are on other nodes although the policy is Local: only pods then keep their source IP."""
+    draining: tuple[ServiceEndpoint, ...] = ()
+    """For UDP: the endpoints besides `endpoints` that keep their flows."""
+    is_endpoint_address: bool = False
+    """Whether the Service has an endpoint, ready or not, at this external address: a pod with hostNetwork."""
+
+    def keeps_flows_to(self, endpoint: ServiceEndpoint) -> bool:
+        """Returns whether a flow that leads to an endpoint may go on."""
+        return endpoint in self.endpoints or endpoint in self.for_pods or endpoint in self.draining
 
 
 Rules = dict[ServiceFrontend, FrontendRule]
@@ -159,32 +167,18 @@ def _service_rules(
     spec, meta = service.spec, service.metadata
     if spec is None or meta is None or spec.type == "ExternalName" or spec.clusterIP in (None, "", "None"):
         return
-    name, affinity_s = f"{meta.namespace}/{meta.name}", _affinity_timeout_s(service)
-    sources = tuple(ip_network(text.strip(), strict=False) for text in spec.loadBalancerSourceRanges or ())
+    name = f"{meta.namespace}/{meta.name}"
     all_candidates: list[SliceEndpoint] = []
     for port in spec.ports or ():
-        protocol = port.protocol or "TCP"
-        port_name = name + (f":{port.name}" if port.name else "")
-        candidates = on_responsive_nodes(endpoints_of_port(slices, port.name or "", protocol), host)
+        candidates = on_responsive_nodes(endpoints_of_port(slices, port.name or "", port.protocol or "TCP"), host)
         all_candidates += candidates
-        for ip in map(canonical_address, spec.clusterIPs or [spec.clusterIP]):
-            endpoints = select_endpoints(in_family_of(candidates, ip), host.all, policy=spec.internalTrafficPolicy)
-            yield ServiceFrontend(ip, port.port, protocol), FrontendRule(port_name, endpoints, affinity_s)
-        for ip, allowed in _external_ips(service, sources):
-            own = in_family_of(candidates, ip)
-            rule = _external_rule(port_name, own, host.all, spec.externalTrafficPolicy, affinity_s)
-            # No load balancer selects a node for these addresses, so a node without local endpoints forwards to others.
-            if not rule.endpoints:
-                rule = replace(rule, endpoints=rule.for_pods, is_forwarded=True)
-            yield ServiceFrontend(ip, port.port, protocol), replace(rule, sources=allowed)
-        if not port.nodePort:
-            continue
-        for ip, place in host.node_ports.items():
-            own = in_family_of(candidates, ip)
-            yield (
-                ServiceFrontend(ip, port.nodePort, protocol),
-                _external_rule(port_name, own, place, spec.externalTrafficPolicy, affinity_s),
-            )
+        addresses = {candidate.endpoint for candidate in candidates}
+        for frontend, rule in _port_rules(service, port, candidates, host):
+            if frontend.protocol == "UDP":
+                rule = replace(rule, draining=draining_endpoints(in_family_of(candidates, frontend.ip), rule.endpoints))
+            if rule.is_external and ServiceEndpoint(frontend.ip, frontend.port) in addresses:
+                rule = replace(rule, is_endpoint_address=True)
+            yield frontend, rule
     if spec.healthCheckNodePort:
         served = {":" in ip for ip in spec.clusterIPs or [spec.clusterIP or ""]}
         for ip, place in host.node_ports.items():
@@ -192,6 +186,28 @@ def _service_rules(
             own = in_family_of(all_candidates, ip) if (":" in ip) in served else all_candidates
             here = {endpoint.endpoint for endpoint in own if endpoint.is_ready and endpoint.node in place.nodes}
             yield ServiceFrontend(ip, spec.healthCheckNodePort, HEALTH), FrontendRule(name, tuple(sorted(here)))
+
+
+def _port_rules(
+    service: Service, port: ServicePort, candidates: Sequence[SliceEndpoint], host: ProxyNodeSets
+) -> Iterator[tuple[ServiceFrontend, FrontendRule]]:
+    """Yields the frontends of one port with their endpoints for new connections, which are of the same IP family."""
+    spec, meta, protocol = service.spec, service.metadata, port.protocol or "TCP"
+    name = f"{meta.namespace}/{meta.name}" + (f":{port.name}" if port.name else "")
+    affinity_s = _affinity_timeout_s(service)
+    for ip in map(canonical_address, spec.clusterIPs or [spec.clusterIP or ""]):
+        endpoints = select_endpoints(in_family_of(candidates, ip), host.all, policy=spec.internalTrafficPolicy)
+        yield ServiceFrontend(ip, port.port, protocol), FrontendRule(name, endpoints, affinity_s)
+    for ip, allowed in _external_ips(service):
+        rule = _external_rule(name, in_family_of(candidates, ip), host.all, spec.externalTrafficPolicy, affinity_s)
+        # No load balancer selects a node for these addresses, so a node without local endpoints forwards to others.
+        if not rule.endpoints:
+            rule = replace(rule, endpoints=rule.for_pods, is_forwarded=True)
+        yield ServiceFrontend(ip, port.port, protocol), replace(rule, sources=allowed)
+    if port.nodePort:
+        for ip, place in host.node_ports.items():
+            rule = _external_rule(name, in_family_of(candidates, ip), place, spec.externalTrafficPolicy, affinity_s)
+            yield ServiceFrontend(ip, port.nodePort, protocol), rule
 
 
 def _external_rule(
@@ -211,11 +227,12 @@ def _affinity_timeout_s(service: Service) -> int:
     return (config and config.timeoutSeconds) or AFFINITY_S
 
 
-def _external_ips(service: Service, sources: tuple[Network, ...]) -> Iterator[tuple[str, tuple[Network, ...]]]:
-    """Yields external addresses with the clients that may connect; `sources` applies to load balancers."""
+def _external_ips(service: Service) -> Iterator[tuple[str, tuple[Network, ...]]]:
+    """Yields external addresses with the clients that may connect. Only a load balancer limits them."""
     yield from ((canonical_address(ip), ()) for ip in service.spec.externalIPs or ())
     balancer = service.status and service.status.loadBalancer
     if service.spec.type == "LoadBalancer" and balancer:
+        sources = tuple(ip_network(text.strip(), strict=False) for text in service.spec.loadBalancerSourceRanges or ())
         # A load balancer with ipMode Proxy accepts connections itself, and forwards them to node ports.
         yield from (
             (canonical_address(ingress.ip), sources)

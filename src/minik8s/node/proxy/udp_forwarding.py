@@ -1,7 +1,7 @@
 """Forwards UDP in user space. The datagrams between a client's address and port and one endpoint form a flow.
 
 Each flow has its own socket to the endpoint, so that responses reach their client. It ends when it was idle for a
-while, when its endpoint is removed or refuses, or when there are too many flows and it is the one longest unused.
+while, when its endpoint no longer serves or refuses, or when there are too many flows and it is the one longest unused.
 Datagrams that cannot be forwarded at once are dropped, as in networks. It uses plain sockets, as asyncio needs a task
 to open one.
 """
@@ -88,10 +88,10 @@ class UdpFlows:
         asyncio.get_running_loop().remove_reader(flow.socket)
         flow.socket.close()
 
-    def close_stale_flows(self, server: "UdpServiceForwarder", endpoints: tuple[ServiceEndpoint, ...]) -> None:
-        """Ends the flows of a frontend whose endpoint is not in `endpoints`."""
+    def close_stale_flows(self, server: "UdpServiceForwarder", rule: FrontendRule | None) -> None:
+        """Ends the flows of a frontend that its rule does not keep; without a rule, all of them."""
         for flow in list(self._flows.values()):
-            if flow.server is server and flow.endpoint not in endpoints:
+            if flow.server is server and not (rule and rule.keeps_flows_to(flow.endpoint)):
                 self.close_flow(flow)
 
 
@@ -110,13 +110,13 @@ class UdpServiceForwarder:
         asyncio.get_running_loop().add_reader(self._listener, self._receive_from_clients)
 
     def update(self, rule: FrontendRule) -> None:
-        """Sets a new rule. Clients of removed endpoints get another one with their next datagram."""
-        if rule.endpoints != self._balancer.rule.endpoints:
-            self._flows.close_stale_flows(self, rule.endpoints)
+        """Sets a new rule. Clients of endpoints that no longer serve get another one with their next datagram."""
+        if rule != self._balancer.rule:
+            self._flows.close_stale_flows(self, rule)
         self._balancer.update(rule)
 
     def close(self) -> None:
-        self._flows.close_stale_flows(self, ())
+        self._flows.close_stale_flows(self, None)
         asyncio.get_running_loop().remove_reader(self._listener)
         self._listener.close()
 

@@ -9,14 +9,18 @@ import os
 import random
 import socket
 from collections.abc import Callable
+from functools import partial
 
 from prometheus_client import CollectorRegistry, Counter
 
+from minik8s.kit.data.bounded_cache import ExpiringCache
 from minik8s.kit.process.listener import ConnectionTasks
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.time.clock import Clock
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.balancer import EndpointBalancer
+from minik8s.node.proxy.forwarding_loops import OwnSockets
 from minik8s.node.proxy.healthchecks import HealthServer
 from minik8s.node.proxy.rules import HEALTH, FrontendRule, Rules, ServiceFrontend
 from minik8s.node.proxy.sockets import OWN_NETWORK, SocketOpener
@@ -34,13 +38,14 @@ PRIVILEGED = (
 NO_SCTP = "the user-space proxy supports only TCP and UDP: SCTP needs nodes with networks (minik8s up --engine oci)"
 RETRY_S = 2.0  # between attempts to listen on an address that is taken
 REPORT_EVERY_S = 60.0  # while that lasts, so that an old warning means that the address is served
+_REPORTED_LOOPS_MAX = 1024
 
 
 class UserspaceProxy:
     """Serves the rules with sockets of this process: `apply` may be called at any time while `run` runs.
 
-    `on_trouble` is called every minute for each frontend that cannot be opened, with the reason. Frontends are opened
-    in `network`, connections to endpoints in this process's own network.
+    `on_trouble` is called every minute for each frontend that cannot be opened or leads back to itself, with the
+    reason. Frontends are opened in `network`, connections to endpoints in this process's own network.
     """
 
     def __init__(
@@ -60,17 +65,16 @@ class UserspaceProxy:
         self._flows = UdpFlows(clock=clock)
         self._troubles: dict[ServiceFrontend, str] = {}
         self._reported_s: dict[ServiceFrontend, float] = {}
+        self._own_sockets = OwnSockets()
+        self._reported_loops: ExpiringCache[ServiceFrontend, bool] = ExpiringCache(_REPORTED_LOOPS_MAX, clock)
         self._desired: Rules = {}
         self._changed = asyncio.Event()
         self._connections = Counter("kubeproxy_connections", "Connections relayed.", ["result"], registry=registry)
 
     def apply(self, rules: Rules) -> None:
         """Sets the rules. New endpoints are used at once; new frontends are opened by `run`."""
-        # Frontends without endpoints are closed, so that clients are refused at once, as by upstream's REJECT rule.
         before = self._desired
-        self._desired = {
-            frontend: rule for frontend, rule in rules.items() if rule.endpoints or frontend.protocol == HEALTH
-        }
+        self._desired = {frontend: rule for frontend, rule in rules.items() if self._needs_socket(frontend, rule)}
         for frontend, server in self._servers.items():
             if (rule := rules.get(frontend)) and rule is not before.get(frontend):
                 server.update(rule)
@@ -90,6 +94,23 @@ class UserspaceProxy:
             for server in self._servers.values():
                 server.close()
 
+    def _needs_socket(self, frontend: ServiceFrontend, rule: FrontendRule) -> bool:
+        if rule.is_endpoint_address:  # The pod must be able to listen there, and then serves the address itself.
+            return False
+        # Frontends without endpoints are closed, so that clients are refused at once, as by upstream's REJECT rule.
+        return bool(rule.endpoints or frontend.protocol == HEALTH or (rule.draining and frontend in self._servers))
+
+    def _skips_endpoint(self, frontend: ServiceFrontend, endpoint: ServiceEndpoint) -> bool:
+        """Returns whether an endpoint leads back to its frontend, and reports that."""
+        if self._network is not OWN_NETWORK or not self._own_sockets.leads_to(frontend, endpoint, self._desired):
+            return False
+        if (rule := self._desired.get(frontend)) and not self._reported_loops.get(frontend):
+            self._reported_loops.put(frontend, True, REPORT_EVERY_S)
+            why = f"the endpoint {endpoint} is skipped, as it is a Service address that leads back to this one"
+            log.warning("an endpoint leads back to its service", service=rule.service, endpoint=str(endpoint))
+            self._on_trouble(frontend, rule, why)
+        return True
+
     async def _wait_for_change_or_retry(self) -> None:
         try:
             async with asyncio.timeout(RETRY_S if self._troubles else None):
@@ -100,6 +121,7 @@ class UserspaceProxy:
     def _close_removed_frontends(self) -> None:
         for frontend in self._servers.keys() - self._desired.keys():
             self._servers.pop(frontend).close()
+            self._own_sockets.remove(frontend)
             log.info("frontend closed", frontend=str(frontend))
         for frontend in self._troubles.keys() - self._desired.keys():
             del self._troubles[frontend]
@@ -110,9 +132,13 @@ class UserspaceProxy:
         for frontend, rule in list(self._desired.items()):
             if frontend not in self._servers:
                 await self._open_frontend(frontend, rule, tasks)
+                if frontend in self._servers:
+                    self._own_sockets.add(frontend)
 
     async def _open_frontend(self, frontend: ServiceFrontend, rule: FrontendRule, tasks: ConnectionTasks) -> None:
-        balancer = EndpointBalancer(rule, clock=self._clock, start=self._rng.randrange(1024))
+        balancer = EndpointBalancer(
+            rule, clock=self._clock, start=self._rng.randrange(1024), is_skipped=partial(self._skips_endpoint, frontend)
+        )
         try:
             try:
                 server = await self._start_server(frontend, frontend.port, balancer, tasks)
