@@ -24,7 +24,7 @@ from typing import Any
 import grpc
 
 from minik8s.cluster.addons.gateway_api.definitions import gateway_api_crds
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.testing import Cluster
 from tests.bench import echo
 from tests.bench.h2load import h2load, h2load_http1, has_h2load
@@ -56,7 +56,7 @@ Document = dict[str, Any]
 def measure(rounds: int, seconds: float) -> dict[str, float]:
     """Medians of rates per second. Each round measures all of them in turn."""
     with ExitStack() as stack:
-        web, plain, rpc = (Endpoint(_IP, free_port(_IP)) for _ in range(3))
+        web, plain, rpc = (ServiceEndpoint(_IP, free_port(_IP)) for _ in range(3))
         stack.enter_context(_nginx("1", f'server {{ listen {_address(web)}; return 200 "{_RESPONSE}"; }}'))
         stack.enter_context(_nginx("auto", _proxy_configuration(plain, web)))
         stack.enter_context(_running(sys.executable, echo.__file__, str(rpc.port), str(len(_RESPONSE)), rpc.ip))
@@ -106,7 +106,7 @@ def _wait_for_messages(address: str, method: str, count: int) -> None:
         wait_until(lambda: len(list(call(b"", timeout=5))) == count, f"{method} at {address}", failures=grpc.RpcError)
 
 
-def _deploy(cluster: Cluster, web: Endpoint, rpc: Endpoint) -> None:
+def _deploy(cluster: Cluster, web: ServiceEndpoint, rpc: ServiceEndpoint) -> None:
     def apply(*documents: Document) -> None:
         items = {"apiVersion": "v1", "kind": "List", "items": documents}
         cluster.kubectl("apply", "--server-side", "--filename=-", stdin=json.dumps(items))
@@ -124,7 +124,7 @@ def _deploy(cluster: Cluster, web: Endpoint, rpc: Endpoint) -> None:
     )
 
 
-def _service(name: str, endpoint: Endpoint) -> list[Document]:
+def _service(name: str, endpoint: ServiceEndpoint) -> list[Document]:
     return [
         _object("v1", "Service", name, {"ports": [{"name": "http", "port": 80}]}),
         {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice"} | slice_document(name, endpoint),
@@ -168,11 +168,11 @@ def _field(cluster: Cluster, name: str, path: str) -> str:
     return cluster.kubectl("get", name, f"--output=jsonpath={path}")
 
 
-def _address(endpoint: Endpoint) -> str:
+def _address(endpoint: ServiceEndpoint) -> str:
     return f"{endpoint.ip}:{endpoint.port}"
 
 
-def _proxy_configuration(listener: Endpoint, upstream: Endpoint) -> str:
+def _proxy_configuration(listener: ServiceEndpoint, upstream: ServiceEndpoint) -> str:
     return f"""\
 upstream web {{ server {_address(upstream)}; keepalive 256; keepalive_requests 1000000; }}
 server {{

@@ -48,3 +48,6 @@ def node_sets_for_loopback_nodes(nodes: Iterable[Node], *, node_ports_ip: str = 
 def grow_disk(disk: Path, place: Path) -> None:
     """Grows a device, and the file system that is mounted at `place`, if there is one, to the size of the file."""
     staging.grow(disk, disk_content.read(disk, is_copy=True), has_file_system=place.is_dir())
+
+
+IDEMPOTENT = frozenset({"GET", "HEAD", "OPTIONS", "PUT", "DELETE", "TRACE"})

@@ -7,7 +7,8 @@ import msgspec
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import Ingress, IngressClass
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
+from minik8s.node.endpoints.slices import ServiceEndpoint
+from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 
 NGINX = "nginx.ingress.kubernetes.io/"
 
@@ -48,7 +49,7 @@ def service_document(name: str) -> dict[str, Any]:
     return {"metadata": {"name": name, "namespace": "default"}, "spec": {"ports": ports, "selector": {"app": name}}}
 
 
-def slice_document(name: str, *endpoints: Endpoint, port: str = "http", **conditions: bool) -> dict[str, Any]:
+def slice_document(name: str, *endpoints: ServiceEndpoint, port: str = "http", **conditions: bool) -> dict[str, Any]:
     """The slice of a Service's port; all of its endpoints have the first one's number."""
     return {
         "metadata": {"name": f"{name}-1", "namespace": "default", "labels": {"kubernetes.io/service-name": name}},
@@ -66,5 +67,5 @@ def backends(*names: str) -> IngressBackends:
     )
 
 
-def address_of(name: str) -> Endpoint:
-    return Endpoint(f"10.0.0.{sum(name.encode()) % 250 + 1}", 8080)
+def address_of(name: str) -> ServiceEndpoint:
+    return ServiceEndpoint(f"10.0.0.{sum(name.encode()) % 250 + 1}", 8080)

@@ -6,8 +6,8 @@ import gc
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse, refusal_response
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 from minik8s.node.ingress.reverse_proxy.forwarding import build_backend_request, forward
 from minik8s.node.ingress.reverse_proxy.server import listening_socket, serve_on_sockets
 from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget, UpstreamClient
@@ -19,7 +19,7 @@ Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]
 
 
 @contextlib.asynccontextmanager
-async def forwarding(*endpoints: Endpoint, **options: Any) -> AsyncIterator[int]:
+async def forwarding(*endpoints: ServiceEndpoint, **options: Any) -> AsyncIterator[int]:
     """The port of a proxy that sends all requests to these endpoints. Fails if the proxy leaves an error unhandled."""
     target, errors = BackendTarget(endpoints, **options), []
     asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context))
@@ -43,7 +43,7 @@ async def forwarding(*endpoints: Endpoint, **options: Any) -> AsyncIterator[int]
 
 
 @contextlib.asynccontextmanager
-async def backend(handle: Handler) -> AsyncIterator[Endpoint]:
+async def backend(handle: Handler) -> AsyncIterator[ServiceEndpoint]:
     """A server that calls `handle` for each connection, and closes it afterwards."""
     running = []  # A handler that waits for ever would otherwise be freed.
 
@@ -53,7 +53,7 @@ async def backend(handle: Handler) -> AsyncIterator[Endpoint]:
             await handle(reader, writer)
 
     with contextlib.closing(await asyncio.start_server(serve, IP, 0)) as server:
-        yield Endpoint(*server.sockets[0].getsockname())
+        yield ServiceEndpoint(*server.sockets[0].getsockname())
 
 
 @contextlib.asynccontextmanager

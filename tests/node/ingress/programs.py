@@ -12,9 +12,10 @@ from aiohttp import WSMsgType, web
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import Ingress
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.ingresses.proxy import ReverseProxy
 from minik8s.node.ingress.ingresses.routing_table import build_routing_table
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
+from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.server import serve_on_ports
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.node.ingress.factories import ingress, service_document, slice_document
@@ -24,7 +25,9 @@ IP = "127.79.0.1"
 
 
 @contextlib.asynccontextmanager
-async def program(name: str, ip: str = "127.79.1.1", *, tls: ssl.SSLContext | None = None) -> AsyncIterator[Endpoint]:
+async def program(
+    name: str, ip: str = "127.79.1.1", *, tls: ssl.SSLContext | None = None
+) -> AsyncIterator[ServiceEndpoint]:
     """A web server that tells what it was asked; at /ws it echoes messages."""
 
     async def tell(http: web.Request) -> web.StreamResponse:
@@ -60,13 +63,13 @@ async def program(name: str, ip: str = "127.79.1.1", *, tls: ssl.SSLContext | No
     port = free_port(ip)
     await web.TCPSite(runner, ip, port, ssl_context=tls).start()
     try:
-        yield Endpoint(ip, port)
+        yield ServiceEndpoint(ip, port)
     finally:
         await runner.cleanup()
 
 
 @contextlib.asynccontextmanager
-async def saying(answer: bytes) -> AsyncIterator[Endpoint]:
+async def saying(answer: bytes) -> AsyncIterator[ServiceEndpoint]:
     """A program that answers every request with these bytes, and closes."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -76,7 +79,7 @@ async def saying(answer: bytes) -> AsyncIterator[Endpoint]:
         writer.close()
 
     async with await asyncio.start_server(serve, "127.79.1.7", 0) as server:
-        yield Endpoint(*server.sockets[0].getsockname())
+        yield ServiceEndpoint(*server.sockets[0].getsockname())
 
 
 @contextlib.asynccontextmanager
@@ -84,7 +87,7 @@ async def proxying(
     *ingresses: Ingress,
     upstream: UpstreamClient | None = None,
     external: Sequence[Service] = (),
-    **services: list[Endpoint],
+    **services: list[ServiceEndpoint],
 ) -> AsyncIterator[int]:
     """The port at `IP` of a proxy for `ingresses`, whose services have these endpoints."""
     found = IngressBackends(

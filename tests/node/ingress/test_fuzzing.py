@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from minik8s.kit.rpc import frames
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from tests.node.ingress.http.http2.test_http2 import GET, POST, block, h2_backend
 from tests.node.ingress.peers import OK, backend, connection, exchange, forwarding, head, request
 from tests.thorough import IS_THOROUGH
@@ -88,7 +88,7 @@ def test_client_gets_an_http_response_for_any_fuzzed_backend_response(http1: byt
         await head(reader)
         writer.write(http1)
 
-    async def ask(endpoint: Endpoint, protocol: str) -> None:
+    async def ask(endpoint: ServiceEndpoint, protocol: str) -> None:
         async with forwarding(endpoint, protocol=protocol, read_timeout_s=0.01) as port:
             assert (await exchange(port, request())).startswith(b"HTTP/1.1 ")
 

@@ -13,6 +13,8 @@ import pytest
 import uvloop
 
 from minik8s.kit.crypto.tls import CertificateAuthority, server_context
+from minik8s.kit.time.clock import SystemClock
+from minik8s.node.endpoints.rotation import EndpointRotations
 from minik8s.node.ingress.gateway.routing_table import ListenerRoutes, PortRoutes
 from minik8s.node.ingress.gateway.streams import TcpTlsProxy
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse, refusal_response
@@ -75,7 +77,9 @@ async def serve_beside_relays(listener: socket.socket, context: ssl.SSLContext) 
     routes = PortRoutes(has_tls=True, listeners={"": ListenerRoutes(mode="HTTP")})
     async with (
         protocol_factory(serve) as http,
-        TcpTlsProxy(lambda: routes, context, http, context, locate).accept_connections(listener),
+        TcpTlsProxy(
+            lambda: routes, context, http, context, locate, EndpointRotations(SystemClock())
+        ).accept_connections(listener),
     ):
         yield
 

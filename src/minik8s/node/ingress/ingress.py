@@ -26,6 +26,7 @@ from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.kit.time.clock import Clock
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.controller import GatewayController
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse
 from minik8s.node.ingress.ingresses.classes import served_ingresses
@@ -34,7 +35,6 @@ from minik8s.node.ingress.ingresses.routing_table import RoutingTable, build_rou
 from minik8s.node.ingress.ingresses.status_writer import IngressStatusWriter
 from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.certificates import HostCertificates
-from minik8s.node.ingress.reverse_proxy.external_names import ExternalNameResolver
 from minik8s.node.ingress.reverse_proxy.server import serve_on_ports
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 
@@ -95,7 +95,7 @@ class IngressController:
         )
         self._table = RoutingTable()
         self._certificates = HostCertificates(lambda host: self._table.tls_secret_for(host))
-        self._upstream = UpstreamClient(ExternalNameResolver(clock))
+        self._upstream = UpstreamClient(clock=clock)
         self._proxy = ReverseProxy(lambda: self._table, self._upstream, https_port=config.https_port)
         self._dirty = asyncio.Event()
         self._gateways = _make_gateway_controller(config, client, self._upstream, self._dirty.set, clock=clock, rng=rng)
@@ -147,7 +147,8 @@ class IngressController:
         served = served_ingresses(self._ingresses.items.values(), self._classes.items.values())
         backends = IngressBackends(self._services.items.values(), self._slices.items.values())
         certificates = self._certificates.update(self._secrets.items)
-        self._table = build_routing_table(served, backends, certificates=certificates)
+        own = [ServiceEndpoint(self._config.ip, port) for port in (self._config.http_port, self._config.https_port)]
+        self._table = build_routing_table(served, backends, certificates=certificates, own=own)
         self._reporter.set_served_ingresses(served, self._table.errors)
         if self._gateways:
             self._gateways.sync(backends, certificates)

@@ -23,9 +23,9 @@ from minik8s.cluster.addons.gateway_api.definitions import gateway_api_crds
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.time.clock import SystemClock
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.kinds import GATEWAYCLASSES, GATEWAYS, GROUP
 from minik8s.node.ingress.ingress import Config, IngressController
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.node.ingress.factories import service_document, slice_document
 from tests.node.ingress.programs import IP, program
@@ -56,7 +56,7 @@ class GatewayCluster:
         for name in names:
             await self.expose(name, await self._stack.enter_async_context(program(name, tls=tls)), namespace)
 
-    async def expose(self, name: str, endpoint: Endpoint, namespace: str = "default") -> None:
+    async def expose(self, name: str, endpoint: ServiceEndpoint, namespace: str = "default") -> None:
         """Creates a Service with this endpoint."""
         for kind, document in ((SERVICES, service_document(name)), (ENDPOINTSLICES, slice_document(name, endpoint))):
             document["metadata"]["namespace"] = namespace

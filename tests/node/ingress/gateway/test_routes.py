@@ -83,3 +83,13 @@ def test_cors_expands_wildcard_expose_headers_when_credentials_are_allowed(has_c
     cors = {"allowOrigins": ["*"], "exposeHeaders": ["*"], "allowCredentials": has_credentials}
     response = cors_world({"X-A": "1", "X-B": "2"}, **cors).response(Origin="https://a.example")
     assert response.headers["Access-Control-Expose-Headers"] == expected
+
+
+def test_bytes_that_are_not_utf8_are_matched_and_rewritten_without_damage():
+    rewrite = {"type": "URLRewrite", "urlRewrite": {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": "/b"}}}
+    by_header = {"headers": [{"name": "X", "type": "RegularExpression", "value": "a."}]}
+    rules = rule("/a", to="v1", filters=[rewrite]), rule(match("/c.", "RegularExpression") | by_header, to="v2")
+    world = World(gateway("front", listener()), route("r", *rules))
+    assert world.ask("//a/caf%E9") == "v1"
+    assert world.heard().target == "/b/caf%E9"
+    assert world.ask("/c%E9", X="a\udce9") == "v2"

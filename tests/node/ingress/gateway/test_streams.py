@@ -10,16 +10,18 @@ import pytest
 import uvloop
 
 from minik8s.kit.crypto.tls import CertificateAuthority, server_context
+from minik8s.kit.time.clock import SystemClock
+from minik8s.node.endpoints.rotation import EndpointRotations
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.http_routes import HttpRule, WeightedBackend
 from minik8s.node.ingress.gateway.matching import HttpMatch
 from minik8s.node.ingress.gateway.routing_table import ListenerRoutes, PortRoutes, RouteTableEntry
 from minik8s.node.ingress.gateway.streams import TcpTlsProxy
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 from minik8s.node.ingress.reverse_proxy.paths import PathRule
 from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 
 
-async def locate(endpoint: Endpoint) -> Endpoint:
+async def locate(endpoint: ServiceEndpoint) -> ServiceEndpoint:
     return endpoint
 
 
@@ -36,11 +38,11 @@ def test_tls_terminating_relay_passes_on_the_greeting_and_the_close_of_a_backend
 
     async def scenario() -> None:
         backend = await asyncio.start_server(greet, "127.0.0.1", 0)
-        target = BackendTarget((Endpoint(*backend.sockets[0].getsockname()),))
+        target = BackendTarget((ServiceEndpoint(*backend.sockets[0].getsockname()),))
         entry = RouteTableEntry(HttpMatch(PathRule("/")), HttpRule(backends=(WeightedBackend(target),)), ("", "", 0))
         listener = ListenerRoutes(mode="Terminate", hosts={"web.example": [entry]})
         routes = PortRoutes(has_tls=True, listeners={"web.example": listener})
-        proxy = TcpTlsProxy(lambda: routes, served, asyncio.Protocol, served, locate)
+        proxy = TcpTlsProxy(lambda: routes, served, asyncio.Protocol, served, locate, EndpointRotations(SystemClock()))
         accepted = socket.create_server(("127.0.0.1", 0))
         port = accepted.getsockname()[1]
         async with asyncio.timeout(60), backend, proxy.accept_connections(accepted):
@@ -76,11 +78,11 @@ def test_tcp_relay_keeps_accepting_connections_after_an_accept_error(loop_factor
 
     async def scenario() -> None:
         backend = await asyncio.start_server(greet, "127.0.0.1", 0)
-        target = BackendTarget((Endpoint(*backend.sockets[0].getsockname()),))
+        target = BackendTarget((ServiceEndpoint(*backend.sockets[0].getsockname()),))
         entry = RouteTableEntry(HttpMatch(PathRule("/")), HttpRule(backends=(WeightedBackend(target),)), ("", "", 0))
         routes = PortRoutes(listeners={"": ListenerRoutes(mode="TCP", hosts={"": [entry]})})
         unused = ssl.create_default_context()
-        proxy = TcpTlsProxy(lambda: routes, unused, asyncio.Protocol, unused, locate)
+        proxy = TcpTlsProxy(lambda: routes, unused, asyncio.Protocol, unused, locate, EndpointRotations(SystemClock()))
         accepted = FailingOnce(fileno=socket.create_server(("127.0.0.1", 0)).detach())
         async with asyncio.timeout(60), backend, proxy.accept_connections(accepted):
             reader, writer = await asyncio.open_connection(*accepted.getsockname())

@@ -11,12 +11,15 @@ import pytest
 
 from minik8s.api.core_v1 import SERVICES, Service
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
+from minik8s.kit.time.clock import SystemClock
+from minik8s.node.endpoints.rotation import EndpointRotations
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.http_routes import HttpRule, RouteTableEntry, WeightedBackend
 from minik8s.node.ingress.gateway.kinds import GATEWAYS, UDPROUTES
 from minik8s.node.ingress.gateway.matching import HttpMatch
 from minik8s.node.ingress.gateway.routing_table import ListenerRoutes, PortRoutes
 from minik8s.node.ingress.gateway.udp_relay import DatagramRelay
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
+from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.paths import PathRule
 from minik8s.node.ingress.reverse_proxy.server import bound_socket
 from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
@@ -45,6 +48,8 @@ def world(*objects: Any) -> World:
     names = ("v1", "v2", "v3")
     services = [msgspec.convert(udp_service(name), Service) for name in names]
     slices = [msgspec.convert(slice_document(name, address_of(name), port="udp"), EndpointSlice) for name in names]
+    for endpoint_slice in slices:
+        endpoint_slice.ports[0].protocol = "UDP"
     return World(PORTS, *objects, services=IngressBackends(services, slices))
 
 
@@ -142,8 +147,8 @@ class Echo(asyncio.DatagramProtocol):
 
 
 @contextlib.asynccontextmanager
-async def echoing(name: str) -> AsyncIterator[Endpoint]:
-    endpoint = Endpoint(IP, free_port(IP))
+async def echoing(name: str) -> AsyncIterator[ServiceEndpoint]:
+    endpoint = ServiceEndpoint(IP, free_port(IP))
     made = await asyncio.get_running_loop().create_datagram_endpoint(
         lambda: Echo(name), local_addr=(endpoint.ip, endpoint.port)
     )
@@ -153,9 +158,11 @@ async def echoing(name: str) -> AsyncIterator[Endpoint]:
         made[0].close()
 
 
-def routes_to(*endpoints: Endpoint) -> PortRoutes:
+def routes_to(*endpoints: ServiceEndpoint, **options: Any) -> PortRoutes:
     entry = RouteTableEntry(
-        HttpMatch(PathRule("/")), HttpRule(backends=(WeightedBackend(BackendTarget(endpoints)),)), ("", "", 0)
+        HttpMatch(PathRule("/")),
+        HttpRule(backends=(WeightedBackend(BackendTarget(endpoints, **options)),)),
+        ("", "", 0),
     )
     return PortRoutes(listeners={"": ListenerRoutes("UDP", hosts={"": [entry]})})
 
@@ -166,15 +173,16 @@ async def test_udp_client_sticks_to_its_endpoint_until_the_endpoint_is_removed()
         routes, answers, loop = routes_to(one), [], asyncio.get_running_loop()
         listening = bound_socket(socket.SOCK_DGRAM, (IP, free_port(IP)))
         with (
-            contextlib.closing(DatagramRelay(listening, lambda: routes)),
+            contextlib.closing(DatagramRelay(listening, lambda: routes, EndpointRotations(SystemClock()))),
             socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client,
         ):
             client.setblocking(False)
             client.connect(listening.getsockname())
-            for routes in (routes_to(one), routes_to(two, one), routes_to(two)):  # noqa: B007  (the relay reads it)
+            changes = routes_to(one), routes_to(two, one), routes_to(two, draining=(one,)), routes_to(two)
+            for routes in changes:  # noqa: B007  (the relay reads it)
                 await loop.sock_sendall(client, b"a")
                 answers.append(await loop.sock_recv(client, 100))
-        assert answers == [b"one: a", b"one: a", b"two: a"]
+        assert answers == [b"one: a", b"one: a", b"one: a", b"two: a"]
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ from multidict import CIMultiDict
 
 from minik8s.api.core_v1 import ConfigMap
 from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.addresses import assign_addresses
 from minik8s.node.ingress.gateway.backend_tls import TlsPolicies
 from minik8s.node.ingress.gateway.kinds import (
@@ -39,7 +40,7 @@ from minik8s.node.ingress.gateway.render import (
 from minik8s.node.ingress.gateway.status_documents import ROUTES, build_statuses
 from minik8s.node.ingress.http.backend_call import BackendRequest
 from minik8s.node.ingress.http.exchange import ClientConnection, ClientRequest, ProxyResponse
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
+from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 from tests.node.ingress.factories import address_of, backends
 
@@ -230,7 +231,7 @@ class World:
         return [each["attachedRoutes"] for each in self.statuses["gateways", f"default/{gateway}"]["listeners"]]
 
 
-def service_at(endpoints: tuple[Endpoint, ...]) -> str:
+def service_at(endpoints: tuple[ServiceEndpoint, ...]) -> str:
     """The name of the Service with these endpoints."""
     return next(name for name in ("v1", "v2", "v3") if (address_of(name),) == endpoints)
 

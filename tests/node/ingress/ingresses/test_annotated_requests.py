@@ -56,6 +56,7 @@ async def test_source_range_annotations_reject_disallowed_clients_with_403(annot
         ({"permanent-redirect": "https://b", "temporal-redirect": "https://c"}, "/app", (302, "https://c")),
         ({"temporal-redirect": "https://c", "temporal-redirect-code": "307"}, "/app", (307, "https://c")),
         ({"permanent-redirect": "https://b"}, "/other", (404, None)),
+        ({"rewrite-target": "https://b/c"}, "/app?q", (302, "https://b/c?q")),
         ({"app-root": "/app"}, "/", (302, "http://h:81/app")),
         ({"app-root": "/app"}, "/app", (NO_ENDPOINTS, None)),
     ],

@@ -6,7 +6,7 @@ import gzip
 import aiohttp
 import pytest
 
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from tests.control.apiserver.harness import scenario
 from tests.node.ingress.factories import NGINX, ingress
 from tests.node.ingress.programs import EVERYTHING, GET, IP, ask, program, proxying, say, saying
@@ -136,7 +136,7 @@ async def test_headers_that_are_not_utf8_pass_as_they_are():
         writer.close()
 
     async with await asyncio.start_server(serve, "127.79.1.7", 0) as server:
-        program = Endpoint(*server.sockets[0].getsockname())
+        program = ServiceEndpoint(*server.sockets[0].getsockname())
         async with proxying(EVERYTHING, web=[program]) as port:
             reader, writer = await asyncio.open_connection(IP, port)
             writer.write(GET + b"Cookie: name=J\xfcrgen\r\n\r\n")
@@ -185,10 +185,10 @@ async def test_backend_failures_get_error_responses(request_: bytes, status: int
         writer.close()
 
     mute = await asyncio.start_server(stay_silent, "127.79.1.8", 0)
-    silent = Endpoint(*mute.sockets[0].getsockname())
+    silent = ServiceEndpoint(*mute.sockets[0].getsockname())
     rules = ingress(("h", "/", "web"), ("h", "/none", "none"), ("h", "/dead", "dead"))
     hasty = ingress(("h", "/mute", "mute"), annotations={NGINX + "proxy-read-timeout": "1"})
-    services = {"none": [], "dead": [Endpoint("127.79.1.9", 9)], "mute": [silent]}
+    services = {"none": [], "dead": [ServiceEndpoint("127.79.1.9", 9)], "mute": [silent]}
     async with mute, program("a") as a, proxying(rules, hasty, web=[a], **services) as port:
         body = bytes(2_000_000 if status == 413 else 0)
         assert await say(port, request_ + b"Connection: close\r\n\r\n" + body) == (status, text)
@@ -244,3 +244,21 @@ async def test_ambiguous_or_oversized_request_is_rejected(request_: bytes):
         status, _ = await say(port, head + b"\r\nConnection: close\r\n\r\n" + rest)
         assert status == 400
         assert (await ask(port))["name"] == "a"
+
+
+@pytest.mark.parametrize(
+    ("path", "rewrite", "sent", "expected"),
+    [
+        ("/a(/|$)(.*)", "/$2", "/a/caf%E9%C3%A9.txt", "/caf%E9%C3%A9.txt"),
+        ("/", "/", "/deep/path?q", "/deep/path?q"),
+        ("/(.*)", "/$1?", "/a?q", "/a"),
+        ("/(.*)", "/?p=$1", "/a%26admin=1?q", "/?p=a%26admin=1&q"),
+    ],
+    ids=["bytes", "the same path", "without the query", "a group in the query"],
+)
+@scenario
+async def test_rewrite_target_follows_ingress_nginx(path: str, rewrite: str, sent: str, expected: str):
+    annotations = {NGINX + "rewrite-target": rewrite}
+    made = ingress(("h", path, "web"), annotations=annotations, path_type="ImplementationSpecific")
+    async with program("a") as a, proxying(made, web=[a]) as port:
+        assert (await ask(port, sent))["target"] == expected

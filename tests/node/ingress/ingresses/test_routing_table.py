@@ -6,8 +6,9 @@ import pytest
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import Ingress
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.ingresses.routing_table import RoutingTable, build_routing_table
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
+from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from tests.node.ingress.factories import NGINX, address_of, backend, backends, ingress, service_document, slice_document
 
 NAMES = ("a", "b", "c", "other")
@@ -75,7 +76,7 @@ def test_unmatched_request_goes_to_the_default_backend():
 
 
 def test_a_backend_is_found_by_the_name_or_number_of_its_port():
-    http, metrics = Endpoint("10.0.0.1", 8080), Endpoint("10.0.0.1", 9091)
+    http, metrics = ServiceEndpoint("10.0.0.1", 8080), ServiceEndpoint("10.0.0.1", 9091)
     slices = [slice_document("a", http), slice_document("a", metrics, port="metrics")]
     found = IngressBackends(
         [msgspec.convert(service_document("a"), Service)], msgspec.convert(slices, list[EndpointSlice])
@@ -137,3 +138,9 @@ def test_host_with_explicit_rules_does_not_inherit_tls_from_a_catch_all_ingress(
     found = table(ingress(("", "/", "a"), tls=tls), plain, secure)
     assert [found.has_tls(host) for host in ("other.example", "plain.example", "s.example")] == [True, False, True]
     assert found.tls_secret_for("plain.example") == "default/web", "better than a fake one, for who asks for it"
+
+
+def test_endpoint_that_is_the_controller_itself_is_skipped_and_reported():
+    table = build_routing_table([ingress(("h", "/", "web"))], backends("web"), own=[address_of("web")])
+    assert table.find_route("h", "/").endpoints == ()
+    assert "is the ingress controller itself" in table.errors["default/web"][0]

@@ -6,7 +6,8 @@ import pytest
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import IngressBackend
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
+from minik8s.node.endpoints.slices import ServiceEndpoint
+from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.external_names import ExternalNameResolver
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.clocks import HandClock
@@ -17,7 +18,7 @@ from tests.node.ingress.programs import EVERYTHING, GET, ask, program, proxying,
 
 @scenario
 async def test_request_fails_over_from_an_unreachable_endpoint():
-    gone = Endpoint("127.79.1.9", 9)
+    gone = ServiceEndpoint("127.79.1.9", 9)
     async with program("a") as a, proxying(EVERYTHING, web=[gone, a]) as port:
         assert [(await ask(port))["name"] for _ in range(4)] == ["a"] * 4
         status, _ = await say(port, b"POST" + GET[3:] + b"Content-Length: 2\r\n\r\nab")
@@ -31,7 +32,7 @@ def external(name, **spec):
 
 def found(service, port=80):
     other = msgspec.convert(service_document("other"), Service)
-    slices = msgspec.convert(slice_document("other", Endpoint("10.0.0.9", 8080)), EndpointSlice)
+    slices = msgspec.convert(slice_document("other", ServiceEndpoint("10.0.0.9", 8080)), EndpointSlice)
     return IngressBackends([service, other], [slices]).find_endpoints(
         "default", msgspec.convert(backend("web", port), IngressBackend)
     )
@@ -40,11 +41,14 @@ def found(service, port=80):
 @pytest.mark.parametrize(
     ("service", "endpoint"),
     [
-        (external("app.example"), Endpoint("app.example", 80, True)),
-        (external("app.example.", ports=[{"port": 80, "targetPort": 8080}]), Endpoint("app.example", 8080, True)),
-        (external("192.0.2.1"), Endpoint("192.0.2.1", 80)),
-        (external("other.default.svc.cluster.local"), Endpoint("10.0.0.9", 8080)),
-        (external("other.default.svc"), Endpoint("10.0.0.9", 8080)),
+        (external("app.example"), ServiceEndpoint("app.example", 80, True)),
+        (
+            external("app.example.", ports=[{"port": 80, "targetPort": 8080}]),
+            ServiceEndpoint("app.example", 8080, True),
+        ),
+        (external("192.0.2.1"), ServiceEndpoint("192.0.2.1", 80)),
+        (external("other.default.svc.cluster.local"), ServiceEndpoint("10.0.0.9", 8080)),
+        (external("other.default.svc"), ServiceEndpoint("10.0.0.9", 8080)),
     ],
     ids=["a name", "a port of its own", "an address", "another Service", "its short name"],
 )
@@ -54,7 +58,7 @@ def test_external_name_service_is_used_as_the_backend_endpoint(service, endpoint
 
 def test_pods_with_addresses_of_both_ip_families_are_reached_by_ipv4():
     service = msgspec.convert(service_document("web"), Service)
-    endpoints = Endpoint("fd00::9", 8080), Endpoint("10.0.0.9", 8080)
+    endpoints = ServiceEndpoint("fd00::9", 8080), ServiceEndpoint("10.0.0.9", 8080)
     slices = [msgspec.convert(slice_document("web", each), EndpointSlice) for each in endpoints]
     wanted = msgspec.convert(backend("web", 80), IngressBackend)
     assert IngressBackends([service], slices).find_endpoints("default", wanted) == (endpoints[1],)
@@ -99,3 +103,10 @@ async def test_external_name_resolver_drops_loopback_and_link_local_addresses():
     assert asked == ["good", "good"]
     with pytest.raises(OSError, match="outside"):
         await names.resolve("bad")
+
+
+def test_slice_of_names_gives_no_endpoints():
+    service = msgspec.convert(service_document("web"), Service)
+    document = slice_document("web", ServiceEndpoint("127.0.0.1", 8080)) | {"addressType": "FQDN"}
+    backends = IngressBackends([service], [msgspec.convert(document, EndpointSlice)])
+    assert backends.find_endpoints("default", msgspec.convert(backend("web"), IngressBackend)) == ()

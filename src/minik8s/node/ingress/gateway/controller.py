@@ -220,7 +220,7 @@ class GatewayController:
             return
         kind, authorities = served_as
         if kind == "datagrams":
-            relay = DatagramRelay(connection, functools.partial(self._port_routes, address))
+            relay = DatagramRelay(connection, functools.partial(self._port_routes, address), self._upstream.rotations)
             stack.callback(relay.close)
             return
         secret_for = functools.partial(self._certificate_secret, address)
@@ -232,7 +232,9 @@ class GatewayController:
             http = await stack.enter_async_context(protocol_factory(serve))
             port = functools.partial(self._port_routes, address)
             relaying = certificates.listener_tls_context(secret_for)
-            streams = TcpTlsProxy(port, relaying, http, context, self._upstream.resolve_endpoint)
+            streams = TcpTlsProxy(
+                port, relaying, http, context, self._upstream.resolve_endpoint, self._upstream.rotations
+            )
             await stack.enter_async_context(streams.accept_connections(connection))
         else:
             await stack.enter_async_context(serve_on_sockets(serve, {connection: context}))

@@ -1,15 +1,14 @@
 """The filters of routes: changed headers, redirects, rewritten URLs, mirrored requests and CORS. Pure."""
 
 from collections.abc import Iterable
-from urllib.parse import quote, unquote
 
 import msgspec
 from multidict import CIMultiDict
 
 from minik8s.node.ingress.gateway.kinds import CorsFilter, HeaderModifier, PathModifier, RequestRedirect, UrlRewrite
+from minik8s.node.ingress.reverse_proxy.paths import escape, normalize, unescape
 from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 
-_SAFE = "/:@!$&'()*+,;=~"
 _PORTS = {"http": 80, "https": 443}
 
 
@@ -77,11 +76,9 @@ def rewrite_target(change: PathModifier | None, target: str, prefix: str) -> str
     if change is None:
         return target
     if change.type == "ReplaceFullPath":
-        path = quote(unquote(change.replaceFullPath), safe=_SAFE)
+        path = escape(unescape(change.replaceFullPath))
     else:
-        path = quote(unquote(change.replacePrefixMatch), safe=_SAFE).rstrip("/") + _path_after_prefix(
-            path, prefix.rstrip("/")
-        )
+        path = escape(unescape(change.replacePrefixMatch)).rstrip("/") + _path_after_prefix(path, prefix.rstrip("/"))
     return (path if path.startswith("/") else f"/{path}") + mark + query
 
 
@@ -89,10 +86,10 @@ def _path_after_prefix(path: str, prefix: str) -> str:
     """Returns what follows a prefix in an escaped path, escaped as it was."""
     end = 0
     while end != -1:
-        if unquote(path[:end]) == prefix:
+        if unescape(path[:end]) == prefix:
             return path[end:]
         end = path.find("/", end + 1)
-    return "" if unquote(path) == prefix else quote(unquote(path)[len(prefix) :], safe=_SAFE)
+    return "" if unescape(path) == prefix else escape(normalize(path)[len(prefix) :])
 
 
 def add_cors_headers(cors: CorsFilter, request: CIMultiDict[str], response: CIMultiDict[str]) -> None:

@@ -27,7 +27,7 @@ from minik8s.node.ingress.gateway.kinds import (
 )
 from minik8s.node.ingress.gateway.matching import HttpMatch, compile_grpc_match, compile_http_match
 from minik8s.node.ingress.gateway.references import ReferenceGrantIndex
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
+from minik8s.node.ingress.reverse_proxy.backends import BackendEndpoints, IngressBackends
 from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 
 RESOLVED = ConditionReason(True, "ResolvedRefs", "All references are valid")
@@ -145,14 +145,15 @@ class RouteRuleConverter:
         # gRPC needs HTTP/2; other Services say so themselves.
         is_http2 = self._kind == "GRPCRoute" or bool(port and port.appProtocol == "kubernetes.io/h2c")
         policy = self._policies.find(namespace, reference.name, (port and port.name) or "")
+        target = BackendTarget(endpoints.selected, read_timeout_s=0.0, name=endpoints.name, draining=endpoints.draining)
         if policy is None:
-            return BackendTarget(endpoints, "H2C" if is_http2 else "HTTP", read_timeout_s=0.0)
+            return msgspec.structs.replace(target, protocol="H2C" if is_http2 else "HTTP")
         self.used_policies[key_of(policy.policy)] = policy
         if policy.identity is None:
             return None
-        return BackendTarget(endpoints, "H2" if is_http2 else "HTTPS", read_timeout_s=0.0, identity=policy.identity)
+        return msgspec.structs.replace(target, protocol="H2" if is_http2 else "HTTPS", identity=policy.identity)
 
-    def _resolve_endpoints(self, reference: BackendReference) -> tuple[Endpoint, ...] | None:
+    def _resolve_endpoints(self, reference: BackendReference) -> BackendEndpoints | None:
         """Returns the endpoints of a Service, possibly none; None if the reference is invalid."""
         namespace = reference.namespace or self._namespace
         if reference.group or reference.kind != "Service":
@@ -167,7 +168,7 @@ class RouteRuleConverter:
             return None
         backend = {"service": {"name": reference.name, "port": {"number": reference.port}}}
         try:
-            return self._backends.find_endpoints(namespace, msgspec.convert(backend, IngressBackend), self._protocol)
+            return self._backends.resolve(namespace, msgspec.convert(backend, IngressBackend), self._protocol)
         except LookupError as error:
             self._mark_unresolved("BackendNotFound", str(error))
             return None

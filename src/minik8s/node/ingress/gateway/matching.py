@@ -5,7 +5,6 @@ Regular expressions must match the whole value. RE2 evaluates them, so no patter
 
 from functools import lru_cache
 from typing import Any
-from urllib.parse import unquote
 
 import msgspec
 import re2
@@ -18,7 +17,7 @@ from minik8s.node.ingress.gateway.kinds import (
     HttpRouteMatch,
     PathMatch,
 )
-from minik8s.node.ingress.reverse_proxy.paths import PathRule
+from minik8s.node.ingress.reverse_proxy.paths import PathRule, unescape
 
 _RE2 = re2.Options()
 _RE2.log_errors = False
@@ -45,7 +44,7 @@ class HeaderOrQueryMatcher(msgspec.Struct, frozen=True):
         """Returns whether a value fulfils the condition; None stands for a missing one."""
         if value is None:
             return False
-        return _compile_regex(self.value).fullmatch(value) is not None if self.is_regex else value == self.value
+        return _matches_regex(self.value, value) if self.is_regex else value == self.value
 
 
 class HttpMatch(msgspec.Struct, frozen=True):
@@ -79,7 +78,7 @@ class HttpMatch(msgspec.Struct, frozen=True):
             if (self.service and not self.service.accepts(service)) or (self.rpc and not self.rpc.accepts(rpc)):
                 return False
         elif self.path_type == "RegularExpression":
-            if _compile_regex(self.path.path).fullmatch(request.path) is None:
+            if not _matches_regex(self.path.path, request.path):
                 return False
         elif not self.path.matches(request.path):
             return False
@@ -95,7 +94,7 @@ def compile_http_match(match: HttpRouteMatch) -> HttpMatch:
     path = match.path or PathMatch()
     if is_regex := path.type == "RegularExpression":
         _compile_regex(path.value)
-    rule = PathRule(path.value if is_regex else unquote(path.value), "Exact" if path.type == "Exact" else "Prefix")
+    rule = PathRule(path.value if is_regex else unescape(path.value), "Exact" if path.type == "Exact" else "Prefix")
     return HttpMatch(
         rule,
         path.type,
@@ -140,6 +139,12 @@ def _joined_header_value(headers: CIMultiDict[str], name: str) -> str | None:
     """Returns the value of a header; repeated ones are joined, as RFC 9110 defines it."""
     values = headers.getall(name, None)
     return None if values is None else ",".join(values)
+
+
+def _matches_regex(pattern: str, text: str) -> bool:
+    """RE2 needs UTF-8. Each other byte counts as a character that the pattern does not name."""
+    valid = text if text.isascii() else text.encode(errors="surrogateescape").decode(errors="replace")
+    return _compile_regex(pattern).fullmatch(valid) is not None
 
 
 @lru_cache(maxsize=4096)

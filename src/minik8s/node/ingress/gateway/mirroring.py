@@ -32,11 +32,14 @@ class MirroredBodyCopy:
         self._waiting_bytes += len(chunk)
         if self._waiting_bytes > _WAITING_BYTES_MAX:
             self.abort()
-        self._chunks.put_nowait(chunk)
+        elif not self._is_broken:
+            self._chunks.put_nowait(chunk)
 
     def abort(self) -> None:
-        """Ends the copy as incomplete."""
+        """Ends the copy as incomplete, and frees what waits."""
         self._is_broken = True
+        while not self._chunks.empty():
+            self._chunks.get_nowait()
         self._chunks.put_nowait(b"")
 
     async def readany(self) -> bytes:
@@ -103,3 +106,6 @@ class MirrorRequestSender:
                         response.body.release()
         except (OSError, ValueError) as error:
             log.debug("no response from a mirror", path=request.target, error=str(error))
+        finally:
+            if request.body:
+                request.body.close()

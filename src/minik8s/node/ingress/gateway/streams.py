@@ -11,6 +11,8 @@ from minik8s.kit.net.relay import RelayConnection, join_connections
 from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
+from minik8s.node.endpoints.rotation import EndpointRotations
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.client_hello import HELLO_BYTES_MAX, IncompleteMessage, server_name
 from minik8s.node.ingress.gateway.routing_table import ListenerRoutes, PortRoutes
 from minik8s.node.ingress.http.backend_tls_verification import (
@@ -18,7 +20,6 @@ from minik8s.node.ingress.http.backend_tls_verification import (
     verify_peer,
     verifying_tls_context,
 )
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 
 log = get_logger(__name__)
@@ -41,7 +42,8 @@ class TcpTlsProxy:
         context: ssl.SSLContext,
         http: Protocol,
         http_context: ssl.SSLContext,
-        locate: Callable[[Endpoint], Awaitable[Endpoint]],
+        locate: Callable[[ServiceEndpoint], Awaitable[ServiceEndpoint]],
+        rotations: EndpointRotations,
     ) -> None:
         """`port` returns the present routes; `context` has the certificates; `http` serves HTTPS listeners, with
         `http_context`.
@@ -49,6 +51,7 @@ class TcpTlsProxy:
         `locate` resolves endpoints that are names.
         """
         self._locate = locate
+        self._rotations = rotations
         self._port = port
         self._context = context
         self._http = http
@@ -117,8 +120,8 @@ class TcpTlsProxy:
         self, target: BackendTarget, identity: ExpectedBackendIdentity | None
     ) -> RelayConnection:
         """Returns a connection to an endpoint, over TLS if it must have an identity. Raises OSError."""
-        start = self._turn % len(target.endpoints)
-        endpoints = [*target.endpoints[start:], *target.endpoints[:start]][:_TRIES_MAX]
+        rotation = self._rotations.of(target.name)
+        endpoints = rotation.next_order(target.endpoints)[:_TRIES_MAX]
         context, hostname = (verifying_tls_context(identity), identity.hostname) if identity else (None, None)
         while True:
             endpoint, *endpoints = endpoints
@@ -135,6 +138,7 @@ class TcpTlsProxy:
                 verify_peer(transport, identity)
                 return server
             except OSError:
+                rotation.record_failure(endpoint)
                 if not endpoints:
                     raise
 

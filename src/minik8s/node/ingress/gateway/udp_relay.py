@@ -8,10 +8,11 @@ from collections.abc import Callable
 import msgspec
 
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
+from minik8s.node.endpoints.rotation import EndpointRotations
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.hostnames import EVERY_HOST
 from minik8s.node.ingress.gateway.http_routes import HttpRule
 from minik8s.node.ingress.gateway.routing_table import PortRoutes
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 
 _IDLE_S = 60.0
 _CLIENTS_MAX = 4096  # Beyond it, the client that has been silent for the longest time is forgotten.
@@ -27,7 +28,7 @@ class _UdpClientFlow(msgspec.Struct):
     """The socket that is connected to the endpoint of a client."""
 
     connection: socket.socket
-    endpoint: Endpoint
+    endpoint: ServiceEndpoint
     routes: PortRoutes | None
     """The routes that lead to the endpoint."""
     used_s: float = 0.0
@@ -36,10 +37,13 @@ class _UdpClientFlow(msgspec.Struct):
 class DatagramRelay:
     """Relays the datagrams of a port until `close`."""
 
-    def __init__(self, listener: socket.socket, port: Callable[[], PortRoutes | None]) -> None:
+    def __init__(
+        self, listener: socket.socket, port: Callable[[], PortRoutes | None], rotations: EndpointRotations
+    ) -> None:
         """`port` returns the present routes."""
         self._listener = listener
         self._port = port
+        self._rotations = rotations
         self._turn = 0
         self._flows: dict[Client, _UdpClientFlow] = {}
         """The clients, beginning with the one that has been silent for the longest time."""
@@ -88,9 +92,9 @@ class DatagramRelay:
         rule = _rule_for_port(routes)
         backend = rule and rule.choose_backend(self._turn * _GOLDEN_RATIO % 1)
         endpoints = [each for each in backend.target.endpoints if not each.is_name] if backend else []
-        if not endpoints:
+        if not backend or not endpoints:
             raise ConnectionRefusedError("no backend")
-        endpoint = endpoints[self._turn % len(endpoints)]
+        endpoint = self._rotations.of(backend.target.name).next_order(endpoints)[0]
         connection = socket.socket(socket.AF_INET6 if ":" in endpoint.ip else socket.AF_INET, socket.SOCK_DGRAM)
         try:
             connection.setblocking(False)
@@ -132,6 +136,6 @@ def _rule_for_port(routes: PortRoutes | None) -> HttpRule | None:
     return entry.rule if entry else None
 
 
-def _rule_has_endpoint(rule: HttpRule | None, endpoint: Endpoint) -> bool:
-    backends = rule.backends if rule else ()
-    return any(backend.weight and endpoint in backend.target.endpoints for backend in backends)
+def _rule_has_endpoint(rule: HttpRule | None, endpoint: ServiceEndpoint) -> bool:
+    targets = [backend.target for backend in rule.backends if backend.weight] if rule else []
+    return any(endpoint in target.endpoints or endpoint in target.draining for target in targets)

@@ -4,8 +4,7 @@ As in nginx, the read timeout begins when the request is sent. Until then, it li
 """
 
 import asyncio
-from collections.abc import Awaitable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import msgspec
 from multidict import CIMultiDict
@@ -13,8 +12,6 @@ from multidict import CIMultiDict
 from minik8s.node.ingress.http.body import RequestBody
 from minik8s.node.ingress.http.exchange import IncomingResponseBody, Inform, ProxyResponse
 from minik8s.node.ingress.http.headers import Fields, headers_for_client
-
-T = TypeVar("T")
 
 
 class BackendRequest(msgspec.Struct, frozen=True):
@@ -41,6 +38,9 @@ class BackendStream(IncomingResponseBody, Protocol):
     def end_body(self) -> None:
         """Ends the body."""
 
+    def set_read_deadline(self, due_s: float | None) -> None:
+        """Sets when reads raise TimeoutError instead of waiting, on the clock of the event loop; None: never."""
+
     async def read_response(self) -> ProxyResponse:
         """Returns the next response, which may be an interim one. Its body is this stream, unless it has none."""
 
@@ -54,8 +54,8 @@ class BackendCall:
         self._read_timeout_s = read_timeout_s
         self._deadline_s = self._loop.time() + total_timeout_s if total_timeout_s else None
         self._upload: asyncio.Task[None] | None = None
-        self._timeout: asyncio.Timeout | None = None
-        """The limit of the read in progress."""
+        self._body: RequestBody | None = None
+        """The body of the request, once it has a response: no other endpoint needs it then."""
         self._has_stalled = False
         self._is_released = False
 
@@ -65,14 +65,19 @@ class BackendCall:
             self._stream.send_request(request)
             if request.body:
                 self._upload = self._loop.create_task(self._send_body(request.body))
-            while (
-                response := await self._read_with_timeout(self._stream.read_response())
-            ).status < 200 and not response.tunnel:
+            while True:
+                self._start_read_timeout()
+                response = await self._stream.read_response()
+                if response.status >= 200 or response.tunnel:
+                    break
                 if inform and response.status > 101:  # The proxy sends its own 100.
                     inform(response.status, headers_for_client(response.headers.items()))
-        except BaseException:
+        except BaseException as error:
             self.release()
+            if self._has_stalled and isinstance(error, ConnectionError):
+                raise TimeoutError("the body of the request has stalled") from error
             raise
+        self._body = request.body
         if not isinstance(response.body, bytes):
             response.body = self
         elif not response.tunnel:
@@ -84,7 +89,8 @@ class BackendCall:
         return self._stream.trailers
 
     async def readany(self) -> bytes:
-        return await self._read_with_timeout(self._stream.readany())
+        self._start_read_timeout()
+        return await self._stream.readany()
 
     def release(self) -> None:
         if not self._is_released:  # After that, the connection may belong to another request.
@@ -92,6 +98,8 @@ class BackendCall:
             if self._upload:
                 self._upload.cancel()
             self._stream.release()
+        if self._body:
+            self._body.close()
 
     async def _send_body(self, body: RequestBody) -> None:
         try:
@@ -105,23 +113,13 @@ class BackendCall:
                 self._has_stalled = isinstance(error, TimeoutError)
                 self.release()
         self._upload = None
-        if self._timeout and not self._timeout.expired():
-            self._timeout.reschedule(self._read_deadline_s())
+        self._start_read_timeout()
 
-    async def _read_with_timeout(self, read: Awaitable[T]) -> T:
-        try:
-            async with asyncio.timeout_at(self._read_deadline_s()) as self._timeout:
-                return await read
-        except ConnectionError as error:
-            if self._has_stalled:
-                raise TimeoutError("the body of the request has stalled") from error
-            raise
-        finally:
-            self._timeout = None
-
-    def _read_deadline_s(self) -> float | None:
-        """Returns when a read that begins now must have ended."""
-        if self._upload or not self._read_timeout_s:
-            return self._deadline_s
-        end_s = self._loop.time() + self._read_timeout_s
-        return min(end_s, self._deadline_s or end_s)
+    def _start_read_timeout(self) -> None:
+        if self._is_released:
+            return
+        due_s = self._deadline_s
+        if self._read_timeout_s and not self._upload:
+            end_s = self._loop.time() + self._read_timeout_s
+            due_s = min(end_s, due_s or end_s)
+        self._stream.set_read_deadline(due_s)

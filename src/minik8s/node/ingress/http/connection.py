@@ -1,6 +1,7 @@
 """What all connections of the proxy have in common, to clients and to backends: output, idle time and their end."""
 
 import asyncio
+import socket
 import ssl
 from collections.abc import Callable
 from typing import Any, TypeVar, cast
@@ -9,6 +10,7 @@ import msgspec
 
 from minik8s.kit.net.bytestream import enable_tcp_keepalive
 from minik8s.node.ingress.http.backend_tls_verification import ExpectedBackendIdentity, verify_peer
+from minik8s.node.ingress.http.deadlines import Deadline
 from minik8s.node.ingress.http.exchange import RequestNotProcessed
 
 IDLE_S = 75.0  # nginx's keepalive_timeout
@@ -27,7 +29,7 @@ class IdleClosingConnection(asyncio.Protocol):
         self._idle_s = idle_s
         self._on_close = on_close
         self._loop = asyncio.get_running_loop()
-        self._timer: asyncio.TimerHandle | None = None
+        self._idle_deadline = Deadline(self._loop)
         self._output = bytearray()
         self._is_lost = False
         self._is_leaving = False
@@ -41,7 +43,7 @@ class IdleClosingConnection(asyncio.Protocol):
 
     def connection_lost(self, error: Exception | None) -> None:
         self._is_lost = True
-        self._set_idle_timer(None)
+        self._idle_deadline.close()
         self._writable.set()
         self._on_close(self)
 
@@ -98,9 +100,10 @@ class IdleClosingConnection(asyncio.Protocol):
 
     def _set_idle_timer(self, action: Callable[[], None] | None) -> None:
         """Sets what happens after the idle time, which begins now."""
-        if self._timer:
-            self._timer.cancel()
-        self._timer = self._loop.call_later(self._idle_s, action) if action and not self._is_lost else None
+        if action and not self._is_lost:
+            self._idle_deadline.set(self._loop.time() + self._idle_s, action)
+        else:
+            self._idle_deadline.clear()
 
     def _flush(self) -> None:
         data, self._output = self._output, bytearray()
@@ -116,6 +119,8 @@ class BackendAddress(msgspec.Struct, frozen=True):
     tls: ssl.SSLContext | None
     server_name: str
     identity: ExpectedBackendIdentity | None
+    unacknowledged_s: float = 0.0
+    """How long sent data may wait for the backend's machine; 0: a quarter of an hour, as the kernel decides."""
 
 
 class ConnectTimeout(RequestNotProcessed, TimeoutError):
@@ -137,6 +142,8 @@ async def open_connection(new: Callable[[], Opened], address: BackendAddress, ti
             raise ConnectionResetError("the backend closed the connection")
         verify_peer(transport, address.identity)
         enable_tcp_keepalive(transport)
+        if limit_ms := round(address.unacknowledged_s * 1000):  # No keepalive probe is sent while data waits.
+            transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, limit_ms)
     except TimeoutError as error:
         raise ConnectTimeout("cannot connect: timeout") from error
     except OSError as error:

@@ -27,6 +27,7 @@ class IngressOptions(msgspec.Struct, frozen=True):
     force_ssl_redirect: bool = False
     backend_protocol: str = "HTTP"
     proxy_body_size: int = 1024**2  # bytes; 0: no limit
+    proxy_request_buffering: bool = True
     proxy_connect_timeout: float = 5.0  # seconds
     proxy_read_timeout: float = 60.0  # seconds between two reads
     allowlist_source_range: Networks = ()
@@ -145,6 +146,7 @@ _READERS: dict[str, Callable[[str], Any]] = {
     "force-ssl-redirect": _parse_bool,
     "backend-protocol": _parse_protocol,
     "proxy-body-size": _parse_size_bytes,
+    "proxy-request-buffering": _make_regex_checked_parser("on|off", '"on" or "off"', "on".__eq__),
     "proxy-connect-timeout": _parse_seconds,
     "proxy-read-timeout": _parse_seconds,
     **dict.fromkeys(_SOURCE_RANGES, _parse_networks),

@@ -1,7 +1,7 @@
 """The reverse proxy for Ingresses: finds the route of a request, and forwards it to a backend.
 
-Bodies are streamed in both directions, at the speed of the slower side. Limits: lines of 8 KiB and 128 headers
-(400), and the body size that the Ingress allows (413).
+As in ingress-nginx, a backend gets a request when its body has arrived. Responses and gRPC calls are streamed, at the
+speed of the slower side.
 """
 
 from collections.abc import Callable
@@ -46,27 +46,32 @@ class ReverseProxy:
             host, path = parse_host_header(authority), normalize(target.partition("?")[0])
         except ValueError as error:
             return refusal_response(400, str(error))
-        table = self._table()
-        route = table.find_route(host, path)
+        route = self._table().find_route(host, path)
         if route is None:
             # The same text as ingress-nginx's, which users know.
             return text_response(404, "default backend - 404")
+        response = await self._apply_route(client, route, authority, host, path, target)
+        response.headers.update(_cors_headers_for(client, route.options))
+        return response
+
+    async def _apply_route(
+        self, client: ClientRequest, route: IngressRoute, authority: str, host: str, path: str, target: str
+    ) -> ProxyResponse:
+        """Decides in the same order as nginx."""
         options = route.options
+        if options.proxy_body_size and int(client.headers.get("Content-Length", 0)) > options.proxy_body_size:
+            return refusal_response(413)
         if options.is_closed:
             return refusal_response(503)
-        wants_tls = options.force_ssl_redirect or (options.ssl_redirect and table.has_tls(host))
+        wants_tls = options.force_ssl_redirect or (options.ssl_redirect and self._table().has_tls(host))
         if wants_tls and not client.connection.has_tls:
             port = "" if self._https_port == 443 else f":{self._https_port}"
             return _redirect_response(308, f"https://{host}{port}{target}")
         if redirect := _redirect_from_annotations(options, f"{client.scheme}://{authority}", path, target):
             return redirect
-        cors = cors_headers(options, client.headers.get("Origin", "")) if options.enable_cors else None
-        if cors and client.method == "OPTIONS":
-            return ProxyResponse(204, CIMultiDict(cors))
-        response = await self._forward_to_backend(client, route, authority, path, target)
-        if cors:
-            response.headers.update(cors)
-        return response
+        if client.method == "OPTIONS" and _cors_headers_for(client, options):
+            return ProxyResponse(204)
+        return await self._forward_to_backend(client, route, authority, path, target)
 
     async def _forward_to_backend(
         self, client: ClientRequest, route: IngressRoute, authority: str, path: str, target: str
@@ -74,8 +79,10 @@ class ReverseProxy:
         options = route.options
         if not options.allows_client(client.connection.client):
             return refusal_response(403)
-        if options.proxy_body_size and int(client.headers.get("Content-Length", 0)) > options.proxy_body_size:
-            return refusal_response(413)
+        if route.rewrite_target:
+            target = _rewrite_target(target, route, path)
+            if not target.startswith("/"):
+                return _redirect_response(302, target)
         if not route.endpoints:
             return refusal_response(503)
         backend = BackendTarget(
@@ -83,13 +90,17 @@ class ReverseProxy:
             _PROTOCOLS[options.backend_protocol],
             options.proxy_connect_timeout,
             options.proxy_read_timeout,
+            name=route.backend_name,
         )
-        if options.rewrite_target and route.rule.is_regex:
-            target = _rewrite_target(target, route, path)
         request = build_backend_request(client, options.upstream_vhost or authority, target, options.proxy_body_size)
         if options.x_forwarded_prefix:
             request.headers["X-Forwarded-Prefix"] = options.x_forwarded_prefix
-        return await forward(client, self._upstream, backend, request)
+        buffers_body = options.proxy_request_buffering and backend.protocol in ("HTTP", "HTTPS")
+        return await forward(client, self._upstream, backend, request, buffers_body=buffers_body)
+
+
+def _cors_headers_for(client: ClientRequest, options: IngressOptions) -> dict[str, str]:
+    return cors_headers(options, client.headers.get("Origin", "")) if options.enable_cors else {}
 
 
 def _redirect_from_annotations(options: IngressOptions, origin: str, path: str, target: str) -> ProxyResponse | None:
@@ -112,7 +123,9 @@ def _redirect_response(status: int, url: str) -> ProxyResponse:
 
 
 def _rewrite_target(target: str, route: IngressRoute, path: str) -> str:
-    """Returns the path and query that a backend gets by `rewrite-target`."""
-    query = target.partition("?")[2]
-    rewritten = route.rule.rewrite(path, route.options.rewrite_target)
-    return rewritten + (f"{'&' if '?' in rewritten else '?'}{query}" if query else "")
+    """Returns the path or URL by `rewrite-target`, with the query of the request unless the annotation ends in `?`."""
+    raw_path, _, query = target.partition("?")
+    rewritten = route.rule.rewrite(path, route.rewrite_target, is_escaped="%" in raw_path or "+" in raw_path)
+    if route.rewrite_target.endswith("?") or not query:
+        return rewritten.removesuffix("?")
+    return f"{rewritten}{'&' if '?' in rewritten else '?'}{query}"

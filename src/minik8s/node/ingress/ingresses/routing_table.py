@@ -6,13 +6,14 @@ Requests without a rule go to a defaultBackend: the Ingress's own for its hosts,
 """
 
 from collections import defaultdict
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable
 
 import msgspec
 
 from minik8s.api.networking_v1 import HTTPIngressPath, Ingress, IngressBackend
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.ingresses.annotations import IngressOptions, parse
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
+from minik8s.node.ingress.reverse_proxy.backends import BackendEndpoints, IngressBackends
 from minik8s.node.ingress.reverse_proxy.paths import PathRule
 
 EVERY_HOST = ""
@@ -22,8 +23,15 @@ class IngressRoute(msgspec.Struct, frozen=True):
     """The backend for some paths of a host. Without endpoints requests fail with 503."""
 
     rule: PathRule
-    endpoints: tuple[Endpoint, ...]
+    endpoints: tuple[ServiceEndpoint, ...]
     options: IngressOptions
+    backend_name: str = ""
+
+    @property
+    def rewrite_target(self) -> str:
+        """The target by which paths are rewritten; "" if they are not. As in ingress-nginx, `/` to `/` is none."""
+        target = self.options.rewrite_target
+        return target if self.rule.is_regex and target != self.rule.path else ""
 
 
 class RoutingTable(msgspec.Struct, frozen=True):
@@ -38,10 +46,17 @@ class RoutingTable(msgspec.Struct, frozen=True):
 
     def find_route(self, host: str, path: str) -> IngressRoute | None:
         """Returns the route for a normalized path; None if there is none."""
+        for route in self.routes_of_host(host):
+            if route.rule.matches(path):
+                return route
+        return self.default
+
+    def routes_of_host(self, host: str) -> list[IngressRoute]:
+        """Returns the routes that are tried for a host, in their order."""
         for name in matching_hostnames(host):
             if routes := self.hosts.get(name):
-                return next((route for route in routes if route.rule.matches(path)), self.default)
-        return self.default
+                return routes
+        return []
 
     def tls_secret_for(self, host: str) -> str | None:
         """Returns the Secret of a host, or of the wildcard that matches it; None if it has no TLS."""
@@ -52,22 +67,29 @@ class RoutingTable(msgspec.Struct, frozen=True):
 
         TLS for all hosts does not apply to hosts with rules of their own: they may belong to other users.
         """
+        if not self.secrets:
+            return False
         *own, every = matching_hostnames(host)
         names = own if any(name in self.hosts for name in own) else [*own, every]
         return any(name in self.secrets for name in names)
 
 
-def matching_hostnames(host: str) -> Iterator[str]:
-    """Yields the host names in Ingresses that match a host, the most specific first."""
-    yield host
-    yield f"*.{host.partition('.')[2]}"
-    yield EVERY_HOST
+def matching_hostnames(host: str) -> tuple[str, ...]:
+    """Returns the host names in Ingresses that match a host, the most specific first."""
+    return host, f"*.{host.partition('.')[2]}", EVERY_HOST
 
 
 def build_routing_table(
-    ingresses: Iterable[Ingress], backends: IngressBackends, *, certificates: Container[str] = ()
+    ingresses: Iterable[Ingress],
+    backends: IngressBackends,
+    *,
+    certificates: Container[str] = (),
+    own: Container[ServiceEndpoint] = (),
 ) -> RoutingTable:
-    """Returns the table of `ingresses`, the oldest first. `certificates` are the valid ones, as NAMESPACE/NAME."""
+    """Returns the table of `ingresses`, the oldest first. `certificates` are the valid ones, as NAMESPACE/NAME.
+
+    `own` are the addresses at which the controller listens.
+    """
     hosts: dict[str, list[IngressRoute]] = defaultdict(list)
     lasts: dict[str, list[IngressRoute]] = defaultdict(list)
     # The key is whether the Ingress has rules. One without rules takes precedence as the cluster's default.
@@ -77,7 +99,7 @@ def build_routing_table(
     for ingress in ingresses:
         meta, spec = ingress.metadata, ingress.spec
         options, wrong = parse(meta.annotations or {})
-        reader = _IngressRuleReader(meta.namespace or "", options, backends, wrong)
+        reader = _IngressRuleReader(meta.namespace or "", options, backends, own, wrong)
         named = list(dict.fromkeys(rule.host or EVERY_HOST for rule in spec.rules or ()))
         for rule in spec.rules or ():
             for path in (rule.http and rule.http.paths) or ():
@@ -85,7 +107,7 @@ def build_routing_table(
             if options.app_root:  # The proxy redirects `/`, also if no path of the rule matches it.
                 hosts[rule.host or EVERY_HOST].append(IngressRoute(PathRule("/", "Exact"), (), options))
         if spec.defaultBackend:
-            route = IngressRoute(PathRule("/"), reader.resolve_endpoints(spec.defaultBackend), options)
+            route = reader.route_to(spec.defaultBackend, PathRule("/"))
             defaults.setdefault(bool(named), route)
             for host in named:
                 lasts[host].append(route)
@@ -110,6 +132,7 @@ class _IngressRuleReader(msgspec.Struct, frozen=True):
     namespace: str
     options: IngressOptions
     backends: IngressBackends
+    own: Container[ServiceEndpoint]
     errors: list[str]
 
     def routes_for_path(self, path: HTTPIngressPath) -> list[IngressRoute]:
@@ -121,12 +144,19 @@ class _IngressRuleReader(msgspec.Struct, frozen=True):
         except ValueError as error:
             self.errors.append(f"path {path.path!r}: {error}")
             return []
-        return [IngressRoute(rule, self.resolve_endpoints(path.backend), self.options)]
+        return [self.route_to(path.backend, rule)]
 
-    def resolve_endpoints(self, backend: IngressBackend) -> tuple[Endpoint, ...]:
-        """Returns the endpoints of a backend; none if it does not exist."""
+    def route_to(self, backend: IngressBackend, rule: PathRule) -> IngressRoute:
+        """Returns the route to a backend; without endpoints if it does not exist."""
         try:
-            return self.backends.find_endpoints(self.namespace, backend)
+            endpoints = self.backends.resolve(self.namespace, backend)
         except LookupError as error:
             self.errors.append(str(error))
-            return ()
+            endpoints = BackendEndpoints()
+        selected = endpoints.selected
+        # An unchanged request would come back to this route, until the controller has no files left.
+        is_changed = self.options.upstream_vhost or self.options.rewrite_target
+        if not is_changed and (loops := [endpoint for endpoint in selected if endpoint in self.own]):
+            self.errors.append(f"the endpoint {loops[0]} is the ingress controller itself, and is skipped")
+            selected = tuple(endpoint for endpoint in selected if endpoint not in loops)
+        return IngressRoute(rule, selected, self.options, endpoints.name)

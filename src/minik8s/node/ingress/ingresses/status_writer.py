@@ -1,5 +1,6 @@
 """Writes the controller's address to the status of Ingresses, and emits events about their configuration errors."""
 
+import asyncio
 import random
 from collections.abc import Iterable, Mapping
 
@@ -33,6 +34,7 @@ class IngressStatusWriter:
         self._events = events
         self._address = address
         self._last_statuses: dict[str, tuple[str, int | None, list[str]]] = {}
+        self._knows_served = asyncio.Event()
         self._queue = WorkQueue(rng)
         informers = {INGRESSES.plural: ingresses}
         self._controller = Controller(
@@ -48,11 +50,13 @@ class IngressStatusWriter:
             if reported[key] != self._last_statuses.get(key):
                 self._emit_error_events(ingress, reported[key][-1])
         self._last_statuses = reported
+        self._knows_served.set()
         for key in self._ingresses.items:
             self._queue.add(key)
 
     async def run(self) -> None:
         """Writes until cancelled. Another instance may have written before."""
+        await self._knows_served.wait()  # Until then, each Ingress would seem not to be served, and lose its address.
         for key in self._ingresses.items:
             self._queue.add(key)
         await self._controller.run()

@@ -30,16 +30,30 @@ def build_backend_request(
 
 
 async def forward(
-    client: ClientRequest, upstream: UpstreamClient, target: BackendTarget, request: BackendRequest
+    client: ClientRequest,
+    upstream: UpstreamClient,
+    target: BackendTarget,
+    request: BackendRequest,
+    *,
+    buffers_body: bool = False,
 ) -> ProxyResponse:
-    """Returns the response of a backend, whose body is still arriving."""
+    """Returns the response of a backend, whose body is still arriving.
+
+    With `buffers_body`, the backend gets the request when it has arrived completely, and with its length.
+    """
+    response = None
     try:
+        if request.body and buffers_body:
+            request.headers["Content-Length"] = str(await request.body.buffer())
         response = await upstream.send_request(target, request, client.inform)
     except (OSError, ValueError) as error:
         if request.body and request.body.error_status:
             return refusal_response(request.body.error_status)
         log.info("no response from the backend", host=request.authority, path=request.target, error=str(error))
         return refusal_response(504 if isinstance(error, TimeoutError) else 502)
+    finally:
+        if request.body and not response:
+            request.body.close()
     protocol = response.headers.get("Upgrade", request.upgrade)
     response.headers = headers_for_client(response.headers.items())
     if response.tunnel:

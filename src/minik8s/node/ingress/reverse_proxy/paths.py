@@ -2,7 +2,7 @@
 
 Exact matches the whole path. Prefix and ImplementationSpecific match path elements: `/foo` matches `/foo/bar`, but not
 `/foobar`. With the annotations `use-regex` and `rewrite-target` paths are regular expressions, as in ingress-nginx.
-They are evaluated by RE2, so no pattern can block the proxy.
+They are evaluated by RE2, so no pattern can block the proxy. As in nginx, they match bytes, which need not be UTF-8.
 """
 
 import posixpath
@@ -16,7 +16,10 @@ import re2
 
 _RE2 = re2.Options()
 _RE2.log_errors = False
-_SAFE = "/:@!$&'()*+,;=~"  # characters that need no escaping in a path, beside letters, digits and -._
+_RE2.encoding = re2.Options.Encoding.LATIN1
+_SAFE = "/:@!$&'()*+,;=~[]"  # what nginx does not escape in a path, beside letters, digits and -._
+_SAFE_IN_QUERY = "/:@!$'()*,=~[]"
+_URL_STARTS = ("http://", "https://")
 
 
 class PathRule(msgspec.Struct, frozen=True):
@@ -33,40 +36,61 @@ class PathRule(msgspec.Struct, frozen=True):
     def matches(self, path: str) -> bool:
         """Returns whether the rule matches a `path` that was normalized."""
         if self.is_regex:
-            return self._path_regex().match(path) is not None
+            return self._match(path) is not None
         if self.type == "Exact":
             return path == self.path
         prefix = self.path.rstrip("/")
         return path == prefix or path.startswith(prefix + "/")
 
-    def rewrite(self, path: str, target: str) -> str:
-        """Returns the escaped path for the backend: `target`, possibly with a query, with $1 to $9 replaced."""
-        match = self._path_regex().match(path)
+    def rewrite(self, path: str, target: str, *, is_escaped: bool = True) -> str:
+        """Returns `target` with $1 to $9 replaced: an escaped path or a URL, possibly with a query.
+
+        `is_escaped` says whether the client's path has escapes or a `+`. Only then does nginx escape groups in a query.
+        """
+        match = self._match(path)
         assert match, "only what matches is rewritten"
 
-        def group(reference: re.Match[str]) -> str:
-            number = int(reference[1])
-            return quote((match.group(number) or "") if number <= match.re.groups else "", safe=_SAFE)
+        groups = dict(enumerate([match.group(), *match.groups()]))
 
-        rewritten = re.sub(r"\$(\d)", group, quote(target, safe=_SAFE + "?%"))
-        return rewritten if rewritten.startswith("/") else f"/{rewritten}"
+        def fill_in(text: str, safe: str) -> str:
+            return re.sub(r"\$([0-9])", lambda number: quote(groups.get(int(number[1])) or b"", safe=safe), text)
+
+        new_path, mark, query = quote(target, safe=_SAFE + "?%").partition("?")
+        new_path = fill_in(new_path, _SAFE)
+        start = "" if new_path.startswith("/") or target.startswith(_URL_STARTS) else "/"
+        return start + new_path + mark + fill_in(query, _SAFE_IN_QUERY if is_escaped else _SAFE)
 
     def check_regex(self) -> None:
         """Raises ValueError if the path is a regular expression that RE2 does not support."""
         if self.is_regex:
-            self._path_regex()
+            _compile_regex(self.pattern)
 
-    def _path_regex(self) -> Any:
+    @property
+    def pattern(self) -> str:
+        """The regular expression that matches at the beginning of a path, if `is_regex`."""
         end = {"Exact": "$", "Prefix": "(?:/|$)"}.get(self.type, "")
-        return _compile_regex(f"(?is)^{self.path.rstrip('/') if self.type == 'Prefix' else self.path}{end}")
+        return f"{self.path.rstrip('/') if self.type == 'Prefix' else self.path}{end}"
+
+    def _match(self, path: str) -> Any:
+        return _compile_regex(self.pattern).match(path.encode(errors="surrogateescape"))
 
 
 @lru_cache(maxsize=4096)
 def _compile_regex(pattern: str) -> Any:
     try:
-        return re2.compile(pattern, options=_RE2)
+        return re2.compile(f"(?is)^{pattern}".encode(), options=_RE2)
     except re2.error as error:
         raise ValueError(error.args[0].decode(errors="replace")) from None
+
+
+def unescape(path: str) -> str:
+    """Returns a path without percent escapes. Bytes that are not UTF-8 become surrogates."""
+    return unquote(path, errors="surrogateescape")
+
+
+def escape(path: str) -> str:
+    """Returns a path with percent escapes, which stand for the same bytes as before `unescape`."""
+    return quote(path, safe=_SAFE, errors="surrogateescape")
 
 
 _needs_resolving = re.compile(r"[%\0]|/[./]").search
@@ -80,7 +104,7 @@ def normalize(raw_path: str) -> str:
     """
     if raw_path[:1] == "/" and not _needs_resolving(raw_path):
         return raw_path
-    path = unquote(raw_path)
+    path = unescape(raw_path)
     if not path.startswith("/") or "\0" in path:
         raise ValueError("not a path")
     depth = 0

@@ -1,7 +1,8 @@
 """Sends requests to the endpoints of a backend, and retries with another endpoint if that is safe.
 
 If the connection fails, the endpoint has not received the request, so the next one is tried, up to three in all. If the
-connection breaks later, the request may have been processed: then only idempotent requests are retried.
+connection breaks later or times out, the request may have been processed. As in nginx, it is then retried unless its
+method is POST, PATCH or LOCK.
 """
 
 import functools
@@ -13,13 +14,14 @@ import msgspec
 from minik8s.kit.crypto import tls
 from minik8s.kit.crypto.tls import context_trusting_ca
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
-from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.time.clock import Clock, SystemClock
+from minik8s.node.endpoints.rotation import EndpointRotations
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.http.backend_call import BackendCall, BackendRequest, BackendStream
 from minik8s.node.ingress.http.backend_tls_verification import ExpectedBackendIdentity, verifying_tls_context
 from minik8s.node.ingress.http.connection import BackendAddress
 from minik8s.node.ingress.http.exchange import Inform, ProxyResponse, RequestNotProcessed
 from minik8s.node.ingress.http.headers import parse_host_header
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 from minik8s.node.ingress.reverse_proxy.external_names import ExternalNameResolver
 
 if TYPE_CHECKING:
@@ -27,13 +29,15 @@ if TYPE_CHECKING:
     from minik8s.node.ingress.http.http2.client import Http2Client
 
 TRIES_MAX = 3
-_IDEMPOTENT = frozenset({"GET", "HEAD", "OPTIONS", "PUT", "DELETE", "TRACE"})
+_NOT_IDEMPOTENT = frozenset({"POST", "PATCH", "LOCK"})
+_UNACKNOWLEDGED_S = 60.0
+"""Without a read timeout, a connection breaks if the endpoint has accepted no data for this time."""
 
 
 class BackendTarget(msgspec.Struct, frozen=True):
     """The endpoints for a request, and how they are reached."""
 
-    endpoints: tuple[Endpoint, ...]
+    endpoints: tuple[ServiceEndpoint, ...]
     protocol: str = "HTTP"
     """`HTTP` or `HTTPS`; `H2C` or `H2` for HTTP/2 without and with TLS."""
     connect_timeout_s: float = 5.0
@@ -41,6 +45,10 @@ class BackendTarget(msgspec.Struct, frozen=True):
     total_timeout_s: float = 0.0  # for the whole response of one endpoint; 0: no limit
     identity: ExpectedBackendIdentity | None = None
     """How certificates are verified; None: not at all, as with ingress-nginx."""
+    name: str = ""
+    """Targets with the same name take their endpoints in one turn."""
+    draining: tuple[ServiceEndpoint, ...] = ()
+    """Further endpoints, which only keep their UDP flows."""
 
 
 class UpstreamClient:
@@ -49,9 +57,10 @@ class UpstreamClient:
     A connection is opened on the first request.
     """
 
-    def __init__(self, names: ExternalNameResolver | None = None) -> None:
-        self._names = names or ExternalNameResolver(SystemClock())
-        self._turn = 0
+    def __init__(self, names: ExternalNameResolver | None = None, *, clock: Clock | None = None) -> None:
+        clock = clock or SystemClock()
+        self._names = names or ExternalNameResolver(clock)
+        self.rotations = EndpointRotations(clock)
         self._clients: tuple[Http1Client, Http2Client] | None = None
 
     async def aclose(self) -> None:
@@ -66,23 +75,27 @@ class UpstreamClient:
 
         Each request starts with another endpoint. Raises OSError, also TimeoutError, or ValueError for invalid headers.
         """
-        self._turn += 1
-        start = self._turn % len(target.endpoints)
-        *firsts, last = [*target.endpoints[start:], *target.endpoints[:start]][:TRIES_MAX]
-        for endpoint in firsts:
+        rotation = self.rotations.of(target.name)
+        endpoints = rotation.next_order(target.endpoints)[:TRIES_MAX]
+        while True:
+            endpoint = endpoints.pop(0)
             try:
                 return await self._send_to_endpoint(await self.resolve_endpoint(endpoint), target, request, inform)
             except OSError as error:
-                if not _can_retry_request(request, error):
+                is_unreachable = isinstance(error, RequestNotProcessed)
+                if is_unreachable:
+                    rotation.record_failure(endpoint)
+                # The time limit of a route is the answer to a slow backend.
+                is_late = isinstance(error, TimeoutError) and bool(target.total_timeout_s) and not is_unreachable
+                if is_late or not endpoints or not _can_retry_request(request, error):
                     raise
-        return await self._send_to_endpoint(await self.resolve_endpoint(last), target, request, inform)
 
-    async def resolve_endpoint(self, endpoint: Endpoint) -> Endpoint:
+    async def resolve_endpoint(self, endpoint: ServiceEndpoint) -> ServiceEndpoint:
         """Returns the endpoint with its name resolved. Raises OSError if it leads to this machine."""
-        return Endpoint(await self._names.resolve(endpoint.ip), endpoint.port) if endpoint.is_name else endpoint
+        return ServiceEndpoint(await self._names.resolve(endpoint.ip), endpoint.port) if endpoint.is_name else endpoint
 
     async def _send_to_endpoint(
-        self, endpoint: Endpoint, target: BackendTarget, request: BackendRequest, inform: Inform | None
+        self, endpoint: ServiceEndpoint, target: BackendTarget, request: BackendRequest, inform: Inform | None
     ) -> ProxyResponse:
         is_http2 = target.protocol in ("H2C", "H2") and not request.upgrade
         context, name = _tls_context_for(target, is_http2=is_http2), ""
@@ -90,24 +103,23 @@ class UpstreamClient:
             name = target.identity.hostname
         elif context and (is_http2 or request.upgrade):
             name = parse_host_header(request.authority)
-        address = BackendAddress(
-            endpoint.ip, reachable_port(endpoint.ip, endpoint.port), context, name, target.identity
-        )
+        port = reachable_port(endpoint.ip, endpoint.port)
+        unacknowledged_s = 0.0 if target.read_timeout_s or request.upgrade else _UNACKNOWLEDGED_S
+        address = BackendAddress(endpoint.ip, port, context, name, target.identity, unacknowledged_s)
         self._clients = self._clients or _new_http_clients()
         client = self._clients[1] if is_http2 else self._clients[0]
-
-        async def call(stream: BackendStream) -> ProxyResponse:
-            return await BackendCall(stream, target.read_timeout_s, target.total_timeout_s).fetch_response(
-                request, inform
-            )
-
         if stream := client.reuse_connection(address):
             try:
-                return await call(stream)
+                return await _call(stream, target).fetch_response(request, inform)
             except ConnectionError as error:  # The backend may have closed the connection at the same time.
                 if not _can_retry_request(request, error):
                     raise
-        return await call(await client.connect(address, target.connect_timeout_s))
+        stream = await client.connect(address, target.connect_timeout_s)
+        return await _call(stream, target).fetch_response(request, inform)
+
+
+def _call(stream: BackendStream, target: BackendTarget) -> BackendCall:
+    return BackendCall(stream, target.read_timeout_s, target.total_timeout_s)
 
 
 def _new_http_clients() -> tuple["Http1Client", "Http2Client"]:
@@ -137,7 +149,6 @@ def _tls_context_for(target: BackendTarget, *, is_http2: bool) -> ssl.SSLContext
 
 
 def _can_retry_request(request: BackendRequest, error: OSError) -> bool:
-    if request.body and request.body.has_begun:
+    if request.body and not request.body.can_be_sent:
         return False
-    is_lost = not isinstance(error, TimeoutError)
-    return isinstance(error, RequestNotProcessed) or (is_lost and request.method in _IDEMPOTENT)
+    return isinstance(error, RequestNotProcessed) or request.method not in _NOT_IDEMPOTENT

@@ -17,6 +17,7 @@ import pytest
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.controller import GatewayController
 from minik8s.node.ingress.gateway.kinds import GATEWAYS, HTTPROUTES
 from minik8s.node.ingress.gateway.nginx.configuration import (
@@ -27,7 +28,7 @@ from minik8s.node.ingress.gateway.nginx.configuration import (
 from minik8s.node.ingress.gateway.nginx.process import NginxProcess
 from minik8s.node.ingress.gateway.proxy import GatewayProxy
 from minik8s.node.ingress.gateway.routing_table import PortRoutes
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
+from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.server import listening_socket, serve_on_sockets
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.control.apiserver.harness import scenario
@@ -362,11 +363,11 @@ def test_route_features_unsupported_by_nginx_are_reported(objects: list[Any], mi
 
 
 def test_weights_of_backends_become_weights_of_their_endpoints() -> None:
-    many = [Endpoint(f"10.0.1.{number}", 8080) for number in (1, 2, 3)]
+    many = [ServiceEndpoint(f"10.0.1.{number}", 8080) for number in (1, 2, 3)]
     services = IngressBackends(
         [msgspec.convert(service_document(name), Service) for name in ("one", "three")],
         [
-            msgspec.convert(slice_document("one", Endpoint("10.0.0.1", 8080)), EndpointSlice),
+            msgspec.convert(slice_document("one", ServiceEndpoint("10.0.0.1", 8080)), EndpointSlice),
             msgspec.convert(slice_document("three", *many), EndpointSlice),
         ],
     )

@@ -6,7 +6,7 @@ import socket
 import pytest
 import uvloop
 
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from tests.control.apiserver.harness import scenario
 from tests.node.ingress.peers import IP, OK, backend, connection, exchange, forwarding, head, request
 
@@ -89,7 +89,7 @@ async def test_connect_timeout_fails_over_to_the_next_endpoint():
             writer.write(OK)
 
     with socket.create_server((IP, 0), backlog=0) as full, socket.create_connection(full.getsockname()):
-        silent = Endpoint(*full.getsockname())
+        silent = ServiceEndpoint(*full.getsockname())
         async with backend(handle) as endpoint, forwarding(endpoint, silent, endpoint, connect_timeout_s=0.5) as port:
             assert [(await exchange(port, request("POST")))[9:12] for _ in range(3)] == [b"200"] * 3
 
@@ -239,7 +239,10 @@ def test_response_to_an_upload_that_the_backend_does_not_read_reaches_the_client
         loop = asyncio.get_running_loop()
         with socket.create_server((IP, 0)) as listener:
             listener.setblocking(False)
-            async with forwarding(Endpoint(*listener.getsockname())) as port, connection(port) as (reader, writer):
+            async with (
+                forwarding(ServiceEndpoint(*listener.getsockname())) as port,
+                connection(port) as (reader, writer),
+            ):
                 writer.write(request("PUT", "/", f"Content-Length: {64 << 20}") + bytes(32 << 20))
                 server, _ = await loop.sock_accept(listener)
                 with server:

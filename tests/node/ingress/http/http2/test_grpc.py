@@ -9,7 +9,7 @@ import grpc
 import grpc.aio
 import pytest
 
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from tests.control.apiserver.harness import scenario
 from tests.node.ingress.factories import NGINX, ingress
 from tests.node.ingress.programs import IP, proxying
@@ -50,13 +50,13 @@ class Echo(grpc.GenericRpcHandler):
 
 
 @contextlib.asynccontextmanager
-async def echoing() -> AsyncIterator[tuple[Endpoint, Echo]]:
+async def echoing() -> AsyncIterator[tuple[ServiceEndpoint, Echo]]:
     server, echo, port = grpc.aio.server(), Echo(), free_port("127.79.1.1")
     server.add_generic_rpc_handlers([echo])
     server.add_insecure_port(f"127.79.1.1:{port}")
     await server.start()
     try:
-        yield Endpoint("127.79.1.1", port), echo
+        yield ServiceEndpoint("127.79.1.1", port), echo
     finally:
         await server.stop(None)
 
@@ -128,7 +128,7 @@ async def test_a_cancelled_stream_is_cancelled_at_the_server():
 async def test_unreachable_backend_results_in_grpc_unavailable():
     options = [("grpc.default_authority", "h"), ("grpc.enable_http_proxy", 0)]
     async with (
-        proxying(GRPC, web=[Endpoint("127.79.1.9", 9)]) as port,
+        proxying(GRPC, web=[ServiceEndpoint("127.79.1.9", 9)]) as port,
         grpc.aio.insecure_channel(f"{IP}:{port}", options=options) as channel,
     ):
         with pytest.raises(grpc.aio.AioRpcError) as refused:

@@ -11,10 +11,10 @@ from h2.settings import SettingCodes
 from minik8s.kit.rpc import frames
 from minik8s.kit.rpc.frame_reader import FrameReader
 from minik8s.kit.rpc.header_cache import HeaderDecoder, encode_literal_field
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.http.connection import BackendAddress
 from minik8s.node.ingress.http.http2.client import Http2Client
 from minik8s.node.ingress.http.http2.connection import STREAMS_MAX
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 from tests.control.apiserver.harness import scenario
 from tests.node.ingress.peers import OK, backend, connection, exchange, forwarding, head, request
 from tests.node.ingress.programs import EVERYTHING, IP, program, proxying
@@ -191,7 +191,7 @@ async def test_smaller_hpack_table_size_is_acknowledged_with_a_size_update():
     assert first[0] == 0x20  # RFC 7541 §6.3
 
 
-def h2_backend(respond: Callable[[int], bytes]) -> AbstractAsyncContextManager[Endpoint]:
+def h2_backend(respond: Callable[[int], bytes]) -> AbstractAsyncContextManager[ServiceEndpoint]:
     """A backend that sends these frames for each new stream."""
 
     async def handle(reader, writer):

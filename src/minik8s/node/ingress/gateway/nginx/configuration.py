@@ -13,13 +13,13 @@ from math import gcd, lcm
 import msgspec
 
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.filters import NO_FILTERS, Filters
 from minik8s.node.ingress.gateway.hostnames import EVERY_HOST, matching_hostnames
 from minik8s.node.ingress.gateway.http_routes import HttpRule, RouteTableEntry, WeightedBackend
 from minik8s.node.ingress.gateway.kinds import HeaderModifier, RequestRedirect
 from minik8s.node.ingress.gateway.routing_table import Address, ListenerRoutes, PortRoutes
 from minik8s.node.ingress.http.headers import OWN_HEADERS
-from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 from minik8s.node.ingress.reverse_proxy.upstream import TRIES_MAX
 
 _ANY = "\0"  # stands for a part of a host or path that no route names
@@ -261,7 +261,7 @@ def _server_locations(entries: list[RouteTableEntry]) -> Iterator[tuple[str, Htt
 
 def _upstream_servers(backends: Sequence[WeightedBackend]) -> str:
     """Returns the endpoints of backends. nginx has weights for endpoints alone."""
-    endpoints: dict[Endpoint, int] = {}
+    endpoints: dict[ServiceEndpoint, int] = {}
     if not all(backend.is_valid and backend.target.endpoints for backend in backends):
         raise UnsupportedByNginx("backends without endpoints beside others")
     if any(backend.target.protocol != "HTTP" for backend in backends):

@@ -1,17 +1,19 @@
 """Sends requests to backends over HTTP/1.1, over connections that are reused."""
 
-import h11
+from multidict import CIMultiDict
 
 from minik8s.kit.net.bytestream import read_remaining_input
 from minik8s.node.ingress.http.backend_call import BackendRequest
 from minik8s.node.ingress.http.connection import BACKEND_IDLE_S, BackendAddress, open_connection
 from minik8s.node.ingress.http.exchange import ProxyResponse
 from minik8s.node.ingress.http.http1.connection import Http1Connection
-from minik8s.node.ingress.http.http1.messages import (
-    check_unambiguous_head,
-    decode_headers,
-    encode_headers,
-    request_head,
+from minik8s.node.ingress.http.http1.framing import BodyWriter, body_reader
+from minik8s.node.ingress.http.http1.heads import (
+    CHUNKED,
+    asks_to_close,
+    declared_length,
+    encode_request_head,
+    parse_response_head,
 )
 
 _HEAD_BYTES_MAX = 1024**2
@@ -63,13 +65,14 @@ class BackendConnection(Http1Connection):
     """A connection to a backend, for one request at a time."""
 
     def __init__(self, address: BackendAddress, pool: Http1Client) -> None:
-        super().__init__(h11.Connection(h11.CLIENT, _HEAD_BYTES_MAX), BACKEND_IDLE_S, pool.remove_connection)
+        super().__init__(BACKEND_IDLE_S, pool.remove_connection)
         self.address = address
         self._pool = pool
         self._may_switch = False
+        self._is_head_request = False
 
     def data_received(self, data: bytes) -> None:
-        if self._http.our_state is h11.IDLE:
+        if self._writer is None:
             self.abort()  # The data would be taken for the response to the next request.
         else:
             super().data_received(data)
@@ -83,39 +86,52 @@ class BackendConnection(Http1Connection):
         super().connection_lost(None if is_complete else error)
 
     def send_request(self, request: BackendRequest) -> None:
-        fields = [("Host", request.authority), *request.headers.items()]
-        if request.body and "Content-Length" not in request.headers:
-            fields.append(("Transfer-Encoding", "chunked"))
+        headers = CIMultiDict(Host=request.authority)
+        headers.extend(request.headers)
+        length = declared_length(headers)
+        if length is None and request.body:
+            headers["Transfer-Encoding"] = "chunked"
+            length = CHUNKED
         if request.upgrade:
-            fields += [("Connection", "Upgrade"), ("Upgrade", request.upgrade)]
+            headers.extend(Connection="Upgrade", Upgrade=request.upgrade)
         self._may_switch = bool(request.upgrade)
+        self._is_head_request = request.method == "HEAD"
         self._set_idle_timer(None)
-        self._send_event(request_head(request.method, request.target, encode_headers(fields)))
+        self.send(encode_request_head(request.method, request.target, headers))
+        self._writer = BodyWriter(length or 0)
         if request.body is None:
             self.end_body()
 
+    def set_read_deadline(self, due_s: float | None) -> None:
+        if not self._is_lost:
+            self._waiter.set_deadline(due_s)
+
     async def read_response(self) -> ProxyResponse:
-        head = await self._next_event()
-        if not isinstance(head, h11.Response | h11.InformationalResponse):
-            raise ConnectionResetError("the backend closed the connection")
         try:
-            check_unambiguous_head(head)
+            while not (data := self._take_head(_HEAD_BYTES_MAX)):
+                await self._more_input()
+            head = parse_response_head(data)
         except ValueError as error:
             raise ConnectionResetError(f"invalid HTTP: {error}") from error
-        headers = decode_headers(head.headers.raw_items())
-        if head.status_code != 101:
-            return ProxyResponse(head.status_code, headers, self, head.reason.decode("latin-1"))
-        if not self._may_switch:
-            raise ConnectionResetError("the backend switches protocols without being asked")
-        self._rebuffer_unparsed_input()
-        return ProxyResponse(101, headers, tunnel=self)
+        if head.status == 101:
+            if not self._may_switch:
+                raise ConnectionResetError("the backend switches protocols without being asked")
+            self.set_read_deadline(None)
+            return ProxyResponse(101, head.headers, tunnel=self)
+        response = ProxyResponse(head.status, head.headers, self, head.reason)
+        if head.status >= 200:
+            self._is_leaving = head.is_http10 or asks_to_close(head.headers)
+            length = 0 if self._is_head_request or head.status in (204, 304) else head.length
+            self._reader = body_reader(length)
+            if length and 0 < length <= len(self._input):  # Most responses have arrived completely.
+                response.body = self._reader.take(self._input)
+        return response
 
     def release(self) -> None:
         """Keeps the connection for another request if both messages are complete, and nothing has followed them."""
-        http = self._http
-        has_more = self._input or http.trailing_data[0]
-        if http.our_state is http.their_state is h11.DONE and self.is_open and not has_more:
-            http.start_next_cycle()
+        if self._are_both_messages_complete and self.is_open and not self._is_leaving and not self._input:
+            self._reader = self._writer = None
+            self._set_reading_paused(False)
             self._set_idle_timer(self._disconnect)
             self._pool.keep_idle_connection(self)
         else:

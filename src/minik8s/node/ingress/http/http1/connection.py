@@ -1,4 +1,4 @@
-"""What both sides of an HTTP/1 connection have in common: input for h11, and bodies in both directions.
+"""What both sides of an HTTP/1 connection have in common: input, and bodies in both directions.
 
 Input is parsed when a task asks for it. The socket is paused only while input waits, and whoever takes it resumes the
 socket. After a switch of protocols, the connection is a ByteStream.
@@ -7,12 +7,12 @@ socket. After a switch of protocols, the connection is a ByteStream.
 import asyncio
 import contextlib
 
-import h11
-
 from minik8s.kit.net.bytestream import CLOSE_TIMEOUT_S
 from minik8s.node.ingress.http.connection import IdleClosingConnection, OnClose
+from minik8s.node.ingress.http.deadlines import InputWaiter
 from minik8s.node.ingress.http.headers import Fields
-from minik8s.node.ingress.http.http1.messages import describe_protocol_error, has_long_whitespace_run
+from minik8s.node.ingress.http.http1.framing import BodyReader, BodyWriter
+from minik8s.node.ingress.http.http1.heads import find_end_of_head
 
 _INPUT_BYTES_MAX = 256 * 1024
 """With more unread input, nothing more is read from the socket."""
@@ -23,24 +23,30 @@ class Http1Connection(IdleClosingConnection):
 
     trailers: Fields = ()
 
-    def __init__(self, http: h11.Connection, idle_s: float, on_close: OnClose) -> None:
+    def __init__(self, idle_s: float, on_close: OnClose) -> None:
         super().__init__(idle_s, on_close)
-        self._http = http
         self._input = bytearray()
-        self._arrived = asyncio.Event()
-        self._is_before_chunk = False
+        self._searched_bytes = 0
+        """How much of the input is known not to contain the end of a head."""
+        self._waiter = InputWaiter()
+        self._reader: BodyReader | None = None
+        """The body that is received; None before its head."""
+        self._writer: BodyWriter | None = None
+        """The body that is sent; None before its head."""
         self._is_paused = False
         self._is_broken = False
 
     def connection_lost(self, error: Exception | None) -> None:
         super().connection_lost(error)
         self._is_broken |= error is not None
-        self._arrived.set()
+        self._waiter.wake()
+        self._waiter.close()
 
     def data_received(self, data: bytes) -> None:
         self._input += data
-        self._set_reading_paused(len(self._input) > _INPUT_BYTES_MAX)
-        self._arrived.set()
+        if len(self._input) > _INPUT_BYTES_MAX:
+            self._set_reading_paused(True)
+        self._waiter.wake()
 
     def abort(self) -> None:
         self._is_broken = True  # A body that ends with the connection is incomplete.
@@ -50,57 +56,72 @@ class Http1Connection(IdleClosingConnection):
 
     async def readany(self) -> bytes:
         """Returns the next bytes of the body; b"" at its end. Raises ConnectionResetError if it is incomplete."""
-        event = await self._next_event()
-        if not isinstance(event, h11.Data):
-            return b""
-        if event.chunk_end:
-            await asyncio.sleep(0)  # Thousands of small chunks must not block other connections.
-        return bytes(event.data)
+        reader = self._reader
+        assert reader
+        while not reader.is_complete:
+            if reader.is_interrupted:
+                await asyncio.sleep(0)
+            try:
+                data = reader.take(self._input)
+            except ValueError as error:
+                raise ConnectionResetError(f"invalid HTTP: {error}") from error
+            if self._is_paused and len(self._input) <= _INPUT_BYTES_MAX:
+                self._set_reading_paused(False)
+            if data or reader.is_complete:
+                return data
+            if self._is_lost and reader.ends_with_connection and not self._is_broken:
+                break
+            if not reader.is_interrupted:
+                await self._more_input()
+        return b""
 
     async def send_data(self, data: bytes) -> None:
         """Sends a part of the body. Raises ConnectionResetError, or ValueError beyond the declared length."""
-        self._send_event(h11.Data(data=data))
+        assert self._writer
+        self.send(self._writer.frame(data))
         await self.drain()
 
     def end_body(self, trailers: Fields = ()) -> None:
         """Ends the body, without the trailers. Raises ValueError if it is shorter than declared."""
-        self._send_event(h11.EndOfMessage())
+        assert self._writer
+        self.send(self._writer.end())
 
-    async def _next_event(self) -> object:
-        """Returns the next part of a message. Raises ConnectionResetError."""
-        http = self._http
-        is_head = http.their_state is not h11.SEND_BODY
-        has_lines = is_head or self._is_before_chunk
-        lines = http.trailing_data[0] if has_lines else b""
-        try:
-            while True:
-                if lines and has_long_whitespace_run(lines, is_head=is_head):
-                    raise h11.RemoteProtocolError("too much white space")
-                if (event := http.next_event()) is not h11.NEED_DATA:
-                    break
-                http.receive_data(data := await self.read())
-                lines += data if has_lines else b""
-        except h11.RemoteProtocolError as error:
-            raise ConnectionResetError(f"incomplete or invalid HTTP: {describe_protocol_error(error)}") from error
-        if isinstance(event, h11.Request | h11.Response):
-            self._is_before_chunk = any(name == b"transfer-encoding" for name, _ in event.headers)
-        else:
-            self._is_before_chunk = isinstance(event, h11.Data) and event.chunk_end
-        return event
+    def _take_head(self, size_bytes_max: int) -> bytes:
+        """Removes the next head from the input, and returns it; b"" if it is incomplete. Raises ValueError."""
+        data = self._input
+        if not data:
+            return b""
+        if data[0] <= ord(" "):
+            raise ValueError("not HTTP")  # Such as TLS, whose client would wait for a response.
+        end = find_end_of_head(data, self._searched_bytes)
+        if (end.start() if end else len(data)) > size_bytes_max:
+            raise ValueError("too many or too long headers")
+        if not end:
+            self._searched_bytes = max(0, len(data) - 2)
+            return b""
+        head = bytes(data[: end.end()])
+        del data[: len(head)]
+        self._searched_bytes = 0
+        return head
 
-    def _send_event(self, event: h11.Event) -> None:
-        try:
-            self.send(self._http.send(event) or b"")
-        except h11.LocalProtocolError as error:
-            raise ValueError(str(error)) from error
+    def _more_input(self) -> asyncio.Future[None]:
+        """Returns a future that is done when the input changes. Raises ConnectionResetError and TimeoutError."""
+        if self._is_lost:
+            raise ConnectionResetError("the connection has ended before the message")
+        if self._is_paused:
+            self._set_reading_paused(False)
+        return self._waiter.wait()
+
+    @property
+    def _are_both_messages_complete(self) -> bool:
+        return bool(self._reader and self._reader.is_complete and self._writer and self._writer.is_complete)
 
     # Bytes.
 
     async def read(self) -> bytes:
         """Returns the next bytes; b"" if the peer has closed the connection. Raises ConnectionResetError."""
         while not self._input and not self._is_lost:
-            self._arrived.clear()
-            await self._arrived.wait()
+            await self._more_input()
         data, self._input = bytes(self._input), bytearray()
         self._set_reading_paused(False)
         if not data and self._is_broken:
@@ -130,10 +151,6 @@ class Http1Connection(IdleClosingConnection):
             async with asyncio.timeout(CLOSE_TIMEOUT_S):
                 while await self.read():
                     pass
-
-    def _rebuffer_unparsed_input(self) -> None:
-        """Takes back the input that h11 has not used."""
-        self._input[:0] = self._http.trailing_data[0]
 
     def _set_reading_paused(self, is_paused: bool) -> None:
         if is_paused != self._is_paused and self.is_open:

@@ -13,10 +13,8 @@ from minik8s.node.ingress.http.headers import Fields
 
 RawFields = Iterable[tuple[bytes, bytes]]
 
-_HEAD = re.compile(rb".*?(?:\n\r?\n|\Z)", re.DOTALL)
-_CHUNK_LINE = re.compile(rb"(?:\r\n)?(?:0+\b%b|.*?(?:\r\n|\Z))" % _HEAD.pattern, re.DOTALL)
-"""What precedes the data of a chunk; for the last chunk, with the trailers."""
-_BLANKS = re.compile(rb"(?<!\s)\s{256}")
+_WHITESPACE_AS_BLANKS = bytes.maketrans(b"\t\n\v\f\r", b"     ")
+_BLANKS = b" " * 256
 _NON_ASCII = re.compile(rb"[\x80-\xff]")
 _BYTES_REPRESENTATION = re.compile(r"""(?:bytearray\()?\bb(['"].*['"])\)?""")
 
@@ -53,13 +51,12 @@ def check_unambiguous_head(head: h11.Request | h11.Response | h11.InformationalR
         raise ValueError("ambiguous length")
 
 
-def has_long_whitespace_run(data: bytes, *, is_head: bool) -> bool:
-    """Returns whether the head or chunk line at the start of `data` has a long run of white space.
+def has_long_whitespace_run(lines: bytes) -> bool:
+    """Returns whether the lines of a head have a long run of white space.
 
     The time that h11 takes for such a line is quadratic: seconds for 32 KiB, during which nothing else is served.
     """
-    lines = (_HEAD if is_head else _CHUNK_LINE).match(data)
-    return bool(lines and _BLANKS.search(lines[0]))
+    return len(lines) >= len(_BLANKS) and _BLANKS in lines.translate(_WHITESPACE_AS_BLANKS)
 
 
 def escape_non_ascii(target: bytes) -> bytes:

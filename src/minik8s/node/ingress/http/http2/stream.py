@@ -1,12 +1,12 @@
 """A stream of an HTTP/2 connection: a body in each direction, at the speed of its reader."""
 
-import asyncio
 import contextlib
 
 from h2 import events
 from h2.errors import ErrorCodes
 from h2.exceptions import ProtocolError
 
+from minik8s.node.ingress.http.deadlines import InputWaiter
 from minik8s.node.ingress.http.exchange import RequestNotProcessed
 from minik8s.node.ingress.http.headers import Fields
 from minik8s.node.ingress.http.http1.messages import RawFields, encode_headers
@@ -33,7 +33,7 @@ class Http2Stream:
         self._unacknowledged_bytes = 0
         self._has_received_all = False
         self._failure: ConnectionError | None = None
-        self._arrived = asyncio.Event()
+        self._waiter = InputWaiter()
         connection.add_stream(stream_id, self)
 
     # For the owner.
@@ -46,6 +46,11 @@ class Http2Stream:
         data, self._input = bytes(self._input), bytearray()
         self._acknowledge_data()
         return data
+
+    def set_read_deadline(self, due_s: float | None) -> None:
+        """Sets when reads raise TimeoutError instead of waiting; None: never."""
+        if not self._failure:
+            self._waiter.set_deadline(due_s)
 
     async def send_data(self, data: bytes) -> None:
         """Sends a part of the body. Waits while the peer does not read."""
@@ -77,6 +82,7 @@ class Http2Stream:
         if not (self.has_sent_all and self._has_received_all):
             self.reset(code)
         self._connection.remove_stream(self._id)
+        self._waiter.close()
 
     def reset(self, code: ErrorCodes, why: str = "the stream was reset") -> None:
         """Breaks the stream, also at the peer."""
@@ -96,11 +102,11 @@ class Http2Stream:
             self._handle_event(event)
         except ValueError as error:
             self.reset(ErrorCodes.PROTOCOL_ERROR, f"invalid HTTP/2: {error!s:.200}")
-        self._arrived.set()
+        self._waiter.wake()
 
     def fail(self, error: ConnectionError) -> None:
         self._failure = self._failure or error
-        self._arrived.set()
+        self._waiter.wake()
         self._connection.window_changed.set()
 
     # Internal methods.
@@ -137,8 +143,7 @@ class Http2Stream:
 
     async def _wait_for_event(self) -> None:
         self._raise_if_failed()
-        self._arrived.clear()
-        await self._arrived.wait()
+        await self._waiter.wait()
 
     def _raise_if_failed(self) -> None:
         if self._failure:
