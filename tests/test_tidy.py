@@ -136,6 +136,7 @@ ORDER = {
     "node/ingress": "http reverse_proxy ingresses gateway ingress",
     "node/ingress/gateway": "* nginx controller",
     "node/ingress/http": "* http1 http2",
+    "node/ingress/reverse_proxy": "* nginx",
     "node/kubelet": """
         runtime spec lifecycle logs probes volumes images devices pods node pod_eviction pod_admission server config
         subsystems * kubelet

@@ -16,8 +16,9 @@ import sys
 import tempfile
 import urllib.request
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
@@ -65,7 +66,8 @@ def measure(rounds: int, seconds: float) -> dict[str, float]:
         grpc_route = _gateway_address(cluster, "grpc", by_nginx=False)
         loads: dict[str, Callable[[float], float]] = {
             "requests, plain nginx": partial(_requests, _address(plain)),
-            "requests, Ingress": partial(_requests, _ingress_address(cluster)),
+            "requests, Ingress": partial(_ingress_requests, cluster, by_nginx=False),
+            "requests, Ingress by nginx": partial(_ingress_requests, cluster, by_nginx=True),
             "requests, HTTPRoute": partial(_requests, _gateway_address(cluster, "built-in", by_nginx=False)),
             "requests, HTTPRoute by nginx": partial(_requests, _gateway_address(cluster, "nginx", by_nginx=True)),
             "gRPC calls, direct": partial(_calls, _address(rpc)),
@@ -85,6 +87,24 @@ def _requests(address: str, seconds: float) -> float:
     url = f"http://{address}/"
     wait_until(is_served, f"the backend's response at {url}", failures=OSError)
     return asyncio.run(h2load_http1(url, clients=_CLIENTS, seconds=seconds)).per_s
+
+
+def _ingress_requests(cluster: Cluster, seconds: float, *, by_nginx: bool) -> float:
+    def is_served() -> bool:
+        """Each proxy refuses this path itself, and gives its name. The one that has handed over may answer last."""
+        servers = set()
+        for _ in range(10):
+            with closing(HTTPConnection(address, timeout=5)) as connection:
+                connection.request("GET", "/..")
+                servers.add(connection.getresponse().headers["Server"])
+        return servers == {"nginx" if by_nginx else "minik8s"}
+
+    # While any Ingress has a backend for gRPC, the built-in proxy serves all.
+    annotation = "nginx.ingress.kubernetes.io/backend-protocol=" + ("HTTP" if by_nginx else "GRPC")
+    cluster.kubectl("annotate", "--overwrite", "ingress/other", annotation)
+    address = _ingress_address(cluster)
+    wait_until(is_served, "the proxy of Ingresses", failures=OSError)
+    return _requests(address, seconds)
 
 
 def _calls(address: str, seconds: float) -> float:
@@ -117,6 +137,9 @@ def _deploy(cluster: Cluster, web: ServiceEndpoint, rpc: ServiceEndpoint) -> Non
         *_service("web", web),
         *_service("rpc", rpc),
         _object("networking.k8s.io/v1", "Ingress", "web", {"defaultBackend": backend("web")}),
+        _object(
+            "networking.k8s.io/v1", "Ingress", "other", {"defaultBackend": backend("rpc"), "rules": [{"host": "rpc"}]}
+        ),
         *_gateway("nginx", "HTTPRoute", "web"),
         # nginx does not match methods, so the built-in proxy serves these two.
         *_gateway("built-in", "HTTPRoute", "web", matches=[{"method": "GET"}]),

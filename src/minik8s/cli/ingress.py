@@ -67,9 +67,9 @@ Example:
     "--nginx",
     type=click.Path(exists=True, dir_okay=False),
     metavar="FILE",
-    help="Program nginx, version 1.19.5 or newer, which serves those ports of Gateways whose routes it supports. It "
-    "handles several times as many requests as the built-in proxy. Ignored without --gateway-cidr.  [default: the "
-    "built-in proxy serves all ports]",
+    help="Program nginx, version 1.19.5 or newer, which serves Ingresses and the ports of Gateways if it supports "
+    "their routes. It handles several times as many requests as the built-in proxy.  [default: the built-in proxy "
+    "serves all ports]",
 )
 @as_component_command
 def command(

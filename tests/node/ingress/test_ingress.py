@@ -4,6 +4,7 @@ import asyncio
 import base64
 import contextlib
 import random
+import shutil
 import ssl
 from collections.abc import AsyncIterator, Awaitable
 from pathlib import Path
@@ -23,6 +24,8 @@ from minik8s.node.ingress.ingress import Config, IngressController
 from minik8s.node.ingress.ingresses.classes import CONTROLLER
 from tests.control.apiserver.harness import ADMIN, local_api, running, scenario
 from tests.node.ingress.factories import backend, service_document, slice_document
+from tests.node.ingress.nginx_program import NGINX, with_nginx
+from tests.node.ingress.peers import exchange, request
 from tests.node.ingress.programs import IP, program
 from tests.ports import free_port
 from tests.waiting import until
@@ -31,7 +34,7 @@ pytestmark = pytest.mark.slow
 
 
 @contextlib.asynccontextmanager
-async def controller() -> AsyncIterator[tuple[Client, Config]]:
+async def controller(nginx: str = "") -> AsyncIterator[tuple[Client, Config]]:
     """A controller with its own rights alone, a class that is the default one, and an administrator's client."""
     async with local_api(config=CoreConfig(authorization_modes=("RBAC",))) as api:
         admin = Client(api.as_user(ADMIN), field_manager="test")
@@ -39,7 +42,7 @@ async def controller() -> AsyncIterator[tuple[Client, Config]]:
         meta = {"name": "minik8s", "annotations": {"ingressclass.kubernetes.io/is-default-class": "true"}}
         await admin.create(INGRESSCLASSES, {"metadata": meta, "spec": spec})
         user = User("system:minik8s:ingress", ("system:authenticated",))
-        config = Config(IP, free_port(IP), free_port(IP))
+        config = Config(IP, free_port(IP), free_port(IP), nginx=nginx)
         client = Client(api.as_user(user), field_manager="ingress-controller")
         made = IngressController(config, client, clock=SystemClock(), rng=random.Random(1))
         async with running(made.run()):
@@ -146,3 +149,43 @@ async def test_served_tls_certificate_is_updated_when_its_secret_changes(tmp_pat
             async with client.get(url, allow_redirects=False) as answer:
                 found = answer.status, answer.headers["Location"]
         assert found == (308, f"https://web.example:{config.https_port}/a?b")
+
+
+async def has_event(admin: Client, name: str, text: str) -> bool:
+    events = await admin.list(EVENTS, namespace="default")
+    return any(event.involvedObject.name == name and text in event.message for event in events.items)
+
+
+async def answer_of(config: Config, path: str = "/") -> bytes:
+    return await exchange(config.http_port, request("GET", path).replace(b"Host: h", b"Host: web.example"))
+
+
+@scenario
+@with_nginx
+async def test_nginx_and_the_built_in_proxy_take_over_from_each_other_and_events_say_why():
+    async def is_served_by(server: bytes) -> bool:
+        assert (await answer_of(config))[9:12] == b"200"
+        return b"Server: " + server in await answer_of(config, "/..")
+
+    async with controller(nginx=NGINX or "") as (admin, config), program("web") as endpoint:
+        await admin.create(SERVICES, service_document("web"), namespace="default")
+        await admin.create(ENDPOINTSLICES, slice_document("web", endpoint), namespace="default")
+        await admin.create(INGRESSES, ingress_document(), namespace="default")
+        await until(lambda: has_event(admin, "web", "nginx serves this Ingress"))
+        await until(lambda: is_served_by(b"nginx"), failures=AssertionError)  # The endpoint may follow the Ingress.
+        meta = {"name": "rpc", "annotations": {"nginx.ingress.kubernetes.io/backend-protocol": "GRPC"}}
+        document = {"metadata": meta, "spec": {"defaultBackend": backend("web")}}
+        await admin.create(INGRESSES, document, namespace="default")
+        await until(lambda: is_served_by(b"minik8s"))
+        await until(lambda: has_event(admin, "rpc", "because nginx does not support gRPC"))
+        await until(lambda: has_event(admin, "web", "because nginx does not support another Ingress"))
+        await admin.delete(INGRESSES, "rpc", namespace="default")
+        await until(lambda: is_served_by(b"nginx"))
+
+
+@scenario
+async def test_built_in_proxy_serves_while_nginx_does_not_start():
+    async with controller(nginx=shutil.which("false") or "") as (admin, config):
+        await admin.create(INGRESSES, ingress_document(), namespace="default")
+        await until(lambda: has_event(admin, "web", "because nginx does not start"))
+        assert (await answer_of(config))[9:12] == b"503"

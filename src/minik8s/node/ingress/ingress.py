@@ -30,12 +30,13 @@ from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.controller import GatewayController
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse
 from minik8s.node.ingress.ingresses.classes import served_ingresses
+from minik8s.node.ingress.ingresses.listeners import IngressListeners
+from minik8s.node.ingress.ingresses.nginx_configuration import IngressPorts
 from minik8s.node.ingress.ingresses.proxy import ReverseProxy
 from minik8s.node.ingress.ingresses.routing_table import RoutingTable, build_routing_table
 from minik8s.node.ingress.ingresses.status_writer import IngressStatusWriter
 from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.certificates import HostCertificates
-from minik8s.node.ingress.reverse_proxy.server import serve_on_ports
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 
 
@@ -54,7 +55,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     """The socket of a rootless cluster through which sockets at these addresses are opened."""
     batch_s: float = 0.005  # changes within this time are processed together: a rolling update causes several
     nginx: str = ""
-    """The path of an nginx that serves Gateways as far as it supports their routes. "": the built-in proxy alone."""
+    """The path of an nginx that serves Ingresses and Gateways as far as it supports them. "": none."""
 
 
 class IngressController:
@@ -97,11 +98,13 @@ class IngressController:
         self._certificates = HostCertificates(lambda host: self._table.tls_secret_for(host))
         self._upstream = UpstreamClient(clock=clock)
         self._proxy = ReverseProxy(lambda: self._table, self._upstream, https_port=config.https_port)
+        self._listeners = IngressListeners(IngressPorts(config.ip, config.http_port, config.https_port), config.nginx)
         self._dirty = asyncio.Event()
         self._gateways = _make_gateway_controller(config, client, self._upstream, self._dirty.set, clock=clock, rng=rng)
         self._requests = Counter(
             "ingress_controller_requests", "Requests by status.", ["status"], registry=self.registry
         )
+        self._requests_by_status: dict[int, Counter] = {}
 
     def checks(self) -> Mapping[str, Check]:
         return {
@@ -117,8 +120,6 @@ class IngressController:
         """Serves until cancelled. Raises StartError if the address cannot be used."""
         for informer in self._informers:
             informer.add_handler(self._on_object_changed)
-        config = self._config
-        listeners = {config.http_port: None, config.https_port: self._certificates.context}
         async with contextlib.aclosing(self._upstream), asyncio.TaskGroup() as group:
             for informer in self._informers:
                 group.create_task(informer.run())
@@ -133,11 +134,14 @@ class IngressController:
             self._sync_routing_table()
             if self._gateways:
                 group.create_task(self._gateways.run(self._certificates, self._count_response))
-            async with serve_on_ports(self._serve_request, config.ip, listeners):
-                while True:
-                    await self._dirty.wait()
-                    await sleep(config.batch_s)
-                    self._sync_routing_table()
+            group.create_task(self._follow_changes())
+            await self._listeners.run(self._serve_request, self._certificates.context, self._reporter.report_proxy)
+
+    async def _follow_changes(self) -> None:
+        while True:
+            await self._dirty.wait()
+            await sleep(self._config.batch_s)
+            self._sync_routing_table()
 
     def _on_object_changed(self, type_: str, old: object, new: object) -> None:
         self._dirty.set()
@@ -149,6 +153,7 @@ class IngressController:
         certificates = self._certificates.update(self._secrets.items)
         own = [ServiceEndpoint(self._config.ip, port) for port in (self._config.http_port, self._config.https_port)]
         self._table = build_routing_table(served, backends, certificates=certificates, own=own)
+        self._listeners.update(self._table, {**certificates, "": self._certificates.fake})
         self._reporter.set_served_ingresses(served, self._table.errors)
         if self._gateways:
             self._gateways.sync(backends, certificates)
@@ -166,7 +171,9 @@ class IngressController:
         return response
 
     def _count_response(self, response: ProxyResponse) -> None:
-        self._requests.labels(str(response.status)).inc()
+        if response.status not in self._requests_by_status:  # Finding a counter takes longer than counting.
+            self._requests_by_status[response.status] = self._requests.labels(str(response.status))
+        self._requests_by_status[response.status].inc()
 
 
 def _make_gateway_controller(config: Config, client: Client, *shared: Any, **sources: Any) -> GatewayController | None:

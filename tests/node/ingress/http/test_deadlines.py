@@ -4,14 +4,14 @@ import asyncio
 
 import pytest
 
-from minik8s.node.ingress.http.deadlines import Deadline, InputWaiter
+from minik8s.node.ingress.http.deadlines import InputWaiter, MovableDeadline
 from tests.scenario import scenario
 
 
 @scenario
 async def test_deadline_acts_at_the_time_that_was_set_last():
     loop = asyncio.get_running_loop()
-    deadline = Deadline(loop)
+    deadline = MovableDeadline(loop)
     acted = loop.create_future()
     deadline.set(loop.time() + 3600, lambda: acted.set_result("first"))
     deadline.set(loop.time(), lambda: acted.set_result("second"))

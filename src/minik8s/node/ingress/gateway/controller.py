@@ -30,7 +30,6 @@ from minik8s.node.ingress.gateway.kinds import (
     REFERENCEGRANTS,
 )
 from minik8s.node.ingress.gateway.nginx.configuration import render_configuration, unsupported_feature
-from minik8s.node.ingress.gateway.nginx.process import NginxProcess
 from minik8s.node.ingress.gateway.proxy import GatewayProxy
 from minik8s.node.ingress.gateway.references import CertificateSources, ReferenceGrantIndex
 from minik8s.node.ingress.gateway.render import GatewayRoutingInputs, build_routes_and_statuses, managed_gateways
@@ -42,13 +41,13 @@ from minik8s.node.ingress.gateway.udp_relay import DatagramRelay
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse
 from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.certificates import HostCertificates
+from minik8s.node.ingress.reverse_proxy.nginx.process import NginxProcess
 from minik8s.node.ingress.reverse_proxy.server import bound_socket, protocol_factory, serve_on_sockets
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 
 log = get_logger(__name__)
 
 _RETRY_S = 2.0  # between attempts to listen at a port that another program uses
-_NGINX_RETRIES_S = (2.0, 300.0)  # until nginx is started again after a failure; doubled for each further one
 
 ServedAs = tuple[str, str]
 """What serves a port (`PortRoutes.server_kind`), and the CA certificates for its clients."""
@@ -103,7 +102,6 @@ class GatewayController:
         self._shown: dict[Address, str] = {}
         self._ports_changed = asyncio.Event()
         self._nginx = NginxProcess(nginx, self._ports_changed.set) if nginx else None
-        self._nginx_retry_s, self._is_nginx_paused = _NGINX_RETRIES_S[0], False
         self._certificates: Mapping[str, bytes] = {}
         self._upstream = upstream
         self._proxy = GatewayProxy(lambda: self._table, upstream)
@@ -171,7 +169,7 @@ class GatewayController:
         remarks = {}
         for address, routes in table.items():
             served_as = routes.server_kind, routes.client_authorities
-            if self._nginx and not self._is_nginx_paused and routes.server_kind != "datagrams":
+            if self._nginx and not self._nginx.is_paused and routes.server_kind != "datagrams":
                 missing = unsupported_feature(address, routes)
                 served_as = served_as if missing else _BY_NGINX
                 remarks[address] = f", not by nginx, which does not support {missing}" if missing else " by nginx"
@@ -195,7 +193,7 @@ class GatewayController:
                 self._open[address], self._ports[address] = _ListeningPort(stack, connection, served_as), port
                 if previous:
                     group.create_task(previous.stack.aclose())
-        if self._nginx and not self._is_nginx_paused:
+        if self._nginx and not self._nginx.is_paused:
             await self._serve_by_nginx(self._nginx, table, secrets)
         if errors:
             asyncio.get_running_loop().call_later(_RETRY_S, self._ports_changed.set)
@@ -243,22 +241,10 @@ class GatewayController:
         """Updates nginx. If it fails, the built-in proxy takes over for a while."""
         served = {address: port for address, port in self._open.items() if port.served_as == _BY_NGINX}
         ports: GatewayTable = {(address[0], self._ports[address]): table[address] for address in served}
-        try:
-            await nginx.serve(render_configuration(ports, secrets), [port.connection for port in served.values()])
-        except OSError as error:
-            message = "nginx cannot be used; the built-in proxy serves all Gateways until the next attempt"
-            log.error(message, error=str(error), next_attempt_s=self._nginx_retry_s)
-            self._is_nginx_paused = True
+        sockets = [port.connection for port in served.values()]
+        if not await nginx.serve_or_pause(render_configuration(ports, secrets), sockets):
             self._ports_changed.set()
-            asyncio.get_running_loop().call_later(self._nginx_retry_s, self._retry_nginx)
-            self._nginx_retry_s = min(2 * self._nginx_retry_s, _NGINX_RETRIES_S[1])
-            await nginx.aclose()
-        else:
-            self._nginx_retry_s = _NGINX_RETRIES_S[0]
-
-    def _retry_nginx(self) -> None:
-        self._is_nginx_paused = False
-        self._ports_changed.set()
+            nginx.stop_accepting()
 
     def _bind_socket(self, address: Address) -> tuple[socket.socket, int]:
         """Returns a listening socket, and its port. Raises OSError.

@@ -10,7 +10,7 @@ import msgspec
 
 from minik8s.kit.net.bytestream import enable_tcp_keepalive
 from minik8s.node.ingress.http.backend_tls_verification import ExpectedBackendIdentity, verify_peer
-from minik8s.node.ingress.http.deadlines import Deadline
+from minik8s.node.ingress.http.deadlines import MovableDeadline
 from minik8s.node.ingress.http.exchange import RequestNotProcessed
 
 IDLE_S = 75.0  # nginx's keepalive_timeout
@@ -29,7 +29,7 @@ class IdleClosingConnection(asyncio.Protocol):
         self._idle_s = idle_s
         self._on_close = on_close
         self._loop = asyncio.get_running_loop()
-        self._idle_deadline = Deadline(self._loop)
+        self._idle_deadline = MovableDeadline(self._loop)
         self._output = bytearray()
         self._is_lost = False
         self._is_leaving = False

@@ -6,7 +6,7 @@ from collections.abc import Callable
 _RESOLUTION_S = 0.002  # uvloop rounds delays to milliseconds.
 
 
-class Deadline:
+class MovableDeadline:
     """Calls an action at a time that can be moved. Its timer is replaced only for an earlier time."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -50,7 +50,7 @@ class InputWaiter:
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
-        self._deadline = Deadline(self._loop)
+        self._deadline = MovableDeadline(self._loop)
         self._arrival: asyncio.Future[None] | None = None
         self._has_expired = False
 

@@ -6,7 +6,7 @@ Requests without a rule go to a defaultBackend: the Ingress's own for its hosts,
 """
 
 from collections import defaultdict
-from collections.abc import Container, Iterable
+from collections.abc import Collection, Container
 
 import msgspec
 
@@ -26,6 +26,8 @@ class IngressRoute(msgspec.Struct, frozen=True):
     endpoints: tuple[ServiceEndpoint, ...]
     options: IngressOptions
     backend_name: str = ""
+    ingress: str = ""
+    """The Ingress with the rule, as NAMESPACE/NAME."""
 
     @property
     def rewrite_target(self) -> str:
@@ -43,6 +45,7 @@ class RoutingTable(msgspec.Struct, frozen=True):
     """The Secrets of hosts with TLS, as NAMESPACE/NAME; "" for the default certificate."""
     errors: dict[str, list[str]] = msgspec.field(default_factory=dict)
     """Messages about configuration errors, by Ingress as NAMESPACE/NAME."""
+    has_ingresses: bool = False
 
     def find_route(self, host: str, path: str) -> IngressRoute | None:
         """Returns the route for a normalized path; None if there is none."""
@@ -80,7 +83,7 @@ def matching_hostnames(host: str) -> tuple[str, ...]:
 
 
 def build_routing_table(
-    ingresses: Iterable[Ingress],
+    ingresses: Collection[Ingress],
     backends: IngressBackends,
     *,
     certificates: Container[str] = (),
@@ -99,13 +102,14 @@ def build_routing_table(
     for ingress in ingresses:
         meta, spec = ingress.metadata, ingress.spec
         options, wrong = parse(meta.annotations or {})
-        reader = _IngressRuleReader(meta.namespace or "", options, backends, own, wrong)
+        key = f"{meta.namespace}/{meta.name}"
+        reader = _IngressRuleReader(key, meta.namespace or "", options, backends, own, wrong)
         named = list(dict.fromkeys(rule.host or EVERY_HOST for rule in spec.rules or ()))
         for rule in spec.rules or ():
             for path in (rule.http and rule.http.paths) or ():
                 hosts[rule.host or EVERY_HOST] += reader.routes_for_path(path)
             if options.app_root:  # The proxy redirects `/`, also if no path of the rule matches it.
-                hosts[rule.host or EVERY_HOST].append(IngressRoute(PathRule("/", "Exact"), (), options))
+                hosts[rule.host or EVERY_HOST].append(IngressRoute(PathRule("/", "Exact"), (), options, ingress=key))
         if spec.defaultBackend:
             route = reader.route_to(spec.defaultBackend, PathRule("/"))
             defaults.setdefault(bool(named), route)
@@ -118,17 +122,18 @@ def build_routing_table(
             for host in entry.hosts or named or [EVERY_HOST]:
                 secrets.setdefault(host, secret)
         if wrong:
-            errors[f"{meta.namespace}/{meta.name}"] = wrong
+            errors[key] = wrong
     for routes in hosts.values():
         routes.sort(key=lambda route: route.rule.precedence())
     for host, routes in lasts.items():
         hosts[host] += routes
-    return RoutingTable(dict(hosts), defaults.get(False) or defaults.get(True), secrets, errors)
+    return RoutingTable(dict(hosts), defaults.get(False) or defaults.get(True), secrets, errors, bool(ingresses))
 
 
 class _IngressRuleReader(msgspec.Struct, frozen=True):
     """Converts the rules of one Ingress to routes, and collects configuration errors."""
 
+    key: str
     namespace: str
     options: IngressOptions
     backends: IngressBackends
@@ -159,4 +164,4 @@ class _IngressRuleReader(msgspec.Struct, frozen=True):
         if not is_changed and (loops := [endpoint for endpoint in selected if endpoint in self.own]):
             self.errors.append(f"the endpoint {loops[0]} is the ingress controller itself, and is skipped")
             selected = tuple(endpoint for endpoint in selected if endpoint not in loops)
-        return IngressRoute(rule, selected, self.options, endpoints.name)
+        return IngressRoute(rule, selected, self.options, endpoints.name, self.key)

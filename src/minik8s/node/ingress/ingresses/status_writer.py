@@ -13,6 +13,7 @@ from minik8s.client.controller import Controller, Writes
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.client.informer import Informer
 from minik8s.client.workqueue import WorkQueue
+from minik8s.node.ingress.ingresses.listeners import ProxyChoice
 
 
 class IngressStatusWriter:
@@ -34,6 +35,8 @@ class IngressStatusWriter:
         self._events = events
         self._address = address
         self._last_statuses: dict[str, tuple[str, int | None, list[str]]] = {}
+        self._proxy_messages: dict[str, str] = {}
+        """The last event about the proxy that serves an Ingress, by its uid."""
         self._knows_served = asyncio.Event()
         self._queue = WorkQueue(rng)
         informers = {INGRESSES.plural: ingresses}
@@ -54,6 +57,15 @@ class IngressStatusWriter:
         for key in self._ingresses.items:
             self._queue.add(key)
 
+    def report_proxy(self, choice: ProxyChoice) -> None:
+        """Emits an event for each served Ingress that another proxy serves than before, or for another reason."""
+        messages = {}
+        for key, (uid, _, _) in self._last_statuses.items():
+            type_, reason, messages[uid] = _proxy_event(choice, key)
+            if messages[uid] != self._proxy_messages.get(uid) and (ingress := self._ingresses.get(key)):
+                self._events.event(_with_kind(ingress), type_, reason, messages[uid])
+        self._proxy_messages = messages
+
     async def run(self) -> None:
         """Writes until cancelled. Another instance may have written before."""
         await self._knows_served.wait()  # Until then, each Ingress would seem not to be served, and lose its address.
@@ -62,8 +74,7 @@ class IngressStatusWriter:
         await self._controller.run()
 
     def _emit_error_events(self, ingress: Ingress, errors: list[str]) -> None:
-        # Objects in a list do not contain their kind.
-        about = msgspec.structs.replace(ingress, apiVersion=INGRESSES.api_version, kind=INGRESSES.name)
+        about = _with_kind(ingress)
         self._events.event(about, NORMAL, "Sync", "Scheduled for sync")
         for error in errors:
             self._events.event(about, WARNING, "Misconfigured", error)
@@ -87,3 +98,22 @@ class IngressStatusWriter:
             namespace=ingress.metadata.namespace,
             subresource="status",
         )
+
+
+def _with_kind(ingress: Ingress) -> Ingress:
+    """Objects in a list do not contain their kind."""
+    return msgspec.structs.replace(ingress, apiVersion=INGRESSES.api_version, kind=INGRESSES.name)
+
+
+def _proxy_event(choice: ProxyChoice, key: str) -> tuple[str, str, str]:
+    """Returns the type, reason and message. It tells nothing about Ingresses of other namespaces."""
+    if choice.is_nginx:
+        return NORMAL, "ServedByNginx", "nginx serves this Ingress"
+    if key in choice.unsupported:
+        why = f"nginx does not support {choice.unsupported[key]}"
+    elif choice.unsupported:
+        why = "nginx does not support another Ingress, whose events say why"
+    else:
+        why = "nginx does not start; see the log of the ingress controller"
+    type_ = NORMAL if choice.unsupported else WARNING
+    return type_, "ServedByBuiltInProxy", f"The built-in proxy serves all Ingresses, because {why}"

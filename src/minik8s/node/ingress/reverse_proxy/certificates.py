@@ -27,7 +27,8 @@ class HostCertificates:
         self._loaded: dict[str, tuple[bytes, ssl.SSLContext]] = {}
         with tempfile.TemporaryDirectory() as directory:
             identity = CertificateAuthority(Path(directory), "ca").issue("fake", user=_FAKE, hosts=["ingress.local"])
-            self._fake = identity.cert_file.read_bytes() + identity.key_file.read_bytes()
+            self.fake = identity.cert_file.read_bytes() + identity.key_file.read_bytes()
+            """The certificate for hosts without one, with its key (PEM)."""
         self.context = self.listener_tls_context(secret_for)
         """The TLS context of the listener."""
 
@@ -50,7 +51,7 @@ class HostCertificates:
                     own[secret] = loaded[0], _build_tls_context(loaded[0], client_authorities)
                 connection.context = own[secret][1] if client_authorities else loaded[1]
 
-        context = _build_tls_context(self._fake, client_authorities)
+        context = _build_tls_context(self.fake, client_authorities)
         context.sni_callback = choose
         return context
 

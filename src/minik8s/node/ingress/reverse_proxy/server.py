@@ -5,7 +5,7 @@ import contextlib
 import functools
 import socket
 import ssl
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 
 from minik8s.kit.net.bytestream import enable_tcp_keepalive
 from minik8s.kit.process.listener import close_servers
@@ -22,16 +22,22 @@ _PREFACE = b"PRI "  # The beginning of the preface of HTTP/2, and no method of H
 @contextlib.asynccontextmanager
 async def serve_on_ports(serve: Serve, ip: str, ports: Mapping[int, ssl.SSLContext | None]) -> AsyncIterator[None]:
     """Serves requests to `ports` with `serve`, over TLS if the port has a context. Raises StartError."""
-    sockets = {}
-    for port, tls in ports.items():
-        try:
-            sockets[listening_socket((ip, port))] = tls
-        except OSError as error:
-            for opened in sockets:
-                opened.close()
-            raise StartError(f"cannot listen on {ip}:{port}: {error.strerror or error}") from error
-    async with serve_on_sockets(serve, sockets):
-        yield
+    with listen_on_ports(ip, ports) as sockets:
+        async with serve_on_sockets(serve, dict(zip(sockets, ports.values(), strict=True))):
+            yield
+
+
+@contextlib.contextmanager
+def listen_on_ports(ip: str, ports: Iterable[int]) -> Iterator[list[socket.socket]]:
+    """Yields a listening socket for each port. Raises StartError."""
+    with contextlib.ExitStack() as stack:
+        sockets = []
+        for port in ports:
+            try:
+                sockets.append(stack.enter_context(listening_socket((ip, port))))
+            except OSError as error:
+                raise StartError(f"cannot listen on {ip}:{port}: {error.strerror or error}") from error
+        yield sockets
 
 
 def listening_socket(address: tuple[str, int]) -> socket.socket:

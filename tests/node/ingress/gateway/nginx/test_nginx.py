@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import json
 import re
-import shutil
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from pathlib import Path
@@ -21,14 +20,14 @@ from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.controller import GatewayController
 from minik8s.node.ingress.gateway.kinds import GATEWAYS, HTTPROUTES
 from minik8s.node.ingress.gateway.nginx.configuration import (
-    NginxConfiguration,
     render_configuration,
     unsupported_feature,
 )
-from minik8s.node.ingress.gateway.nginx.process import NginxProcess
 from minik8s.node.ingress.gateway.proxy import GatewayProxy
 from minik8s.node.ingress.gateway.routing_table import PortRoutes
 from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
+from minik8s.node.ingress.reverse_proxy.nginx.directives import NginxConfiguration
+from minik8s.node.ingress.reverse_proxy.nginx.process import NginxProcess
 from minik8s.node.ingress.reverse_proxy.server import listening_socket, serve_on_sockets
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.control.apiserver.harness import scenario
@@ -37,16 +36,10 @@ from tests.node.ingress.gateway.cluster import ask as ask_gateway
 from tests.node.ingress.gateway.cluster import gateway_cluster
 from tests.node.ingress.gateway.test_conformance import policy
 from tests.node.ingress.gateway.world import World, gateway, listener, match, route, rule
+from tests.node.ingress.nginx_program import NGINX, with_nginx
 from tests.node.ingress.programs import IP, program
 from tests.ports import free_port
 from tests.waiting import until
-
-NGINX = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
-
-
-def with_nginx(test: Callable[..., Any]) -> Callable[..., Any]:
-    """Marks a test that needs nginx."""
-    return pytest.mark.slow(pytest.mark.skipif(NGINX is None, reason="needs nginx")(test))
 
 
 def header(**headers: str) -> list[dict]:

@@ -1,1 +1,1 @@
-"""Serves ports of Gateways with an installed nginx."""
+"""Writes the configuration with which an installed nginx serves ports of Gateways."""

@@ -12,16 +12,18 @@ import socket
 import tempfile
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import Callable, Collection, Iterator
+from pathlib import Path
 
 from minik8s.kit.linux import kernel, system_calls
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.shielded_wait import await_shielded
-from minik8s.node.ingress.gateway.nginx.configuration import NginxConfiguration, fill_in_file_paths
+from minik8s.node.ingress.reverse_proxy.nginx.directives import NginxConfiguration, fill_in_file_paths
 
 log = get_logger(__name__)
 
 _READY = b"start worker process "
 _START_S = 10.0
+_RETRIES_S = (2.0, 300.0)  # until nginx is started again after a failure; doubled for each further one
 _END_S = 3.0  # for requests in progress when the controller ends
 
 
@@ -29,9 +31,12 @@ class NginxProcess:
     """The nginx that serves the present configuration, and its predecessors that still have requests."""
 
     def __init__(self, program: str, on_failure: Callable[[], None] = lambda: None) -> None:
-        """`on_failure` is called if nginx ends without being asked to. `serve` then starts it again."""
+        """`on_failure` is called if nginx ends without being asked to, and after a pause. `serve` starts it again."""
+        self.is_paused = False
+        """Whether nginx has failed to start, and is not to be used until the next attempt."""
+        self._retry_s = _RETRIES_S[0]
         self._on_failure = on_failure
-        self._program = program
+        self._program = str(Path(program).absolute()) if os.sep in program else program
         self._served: tuple[NginxConfiguration, frozenset[int]] | None = None
         self._current: Process | None = None
         self._tasks: dict[Process, asyncio.Task[None]] = {}
@@ -46,6 +51,26 @@ class NginxProcess:
         if previous:
             _send_signal(previous, signal.SIGQUIT)
 
+    async def serve_or_pause(self, configuration: NginxConfiguration, sockets: Collection[socket.socket]) -> bool:
+        """As `serve`. If nginx fails, returns False, and pauses for a while."""
+        try:
+            await self.serve(configuration, sockets)
+        except OSError as error:
+            message = "nginx cannot be used; the built-in proxy takes over until the next attempt"
+            log.error(message, error=str(error), next_attempt_s=self._retry_s)
+            self.is_paused = True
+            asyncio.get_running_loop().call_later(self._retry_s, self._end_pause)
+            self._retry_s = min(2 * self._retry_s, _RETRIES_S[1])
+            return False
+        self._retry_s = _RETRIES_S[0]
+        return True
+
+    def stop_accepting(self) -> None:
+        """Lets nginx end after its last request."""
+        if self._current:
+            _send_signal(self._current, signal.SIGQUIT)
+        self._current = self._served = None
+
     async def aclose(self) -> None:
         """Ends all processes. `serve` can be called again."""
         self._current = self._served = None
@@ -57,19 +82,26 @@ class NginxProcess:
             _send_signal(process, signal.SIGTERM)
         await asyncio.gather(*self._tasks.values())
 
+    def _end_pause(self) -> None:
+        self.is_paused = False
+        self._on_failure()
+
     async def _start_process(self, configuration: NginxConfiguration, sockets: Collection[socket.socket]) -> Process:
         with contextlib.ExitStack() as stack:
             directory = tempfile.TemporaryDirectory(prefix="nginx-")
+            # The workers of root's nginx run as another user. They buffer bodies below their working directory.
+            Path(directory.name).chmod(0o711)
             files = [stack.enter_context(_open_memfd_with_content(content)) for content in configuration.files]
             text = fill_in_file_paths(configuration.text, [f"/proc/self/fd/{each}" for each in files])
             files.append(stack.enter_context(_open_memfd_with_content(text.encode())))
             listeners = [each.fileno() for each in sockets]
             for each in sockets:
                 each.setblocking(False)
-            command = [self._program, "-e", "stderr", "-p", directory.name, "-c", f"/proc/self/fd/{files[-1]}"]
+            command = [self._program, "-e", "stderr", "-p", ".", "-c", f"/proc/self/fd/{files[-1]}"]
             try:
                 process = await asyncio.create_subprocess_exec(
                     *command,
+                    cwd=directory.name,
                     stdin=DEVNULL,
                     stdout=DEVNULL,
                     stderr=PIPE,
@@ -104,7 +136,7 @@ class NginxProcess:
             elif b"[emerg]" in line or b"[alert]" in line:
                 error = line.decode(errors="replace").strip()
                 log.warning("nginx reports a problem", line=error)
-            elif b"[error]" in line:
+            elif b"[error]" in line or b"[crit]" in line:
                 log.info("nginx reports an error", line=line.decode(errors="replace").strip())
         await process.wait()
         if not ready.done():

@@ -1,0 +1,205 @@
+"""Writes the configuration with which nginx serves Ingresses. Pure.
+
+Each route becomes a location with a regular expression. nginx tries these in their order, as the built-in proxy does
+with the routes. The directives of a location follow the order of `ReverseProxy`.
+"""
+
+import re
+import sys
+from collections.abc import Mapping
+
+import msgspec
+
+from minik8s.node.ingress.ingresses.annotations import IngressOptions, Networks
+from minik8s.node.ingress.ingresses.cors import cors_headers
+from minik8s.node.ingress.ingresses.routing_table import EVERY_HOST, IngressRoute, RoutingTable
+from minik8s.node.ingress.reverse_proxy.nginx.directives import (
+    ANY,
+    REQUEST_HEADERS,
+    ConfigurationBuilder,
+    NginxConfiguration,
+    UnsupportedByNginx,
+    quote_argument,
+    request_header_directives,
+)
+from minik8s.node.ingress.reverse_proxy.paths import PathRule
+
+_ARGUMENT_BYTES_MAX = 4000  # nginx reads words of up to 4 KiB.
+_REDIRECT_CODES = (301, 302, 303, 307, 308)
+_ATOM = r"(?:[\w/.~@:,=%-]|\\[./dw-]|\[\^?[\w/-][\w/.-]*\])"
+_is_plain_regex = re.compile(rf"(?:{_ATOM}[*+?]?|\((?:\?:)?|\)\??|[|$])*", re.ASCII).fullmatch
+"""What RE2 and nginx's PCRE read alike. It repeats no group, for which PCRE can need exponential time."""
+_REPETITIONS_MAX = 2
+_CHOICES_MAX = 6
+_is_plain_rewrite_target = re.compile(r"/(?:[\w/.~@:,=-]|\$[1-9])*", re.ASCII).fullmatch
+
+
+class IngressPorts(msgspec.Struct, frozen=True):
+    """The address and ports at which Ingresses are served."""
+
+    ip: str
+    http: int
+    https: int
+
+
+def unsupported_features(table: RoutingTable) -> dict[str, str]:
+    """Returns something that nginx cannot do for each Ingress that it cannot serve, by NAMESPACE/NAME."""
+    features: dict[str, str] = {}
+    for routes in (*table.hosts.values(), [table.default] if table.default else []):
+        for route in routes:
+            try:
+                _location(ConfigurationBuilder(), route, "")
+            except UnsupportedByNginx as error:
+                features.setdefault(route.ingress, str(error))
+    return features
+
+
+def render_ingresses(table: RoutingTable, ports: IngressPorts, certificates: Mapping[str, bytes]) -> NginxConfiguration:
+    """Returns the configuration of a table without unsupported features.
+
+    `certificates` are those of Secrets, with keys (PEM). The one for all other hosts has the name "".
+    """
+    builder = ConfigurationBuilder()
+    https_url = f"https://$host{'' if ports.https == 443 else f':{ports.https}'}$request_uri"
+    lines = []
+    for name in sorted({EVERY_HOST, *table.hosts, *table.secrets}):
+        host = name.replace("*", ANY, 1) or ANY
+        # For nginx, `*` would stand for several labels.
+        server_name = _argument(rf"~^[^.]*{_literal(name[1:])}\z" if name.startswith("*") else name)
+        options = f"{' default_server' if name == EVERY_HOST else ''}; server_name {server_name};"
+        certificate = certificates.get(table.tls_secret_for(host) or "") or certificates[""]
+        lines += [
+            f"server {{ listen {ports.ip}:{ports.http}{options}",
+            *_locations(builder, table, host, https_url),
+            "}",
+            f"server {{ listen {ports.ip}:{ports.https} ssl http2{options} {builder.use_certificate(certificate)}",
+            *_locations(builder, table, host, ""),
+            "}",
+        ]
+    return builder.build(lines)
+
+
+def _locations(builder: ConfigurationBuilder, table: RoutingTable, host: str, https_url: str) -> list[str]:
+    """Returns the locations of a host. `https_url` is "" at the port for HTTPS."""
+    locations = []
+    for route in (*table.routes_of_host(host), *([table.default] if table.default else [])):
+        wants_tls = route.options.force_ssl_redirect or (route.options.ssl_redirect and table.has_tls(host))
+        locations.append(_location(builder, route, https_url if wants_tls else ""))
+        if _matches_every_path(route.rule):
+            return locations
+    return [*locations, 'location / { return 404 "default backend - 404"; }']
+
+
+def _location(builder: ConfigurationBuilder, route: IngressRoute, https_url: str) -> str:
+    """Returns the location of a route, which redirects to `https_url` if there is one. Raises UnsupportedByNginx."""
+    options = route.options
+    if options.backend_protocol in ("GRPC", "GRPCS"):
+        raise UnsupportedByNginx("gRPC")  # It cannot accept both HTTP/1 and HTTP/2 at a port without TLS.
+    lines = [f"client_max_body_size {min(options.proxy_body_size, sys.maxsize)};"]
+    preflight, cors = _cors_directives(builder, options) if options.enable_cors else ("", "")
+    if options.is_closed:
+        lines.append('return 503 "503 Service Unavailable\\n";')
+    elif https_url:
+        lines.append(f'return 308 "{https_url}";')
+    else:
+        lines += [*_redirect_directives(options), preflight, *_forwarding_directives(builder, route)]
+    place = "/" if _matches_every_path(route.rule) else f"~ {_argument(_path_regex(route.rule))}"
+    return f"location {place} {{ {' '.join(filter(None, [cors, *lines]))} }}"
+
+
+def _redirect_directives(options: IngressOptions) -> list[str]:
+    lines = []
+    if options.app_root:
+        lines.append(f'if ($uri = "/") {{ return 302 {_argument(f"$scheme://$authority{options.app_root}")}; }}')
+    if url := options.temporal_redirect or options.permanent_redirect:
+        code = options.temporal_redirect_code if options.temporal_redirect else options.permanent_redirect_code
+        if code not in _REDIRECT_CODES:
+            raise UnsupportedByNginx(f"redirects with the status {code}")
+        lines.append(f"return {code} {_argument(url.replace('$request_uri', '${request_uri}'))};")
+    return lines
+
+
+def _forwarding_directives(builder: ConfigurationBuilder, route: IngressRoute) -> list[str]:
+    options = route.options
+    lines = []
+    if options.denylist_source_range:
+        lines.append(f"if ({_is_client_in(builder, options.denylist_source_range)}) {{ return 403; }}")
+    if allowed := options.allowlist_source_range or options.whitelist_source_range:
+        lines.append(f'if ({_is_client_in(builder, allowed)} = "") {{ return 403; }}')
+    if route.rewrite_target and not _is_plain_rewrite_target(route.rewrite_target):
+        raise UnsupportedByNginx("a rewrite-target that is not a plain path")
+    if not route.endpoints:
+        return [*lines, 'return 503 "503 Service Unavailable\\n";']
+    if route.rewrite_target:
+        lines.append(f"rewrite {_argument(_path_regex(route.rule))} {_argument(route.rewrite_target)} break;")
+    headers = {"Host": options.upstream_vhost, "X-Forwarded-Prefix": options.x_forwarded_prefix}
+    changed = {name: value for name, value in headers.items() if value and _argument(value)}
+    scheme = options.backend_protocol.lower()
+    return [
+        *lines,
+        *request_header_directives(REQUEST_HEADERS | changed),
+        f"proxy_request_buffering {'on' if options.proxy_request_buffering else 'off'};",
+        f"proxy_connect_timeout {options.proxy_connect_timeout:.0f}s;",
+        f"proxy_read_timeout {options.proxy_read_timeout:.0f}s; proxy_send_timeout {options.proxy_read_timeout:.0f}s;",
+        builder.pass_to(dict.fromkeys(route.endpoints, 1), scheme, route.backend_name),
+    ]
+
+
+def _is_client_in(builder: ConfigurationBuilder, networks: Networks) -> str:
+    """Returns a variable that is empty for clients outside of the networks."""
+    return builder.add_block("geo", f"{{ {' '.join(f'{network} 1;' for network in networks)} }}", "$clients")
+
+
+def _cors_directives(builder: ConfigurationBuilder, options: IngressOptions) -> tuple[str, str]:
+    """Returns the directives that answer preflight requests, and those that set headers for the allowed origins."""
+    is_open = "*" in options.cors_allow_origin
+    origins = ".*" if is_open else "|".join(map(_origin_regex, options.cors_allow_origin))
+    headers = cors_headers(msgspec.structs.replace(options, cors_allow_origin=("*",)), "")
+    if not is_open:
+        headers["Access-Control-Allow-Origin"] = "$http_origin"
+
+    def for_allowed_origins(method: str, value: str, otherwise: str) -> str:
+        # The method also keeps the text from being empty, which no pattern of a map would match.
+        pattern = _argument(rf"~^{method} (?i:{origins})\z")
+        content = f'{{ default "{otherwise}"; {pattern} {_argument(value)}; }}'
+        return builder.add_block('map "$request_method $http_origin"', content, "$cors")
+
+    lines = []
+    for name, value in headers.items():
+        variable = for_allowed_origins("[^ ]+", value, f"$upstream_http_{name.lower().replace('-', '_')}")
+        lines.append(f"proxy_hide_header {name}; add_header {name} {variable} always;")
+    return f"if ({for_allowed_origins('OPTIONS', '1', '')}) {{ return 204; }}", " ".join(lines)
+
+
+def _origin_regex(allowed: str) -> str:
+    scheme, wildcard, domain = allowed.partition("://*.")
+    if wildcard:
+        return f"{_literal(f'{scheme}://')}[^.]+{_literal(f'.{domain}')}"
+    return _literal(allowed) or "(?!)"
+
+
+def _matches_every_path(rule: PathRule) -> bool:
+    return not rule.is_regex and rule.type != "Exact" and not rule.path.rstrip("/")
+
+
+def _path_regex(rule: PathRule) -> str:
+    """Returns the regular expression of a rule for PCRE, whose `$` would also match before a last line break."""
+    if not rule.is_regex:
+        return rf"^{_literal(rule.path)}\z" if rule.type == "Exact" else rf"^{_literal(rule.path.rstrip('/'))}(?:/|\z)"
+    repetitions = sum(map(rule.path.count, "*+"))
+    choices = sum(map(rule.path.count, "?|"))
+    if not _is_plain_regex(rule.path) or repetitions > _REPETITIONS_MAX or choices > _CHOICES_MAX:
+        raise UnsupportedByNginx(f"the regular expression {rule.path}")
+    return f"(?is)^(?:{rule.pattern})".replace("$", r"\z")
+
+
+def _literal(text: str) -> str:
+    """Returns a regular expression that matches the bytes of a text."""
+    return re.sub(rb"[^\w/-]", lambda byte: rb"\x%02x" % byte[0][0], text.encode()).decode()
+
+
+def _argument(text: str) -> str:
+    quoted = quote_argument(text)
+    if len(quoted.encode()) > _ARGUMENT_BYTES_MAX:
+        raise UnsupportedByNginx("very long paths and annotations")
+    return quoted
