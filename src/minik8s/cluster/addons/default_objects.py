@@ -43,7 +43,7 @@ _DRIVER: Document = {
 }
 # Only nodes of this machine, as labelled by the cloud `local`: nodes that joined do not have its directories.
 _HERE: Document = {
-    "allowedTopologies": [{"matchLabelExpressions": [{"key": "topology.kubernetes.io/region", "values": ["local"]}]}]
+    "allowedTopologies": [{"matchLabelExpressions": [{"key": "node.kubernetes.io/instance-type", "values": ["local"]}]}]
 }
 
 

@@ -4,9 +4,10 @@ import asyncio
 import os
 from pathlib import Path
 
+import msgspec
 import pytest
 
-from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS
+from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PersistentVolume
 from minik8s.api.errors import StatusError, internal, not_found
 from minik8s.api.request import MERGE_PATCH as MERGE
 from minik8s.api.volumes import volume_matching
@@ -20,6 +21,7 @@ from minik8s.control.controllers.volumes.local_volumes import (
     refusal_reason,
     should_delete_volume,
     should_provision_volume,
+    volume_document,
 )
 from minik8s.control.controllers.volumes.storage_protection import VolumeProtectionController
 from minik8s.control.controllers.volumes.volume_binder import VolumeBinder
@@ -28,6 +30,7 @@ from tests.control.apiserver.admission.world import cluster
 from tests.control.apiserver.harness import scenario
 from tests.control.caches import Writes, context
 from tests.control.controllers.running import controllers
+from tests.factories import make_node
 from tests.waiting import until
 
 ASKED = {volume_matching.STORAGE_PROVISIONER: PROVISIONER}
@@ -128,6 +131,32 @@ def test_local_volume_is_provisioned_only_on_a_node_in_allowed_topologies(
         assert [terms[0]["matchExpressions"][0]["values"] for terms in nodes] == [[name] for name in chosen]
 
     asyncio.run(main())
+
+
+REGION, TYPE = "topology.kubernetes.io/region", "node.kubernetes.io/instance-type"
+
+
+@pytest.mark.parametrize(
+    ("modes", "topology", "users"),
+    [
+        (["ReadWriteOnce"], None, ["node-0"]),
+        (["ReadWriteOncePod"], None, ["node-0"]),
+        (["ReadWriteMany"], None, ["node-0", "node-1", "other"]),
+        (["ReadWriteOnce", "ReadOnlyMany"], None, ["node-0", "node-1", "other"]),
+        (["ReadWriteMany"], TYPE, ["node-0", "node-1"]),
+        (["ReadWriteMany"], REGION, ["node-0", "node-1"]),
+    ],
+)
+def test_shared_volume_is_for_all_nodes_of_the_machine(modes: list[str], topology: str | None, users: list[str]):
+    labels = {"node-0": {TYPE: "local"}, "node-1": {TYPE: "local"}, "other": {}}
+    nodes = [
+        make_node(name, metadata={"labels": {"kubernetes.io/hostname": name, REGION: "local"} | own})
+        for name, own in labels.items()
+    ]
+    terms = topology and [{"matchLabelExpressions": [{"key": topology, "values": ["local"]}]}]
+    document = volume_document(claim(accessModes=modes), storageclass(allowedTopologies=terms), nodes[0], "/v")
+    created = msgspec.convert(document, PersistentVolume)
+    assert [node.metadata.name for node in nodes if volume_matching.is_accessible_from_node(created, node)] == users
 
 
 @scenario

@@ -19,6 +19,7 @@ from minik8s.api.core_v1 import (
     PersistentVolume,
     PersistentVolumeClaim,
 )
+from minik8s.api.documents import Document
 from minik8s.api.errors import internal
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import STORAGECLASSES, StorageClass
@@ -32,6 +33,8 @@ from minik8s.control.controllers.volumes.claim_binder import patch_claim_or_volu
 
 PROVISIONER = FINALIZER = volume_matching.LOCAL_DIRECTORY
 _HOSTNAME = "kubernetes.io/hostname"
+_INSTANCE_TYPE = "node.kubernetes.io/instance-type"
+_SHARED_MODES = frozenset({"ReadWriteMany", "ReadOnlyMany"})
 
 
 def should_provision_volume(claim: PersistentVolumeClaim, storageclass: StorageClass | None) -> bool:
@@ -53,10 +56,13 @@ def refusal_reason(claim: PersistentVolumeClaim) -> str:
 
 
 def volume_document(claim: PersistentVolumeClaim, storageclass: StorageClass, node: Node, path: str) -> dict[str, Any]:
-    """Returns the PersistentVolume for a claim, with affinity to a node."""
+    """Returns the PersistentVolume for a claim, with affinity to `node`, or to all nodes of its machine."""
     assert claim.spec.resources is not None
-    hostname = (node.metadata.labels or {}).get(_HOSTNAME, node.metadata.name)
-    here = {"matchExpressions": [{"key": _HOSTNAME, "operator": "In", "values": [hostname]}]}
+    if _SHARED_MODES.isdisjoint(claim.spec.accessModes or ()):
+        hostname = (node.metadata.labels or {}).get(_HOSTNAME, node.metadata.name)
+        terms = [{"matchExpressions": [_label_in(_HOSTNAME, [hostname])]}]
+    else:
+        terms = _terms_of_this_machine(storageclass, node)
     return {
         "metadata": {
             "name": provisioning.volume_name_for_claim(claim),
@@ -71,9 +77,30 @@ def volume_document(claim: PersistentVolumeClaim, storageclass: StorageClass, no
             "volumeMode": "Filesystem",
             "claimRef": provisioning.claim_ref(claim),
             "local": {"path": path},
-            "nodeAffinity": {"required": {"nodeSelectorTerms": [here]}},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": terms}},
         },
     }
+
+
+def _terms_of_this_machine(storageclass: StorageClass, node: Node) -> list[Document]:
+    """Returns selector terms for the nodes that have the directories, also those that are added later.
+
+    These are the nodes that the class allows. If it has no allowedTopologies, there is no other machine.
+    """
+    if not storageclass.allowedTopologies:  # A local volume needs an affinity, even for all nodes.
+        return [{"matchExpressions": [{"key": _HOSTNAME, "operator": "Exists"}]}]
+    # The class `standard` of release 0.4.0 allows a region that machines which have joined are in, too.
+    is_local = (node.metadata.labels or {}).get(_INSTANCE_TYPE) == "local"
+    machine = [_label_in(_INSTANCE_TYPE, ["local"])] if is_local else []
+    terms = []
+    for topology in storageclass.allowedTopologies:
+        allowed = [_label_in(label.key, label.values) for label in topology.matchLabelExpressions or ()]
+        terms.append({"matchExpressions": allowed + [each for each in machine if each not in allowed]})
+    return terms
+
+
+def _label_in(key: str, values: list[str]) -> Document:
+    return {"key": key, "operator": "In", "values": values}
 
 
 def should_delete_volume(volume: PersistentVolume) -> bool:
