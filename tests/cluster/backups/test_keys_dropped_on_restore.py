@@ -14,6 +14,7 @@ def is_left_out(key: str, selectors: list[keys_dropped_on_restore.Selector]) -> 
     ("key", "is_out"),
     [
         ("endpointslices/default/kubernetes-192.0.2.1-6443", True),
+        ("endpointslices/default/kubernetes", True),
         ("endpointslices/default/kubernetesque", False),
         ("endpointslices/default/kubernetes-dashboard", False),
         ("endpointslices/default/web-x2x4z", False),

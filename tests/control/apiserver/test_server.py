@@ -346,9 +346,12 @@ async def test_health_metrics_and_version_endpoints_respond(world):
         await session.post(MAPS, json={"metadata": {"name": "a"}})
         await session.get("/apis/apps/v1/watch/namespaces/default/deployments", params={"timeoutSeconds": "1"})
         verbose = await (await session.get("/readyz", params={"verbose": ""})).text()
-        assert verbose == "[+]ping ok\n[+]etcd ok\n[+]shutdown ok\nreadyz check passed\n"
-        assert (await session.get("/readyz/etcd")).status == 200
-        assert (await session.get("/readyz/nothing")).status == 404
+        checks = ("ping", "log", "etcd", "etcd-readiness", "informer-sync", "autoregister-completion", "shutdown")
+        assert verbose == "".join(f"[+]{name} ok\n" for name in checks) + "readyz check passed\n"
+        for path in (*(f"/readyz/{name}" for name in checks), "/livez/log", "/livez/etcd", "/healthz/etcd"):
+            assert (await session.get(path)).status == 200, path
+        for path in ("/readyz/nothing", "/livez/shutdown"):
+            assert (await session.get(path)).status == 404, path
         metrics = await (await session.get("/metrics")).text()
         for name in (
             'apiserver_request_total{code="201",component="apiserver",dry_run="",group="",resource="configmaps"',
@@ -382,9 +385,11 @@ def test_readiness_fails_while_the_store_serves_no_reads(tmp_path, monkeypatch, 
             with monkeypatch.context() as patch:
                 patch.setattr(server.core.registry.store, "range", fail)
                 assert "[-]etcd failed" in await (await session.get("/readyz")).text()
-                for path in ("/livez", "/readyz?exclude=etcd", "/readyz/etcd"):
-                    async with world.session(server, world.admin) as admin:
-                        assert (await admin.get(path)).status == (500 if path == "/readyz/etcd" else 200)
+                async with world.session(server, world.admin) as admin:
+                    for path in ("/livez", "/readyz?exclude=etcd", "/readyz/informer-sync"):
+                        assert (await admin.get(path)).status == 200, path
+                    for path in ("/readyz/etcd",) if is_silent else ("/readyz/etcd-readiness", "/livez/etcd"):
+                        assert (await admin.get(path)).status == 500, path
             is_back.set()
             assert (await session.get("/readyz")).status == 200
 

@@ -48,3 +48,22 @@ def test_public_health_output_withholds_reasons():
     found = health.run_health_checks("/readyz", {}, {"etcd": sick}, is_public=True)
     assert found and "[-]etcd failed: reason withheld\n" in found.text
     assert health.run_health_checks("/readyz/nothing", {}, {}) is None
+
+
+@pytest.mark.parametrize(
+    ("path", "exclude", "is_run"),
+    [
+        ("/readyz", [], True),
+        ("/readyz", ["etcd"], False),
+        ("/readyz", ["etcd-readiness"], True),
+        ("/readyz/etcd-readiness", [], True),
+        ("/readyz/log", [], False),
+        ("/livez", [], False),
+        ("/livez/etcd", [], True),
+        ("/healthz/etcd", [], True),
+    ],
+)
+def test_store_is_probed_for_exactly_the_requests_that_report_it(path: str, exclude: list[str], is_run: bool):
+    checks = {"log": lambda: None, "etcd": sick, "etcd-readiness": sick}
+    assert health.runs_check(path, exclude, "etcd") is is_run
+    assert health.run_health_checks(path, {"exclude": exclude}, checks).code == (500 if is_run else 200)

@@ -16,6 +16,7 @@ def machine_address_keys() -> list[Selector]:
     """The addresses of API servers and DNS servers, and the data for machines that join. The next start creates them
     again."""
     return [
+        (b"/registry/endpointslices/default/kubernetes", b""),
         # These names continue with an address. Slices of other Services, such as kubernetes-dashboard, do not match.
         (b"/registry/endpointslices/default/kubernetes-0", b"/registry/endpointslices/default/kubernetes-:"),
         _prefix_range(b"/registry/endpointslices/kube-system/kube-dns"),

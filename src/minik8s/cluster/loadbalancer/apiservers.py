@@ -16,7 +16,8 @@ from minik8s.kit.crypto.tls import write_private_file
 
 Address = tuple[str, int]
 
-SELECTOR = "kubernetes.io/service-name=kubernetes"
+# Only the servers' own slices: the one named `kubernetes` is a controller's copy, which may lag.
+SELECTOR = "kubernetes.io/service-name=kubernetes,!endpointslice.kubernetes.io/managed-by"
 SLICES = f"/apis/discovery.k8s.io/v1/namespaces/default/endpointslices?labelSelector={SELECTOR.replace('=', '%3D')}"
 
 

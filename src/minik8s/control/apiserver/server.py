@@ -153,9 +153,16 @@ class ApiServer:
     def checks(self) -> Mapping[str, health.Check]:
         """The checks of /readyz."""
         return {
-            "etcd": lambda: self.core.not_ready_reason() or self._store_probe.failure or self._lag.stale_reason(),
+            "log": lambda: None,  # The thread that responds also writes the log, so it is not blocked.
+            "etcd": self._store_failure,
+            "etcd-readiness": self._store_failure,
+            "informer-sync": lambda: None if self.core.cache.filled.is_set() else self.core.not_ready_reason(),
+            "autoregister-completion": self.core.not_ready_reason,
             "shutdown": lambda: "process is shutting down" if self._is_stopping else None,
         }
+
+    def _store_failure(self) -> str | None:
+        return self.core.not_ready_reason() or self._store_probe.failure or self._lag.stale_reason()
 
     async def _probe_store(self) -> None:
         if not self.core.not_ready_reason() and not self._is_stopping:

@@ -15,6 +15,11 @@ Check = Callable[[], str | None]
 STORE_UNREACHABLE_HEADER = "Minik8s-Store-Unreachable"
 """In an API server's response to /livez: it reaches no member of the store, so a load balancer should use another."""
 PROBES = ("healthz", "livez", "readyz")
+_LIVENESS = ("log",)
+# Upstream's /livez and /healthz run these, too. Here they must be asked for: a restart would not repair the store.
+_LIVENESS_ON_REQUEST = ("etcd", "autoregister-completion")
+_STORE = "etcd"
+_STORE_READINESS = "etcd-readiness"  # a second name of that check, which is excluded with the first
 
 
 class CheckResult(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -83,8 +88,9 @@ def run_health_checks(
     """
     probe, _, name = path.strip("/").partition("/")
     selected: dict[str, Check] = {"ping": _always_healthy}
-    if probe == "readyz":
-        selected |= checks
+    selected |= {each: check for each, check in checks.items() if probe == "readyz" or each in _LIVENESS}
+    if name in _LIVENESS_ON_REQUEST and name in checks:
+        selected[name] = checks[name]
     if name:
         if name not in selected:
             return None
@@ -93,7 +99,7 @@ def run_health_checks(
     excluded = _excluded_checks(query.get("exclude", ()))
     lines, failed = [], False
     for each, check in selected.items():
-        if each in excluded:
+        if each in excluded or (each == _STORE_READINESS and _STORE in excluded):
             lines.append(f"[+]{each} excluded: ok")
             continue
         why = check()
@@ -115,8 +121,12 @@ def run_health_checks(
 
 def runs_check(path: str, exclude: Sequence[str], name: str) -> bool:
     """Whether a request for `path` with these `exclude` parameters runs the readiness check `name`."""
-    path = path.strip("/")
-    return path == f"readyz/{name}" or (path == "readyz" and name not in _excluded_checks(exclude))
+    probe, _, single = path.strip("/").partition("/")
+    if probe != "readyz":
+        return probe in PROBES and single == name and name in _LIVENESS_ON_REQUEST
+    if single:
+        return name == (_STORE if single == _STORE_READINESS else single)
+    return name not in _excluded_checks(exclude)
 
 
 def _excluded_checks(exclude: Sequence[str]) -> set[str]:

@@ -5,9 +5,9 @@ import asyncio
 import msgspec
 
 from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints
-from minik8s.api.discovery_v1 import ENDPOINTSLICES
+from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.client.client import Client
-from minik8s.control.controllers.network.apiserver_endpoints import ApiServerEndpointsController
+from minik8s.control.controllers.network.apiserver_endpoints import ApiServerEndpointsController, common_slice_fields
 from minik8s.control.controllers.network.endpointslice_mirroring import (
     EndpointSliceMirroringController,
     mirrored_slices,
@@ -66,12 +66,30 @@ async def test_endpoints_of_the_kubernetes_service_are_built_from_its_endpoint_s
         async def says(*wanted):
             found = (await client.list(ENDPOINTS, namespace="default")).items
             addresses = [address.ip for one in found for subset in one.subsets or () for address in subset.addresses]
-            return addresses == list(wanted)
+            slices = await client.list(ENDPOINTSLICES, field_selector="metadata.name=kubernetes")
+            in_slice = [endpoint.addresses[0] for one in slices.items for endpoint in one.endpoints]
+            return addresses == in_slice == list(wanted)
 
         await until(lambda: says("127.0.0.1", "192.0.2.1", "192.0.2.2"))
         await client.delete(ENDPOINTSLICES, "192.0.2.1", namespace="default")
         await until(lambda: says("127.0.0.1", "192.0.2.2"))
-        assert len((await client.list(ENDPOINTSLICES, namespace="default")).items) == 2, "nothing is mirrored back"
+        await client.delete(ENDPOINTSLICES, "kubernetes", namespace="default")
+        await until(lambda: says("127.0.0.1", "192.0.2.2"))
+        assert len((await client.list(ENDPOINTSLICES, namespace="default")).items) == 3, "nothing is mirrored back"
+
+
+def test_slice_named_kubernetes_has_the_largest_group_of_ready_servers_with_one_port():
+    def server(ip, port, *, is_ready=True):
+        fields = {"addressType": "IPv6" if ":" in ip else "IPv4", "ports": [{"name": "https", "port": port}]}
+        endpoint = {"addresses": [ip], "conditions": {"ready": is_ready}}
+        return msgspec.convert({"metadata": {}, "endpoints": [endpoint]} | fields, EndpointSlice)
+
+    lost = server("192.0.2.3", 2, is_ready=False)
+    servers = [server("192.0.2.1", 1), server("192.0.2.1", 2), server("192.0.2.2", 2), server("2001:db8::1", 2), lost]
+    fields = common_slice_fields(servers)
+    assert [endpoint["addresses"] for endpoint in fields["endpoints"]] == [["192.0.2.1"], ["192.0.2.2"]]
+    assert (fields["addressType"], fields["ports"]) == ("IPv4", [{"name": "https", "port": 2}])
+    assert common_slice_fields([lost]) is None
 
 
 async def create_service_and_endpoints(client, name, **annotations):

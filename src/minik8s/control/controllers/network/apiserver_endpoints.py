@@ -1,6 +1,6 @@
-"""Maintains the Endpoints `default/kubernetes`, with the addresses of the API servers from their EndpointSlices.
+"""Maintains the Endpoints and the EndpointSlice `default/kubernetes`, from the EndpointSlices of the API servers.
 
-Prometheus and `kubectl get endpoints kubernetes` read this object.
+Prometheus, network plugins and `kubectl get endpoints kubernetes` read these objects by their name.
 """
 
 from collections.abc import Iterable, Sequence
@@ -13,12 +13,13 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import ObjectWithMetadata, document_of, key_of
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.network.endpointslice import SERVICE_NAME, canonical_json
+from minik8s.control.controllers.network.endpointslice import MANAGED_BY, SERVICE_NAME, canonical_json
 from minik8s.control.controllers.shared.context import Context, Watch
 
 SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror"
 _NAMESPACE, _NAME = "default", "kubernetes"
 _KEY = f"{_NAMESPACE}/{_NAME}"
+_MANAGER = "apiserver-endpoints.minik8s.io"
 
 
 def subsets_of(slices: Sequence[EndpointSlice]) -> list[Document]:
@@ -41,8 +42,22 @@ def subsets_of(slices: Sequence[EndpointSlice]) -> list[Document]:
     return [subset for _, subset in sorted(subsets.items())]
 
 
+def common_slice_fields(slices: Sequence[EndpointSlice]) -> Document | None:
+    """Returns the fields of the slice that upstream's API servers share; None if no server is ready.
+
+    All endpoints of a slice have the same ports. If the servers differ in them, it gets the largest group.
+    """
+    address_type = min((slice_.addressType for slice_ in slices), default="")
+    subsets = subsets_of([slice_ for slice_ in slices if slice_.addressType == address_type])
+    if not subsets:
+        return None
+    largest = max(subsets, key=lambda subset: len(subset["addresses"]))
+    endpoints = [{"addresses": [address["ip"]], "conditions": {"ready": True}} for address in largest["addresses"]]
+    return {"addressType": address_type, "endpoints": endpoints, "ports": largest["ports"]}
+
+
 class ApiServerEndpointsController:
-    """Copies the API servers' addresses from EndpointSlices to Endpoints. Its only key is the Service `kubernetes`."""
+    """Copies the API servers' addresses from their own EndpointSlices. Its only key is the Service `kubernetes`."""
 
     name = "apiserverendpoints"
 
@@ -62,20 +77,41 @@ class ApiServerEndpointsController:
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if self._services.get(key) is None:
             return None  # an API server creates the Service again
-        subsets = subsets_of(self._slices.by_index("API servers", key))
-        endpoints = self._endpoints.get(key)
+        slices = [slice_ for slice_ in self._slices.by_index("API servers", key) if not _is_copy(slice_)]
+        try:
+            await self._update_endpoints(subsets_of(slices), writes)
+            if fields := common_slice_fields(slices):
+                await self._update_common_slice(fields, writes)
+        except StatusError as error:
+            if error.reason != "AlreadyExists":
+                raise
+            return 0.1  # created already, but not in the cache yet
+        return None
+
+    async def _update_endpoints(self, subsets: list[Document], writes: Writes) -> None:
+        endpoints = self._endpoints.get(_KEY)
         if endpoints is None:
             metadata = {"name": _NAME, "namespace": _NAMESPACE, "labels": {SKIP_MIRROR: "true"}}
-            try:
-                await writes.create(ENDPOINTS, {"metadata": metadata, "subsets": subsets})
-            except StatusError as error:
-                if error.reason != "AlreadyExists":
-                    raise
-                return 0.1  # created already, but not in the cache yet
+            await writes.create(ENDPOINTS, {"metadata": metadata, "subsets": subsets})
         elif canonical_json(subsets) != canonical_json(document_of(endpoints.subsets or [])):
             patch = {"metadata": {"uid": endpoints.metadata.uid}, "subsets": subsets}
             await writes.patch(ENDPOINTS, _NAME, patch, namespace=_NAMESPACE)
-        return None
+
+    async def _update_common_slice(self, fields: Document, writes: Writes) -> None:
+        """A slice of this name that kube-apiserver or a user has created is left as it is."""
+        common = self._slices.get(_KEY)
+        if common is None:
+            metadata = {"name": _NAME, "namespace": _NAMESPACE, "labels": {SERVICE_NAME: _NAME, MANAGED_BY: _MANAGER}}
+            await writes.create(ENDPOINTSLICES, {"metadata": metadata} | fields)
+            return
+        can_change = _is_copy(common) and common.addressType == fields["addressType"]  # That field is immutable.
+        if can_change and common_slice_fields([common]) != fields:
+            patch = {"metadata": {"uid": common.metadata.uid}} | fields
+            await writes.patch(ENDPOINTSLICES, _NAME, patch, namespace=_NAMESPACE)
+
+
+def _is_copy(slice_: EndpointSlice) -> bool:
+    return (slice_.metadata.labels or {}).get(MANAGED_BY) == _MANAGER
 
 
 def _kubernetes_service_keys(obj: ObjectWithMetadata) -> list[str]:
