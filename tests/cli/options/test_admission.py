@@ -5,7 +5,11 @@ import json
 import click
 import pytest
 
-from minik8s.cli.options.admission import build_admission_config
+from minik8s.cli.options.admission import admission_flags, build_admission_config
+from minik8s.control.apiserver.core import CoreConfig
+from tests.control.apiserver.admission.storageclasses import refusal
+from tests.control.apiserver.admission.world import cluster
+from tests.scenario import scenario
 
 HEAD = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration"}
 LIMITS = {"apiVersion": "eventratelimit.admission.k8s.io/v1alpha1", "kind": "Configuration"}
@@ -71,3 +75,40 @@ def test_plugin_without_its_required_configuration_is_rejected(tmp_path):
         configured(tmp_path, "EventRateLimit")
     with pytest.raises(click.UsageError, match='plugin "ImagePolicyWebhook": no config specified'):
         configured(tmp_path, "ImagePolicyWebhook")
+
+
+def from_flags(*args: str):
+    command = click.command()(admission_flags(lambda **flags: build_admission_config(flags)))
+    return command.main(args, standalone_mode=False)
+
+
+@scenario
+async def test_default_tolerations_and_node_ports_follow_the_flags():
+    flags = ("--default-not-ready-toleration-seconds=0", "--default-unreachable-toleration-seconds=20")
+    async with cluster(CoreConfig(admission=from_flags(*flags, "--service-node-port-range=80-81"))) as made:
+        spec = {"containers": [{"name": "c", "image": "i"}]}
+        pod = await made.create("pods", {"metadata": {"name": "p"}, "spec": spec})
+        seconds = {each["key"]: each["tolerationSeconds"] for each in pod["spec"]["tolerations"]}
+        assert seconds == {"node.kubernetes.io/not-ready": 0, "node.kubernetes.io/unreachable": 20}
+
+        def service(name: str, **port: int):
+            spec = {"type": "NodePort", "ports": [{"port": 1} | port]}
+            return made.create("services", {"metadata": {"name": name}, "spec": spec})
+
+        assert "valid ports is 80-81" in (await refusal(service("a", nodePort=30000))).message
+        await service("b", nodePort=81)
+        assert (await service("c"))["spec"]["ports"][0]["nodePort"] == 80
+        assert "range is full" in (await refusal(service("d"))).message
+
+
+@pytest.mark.parametrize(
+    ("text", "ports"), [("1-65535", range(1, 65536)), ("80+2", range(80, 83)), ("80", range(80, 81))]
+)
+def test_range_of_node_ports_has_the_forms_of_upstream(text: str, ports: range):
+    assert from_flags(f"--service-node-port-range={text}").node_ports == ports
+
+
+@pytest.mark.parametrize("text", ["0-10", "90-80", "1-65536", "65535+1", "80-", "a-b"])
+def test_invalid_range_of_node_ports_is_refused(text: str):
+    with pytest.raises(click.BadParameter, match="is not a range of ports"):
+        from_flags(f"--service-node-port-range={text}")

@@ -12,11 +12,15 @@ from msgspec.structs import replace
 
 from minik8s.api.encoding import config_files
 from minik8s.cli.options.authorization import read_user_credentials, read_webhook_kubeconfig
-from minik8s.cli.options.option_types import FILE, option_group
+from minik8s.cli.options.option_types import FILE, PORT_RANGE, option_group
 from minik8s.control.apiserver.admission import configuration, enabled_plugins
+from minik8s.control.apiserver.admission.default_toleration_seconds import TOLERATION_S
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
+from minik8s.control.apiserver.admission.service_allocation import NODE_PORTS
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential
+
+_SECONDS = click.IntRange(0, 2**63 - 1)
 
 admission_flags = option_group(
     click.option(
@@ -42,6 +46,31 @@ admission_flags = option_group(
         "plugins.  [default: the plugins' default settings]",
     ),
     click.option(
+        "--default-not-ready-toleration-seconds",
+        type=_SECONDS,
+        default=TOLERATION_S,
+        show_default=True,
+        metavar="SECONDS",
+        help="How long new pods stay on a node that is not ready, unless they have a toleration for that.",
+    ),
+    click.option(
+        "--default-unreachable-toleration-seconds",
+        type=_SECONDS,
+        default=TOLERATION_S,
+        show_default=True,
+        metavar="SECONDS",
+        help="How long new pods stay on a node that does not respond, unless they have a toleration for that.",
+    ),
+    click.option(
+        "--service-node-port-range",
+        type=PORT_RANGE,
+        default=f"{NODE_PORTS[0]}-{NODE_PORTS[-1]}",
+        show_default=True,
+        metavar="FIRST-LAST",
+        help="Ports from which Services get their node ports. Existing Services keep theirs. Use the same value for "
+        "all API servers of the cluster. A node port does not work while another program of the node listens on it.",
+    ),
+    click.option(
         "--allow-loopback-endpoints",
         is_flag=True,
         help="Allow addresses of 127.0.0.0/8 in EndpointSlices, and as targets of API requests for pods/proxy and "
@@ -64,7 +93,14 @@ def build_admission_config(flags: dict[str, Any]) -> AdmissionConfig:
         raise click.UsageError(f"--{error}") from None
     path = flags["admission_control_config_file"]
     try:
-        chosen = AdmissionConfig(enabled, disabled, allow_loopback_endpoints=flags["allow_loopback_endpoints"])
+        chosen = AdmissionConfig(
+            enabled,
+            disabled,
+            allow_loopback_endpoints=flags["allow_loopback_endpoints"],
+            not_ready_toleration_s=flags.get("default_not_ready_toleration_seconds", TOLERATION_S),
+            unreachable_toleration_s=flags.get("default_unreachable_toleration_seconds", TOLERATION_S),
+            node_ports=flags.get("service_node_port_range", NODE_PORTS),
+        )
         return replace(chosen, **_enabled_plugin_configs(_plugin_config_entries(path, chosen) if path else {}, chosen))
     except ValueError as error:
         raise click.UsageError(f"--admission-control-config-file: {error}") from None

@@ -110,6 +110,27 @@ class SizeType(click.ParamType):
 SIZE = SizeType()
 
 
+class PortRangeType(click.ParamType):
+    """A range of ports as upstream writes it: `80-32767`, `30000+100`, or a single port."""
+
+    name = "ports"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> range:
+        """Returns the ports."""
+        if isinstance(value, range):
+            return value
+        first = last = 0
+        if match := re.fullmatch(r"([0-9]{1,5})(?:([-+])([0-9]{1,5}))?", value.strip()):
+            first = int(match[1])
+            last = int(match[3]) if match[2] == "-" else first + int(match[3] or 0)
+        if not 1 <= first <= last <= 65535:
+            self.fail(f"{value!r} is not a range of ports from 1 to 65535, such as 30000-32767", param, ctx)
+        return range(first, last + 1)
+
+
+PORT_RANGE = PortRangeType()
+
+
 def validate_ip_address(ctx: click.Context, param: click.Parameter, value: str) -> str:
     """Callback for flags whose value is an IP address."""
     try:

@@ -78,7 +78,7 @@ def build_admission_chain(
             *([NamespaceAutoProvision(around.call)] if config.is_enabled("NamespaceAutoProvision") else ()),
             *builtin,
             *_build_dynamic_plugins(config, around, builtin),
-            ServiceAddressAllocator(service_cidr=service_cidr, random=around.rng),
+            ServiceAddressAllocator(service_cidr=service_cidr, random=around.rng, node_ports=config.node_ports),
             EscalationCheck(around.authorizer, around.policy),
             DeviceAccessCheck(around.authorizer),
             PolicyParamAccessCheck(around.authorizer, around.served),

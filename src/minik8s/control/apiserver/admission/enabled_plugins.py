@@ -6,6 +6,7 @@ import msgspec
 
 from minik8s.control.apiserver.admission import ALL, OFF_BY_DEFAULT
 from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
+from minik8s.control.apiserver.admission.default_toleration_seconds import TOLERATION_S, DefaultTolerationSeconds
 from minik8s.control.apiserver.admission.event_rate_limit import EventLimitConfig
 from minik8s.control.apiserver.admission.image_policy_webhook import ImagePolicyConfig
 from minik8s.control.apiserver.admission.limited_resources import LimitedResource
@@ -15,6 +16,7 @@ from minik8s.control.apiserver.admission.owner_references_permission_enforcement
 from minik8s.control.apiserver.admission.pod_node_selector import PodNodeSelector
 from minik8s.control.apiserver.admission.pod_security import PodSecurity, PodSecurityConfig
 from minik8s.control.apiserver.admission.pod_toleration_restriction import PodTolerationRestriction, TolerationRules
+from minik8s.control.apiserver.admission.service_allocation import NODE_PORTS
 from minik8s.control.apiserver.request.admission import AdmissionPlugin
 from minik8s.control.apiserver.request.authorization import Authorizer
 from minik8s.control.apiserver.resource_registry import ServedResources
@@ -49,6 +51,9 @@ class AdmissionConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     mutating_credentials: Mapping[str, Credential] = msgspec.field(default_factory=dict)  # for calls of mutating
     validating_credentials: Mapping[str, Credential] = msgspec.field(default_factory=dict)  # and validating webhooks
     allow_loopback_endpoints: bool = False  # for clusters whose pods have addresses in 127.0.0.0/8
+    not_ready_toleration_s: int = TOLERATION_S  # of DefaultTolerationSeconds
+    unreachable_toleration_s: int = TOLERATION_S
+    node_ports: range = NODE_PORTS
 
     def is_enabled(self, name: str) -> bool:
         """Whether a plugin is enabled."""
@@ -67,6 +72,10 @@ class AdmissionConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     ) -> AdmissionPlugin:
         if plugin is OwnerReferencesPermissionEnforcement:
             return OwnerReferencesPermissionEnforcement(authorizer, served)
+        if plugin is DefaultTolerationSeconds:
+            return DefaultTolerationSeconds(
+                not_ready_s=self.not_ready_toleration_s, unreachable_s=self.unreachable_toleration_s
+            )
         if plugin is PodSecurity:
             return PodSecurity(self.pod_security)
         if plugin is PodNodeSelector:
