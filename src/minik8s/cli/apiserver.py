@@ -20,7 +20,9 @@ from minik8s.cli.options.apiserver_operations import operations_flags, server_co
 from minik8s.cli.options.authentication import authentication_flags, build_authentication_config
 from minik8s.cli.options.authorization import authorization_flags, build_authorization_config
 from minik8s.cli.options.component import ComponentGroup, as_component_command
+from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.option_types import FILE, PORT_OR_0, option_group
+from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.server import ApiServer, ApiServerConfig
 from minik8s.control.apiserver.storage.members_file import MembersFile
@@ -155,6 +157,7 @@ apiserver_flags = option_group(
     authorization_flags,
     admission_flags,
     operations_flags,
+    feature_gates_flag,
 )
 
 
@@ -248,7 +251,7 @@ def _build_store(
     return EtcdStore(EtcdConfig(tuple(order), identity, follows_members=follows_members, members_file=members_file))
 
 
-@click.command()
+@click.command(cls=ComponentCommand, upstream="kube-apiserver")
 @apiserver_flags
 @as_component_command
 def command(**flags: Any) -> Component:

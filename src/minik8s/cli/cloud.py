@@ -7,7 +7,9 @@ import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
 from minik8s.cli.options.component import as_component_command, leader_election_flags
+from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.option_types import POSITIVE_DURATION, parse_named_addresses
+from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.data import ids
 from minik8s.kit.net.ip_ranges import parse_ranges
 from minik8s.kit.process.run import Component
@@ -18,11 +20,13 @@ if TYPE_CHECKING:
 
 
 @click.command(
+    cls=ComponentCommand,
+    upstream="cloud-controller-manager",
     epilog="""\b
 Example:
   minik8s cloud --server 127.0.0.1:6444 --certificate-authority pki/ca.crt \\
     --client-certificate pki/cloud.crt --client-key pki/cloud.key \\
-    --instances node-0=127.2.255.1 --load-balancer-cidr 127.2.254.0/24"""
+    --instances node-0=127.2.255.1 --load-balancer-cidr 127.2.254.0/24""",
 )
 @client_flags
 @leader_election_flags
@@ -112,6 +116,7 @@ Example:
     "without a machine are deleted; nodes whose machine is shut down get the taint "
     "node.cloudprovider.kubernetes.io/shutdown.",
 )
+@feature_gates_flag
 @as_component_command
 def command(
     leader_elect: bool,

@@ -9,7 +9,9 @@ import click
 from minik8s.cli.options.autoscaling import autoscaling_flags
 from minik8s.cli.options.client import build_grpc_transport, client_flags
 from minik8s.cli.options.component import as_component_command, leader_election_flags
+from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.option_types import DURATION, FILE, POSITIVE_DURATION, parse_named_directories
+from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -22,10 +24,12 @@ if TYPE_CHECKING:
 
 
 @click.command(
+    cls=ComponentCommand,
+    upstream="kube-controller-manager",
     epilog="""\b
 Example:
   minik8s controllers --server 127.0.0.1:6444 --certificate-authority pki/ca.crt \\
-    --client-certificate pki/controllers.crt --client-key pki/controllers.key"""
+    --client-certificate pki/controllers.crt --client-key pki/controllers.key""",
 )
 @client_flags
 @leader_election_flags
@@ -161,9 +165,9 @@ Example:
     "--local-volumes-dir",
     type=click.Path(file_okay=False, path_type=Path),
     help="Directory for the volumes of StorageClasses with the provisioner minik8s.io/local-directory. It is created "
-    "if it does not exist. Each volume is a subdirectory without a size limit, which only one node can use. The node "
-    "must be on this machine: if the cluster has nodes on other machines, set `allowedTopologies` in the StorageClass "
-    "to the nodes on this one.  [default: no such volumes are made]",
+    "if it does not exist. Each volume is a subdirectory without a size limit, for one node, or with ReadWriteMany or "
+    "ReadOnlyMany for all. They must be on this machine: if the cluster has nodes on other machines, set "
+    "`allowedTopologies` in the StorageClass to the nodes on this one.  [default: no such volumes are made]",
 )
 @click.option(
     "--local-disks-dir",
@@ -188,6 +192,7 @@ Example:
     "of its Service. 0s: do not check these servers.",
 )
 @autoscaling_flags
+@feature_gates_flag
 @as_component_command
 def command(
     leader_elect: bool,

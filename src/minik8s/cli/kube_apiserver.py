@@ -13,6 +13,7 @@ import click
 
 from minik8s.cli.apiserver import apiserver_flags, build_apiserver
 from minik8s.cli.options.component import as_component_command
+from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.process.run import Component
 
 if TYPE_CHECKING:
@@ -97,7 +98,7 @@ class _ApiServerWithControllers:
             group.create_task(manager.run())
 
 
-@click.command("kube-apiserver")
+@click.command("kube-apiserver", cls=ComponentCommand, upstream="kube-apiserver")
 @apiserver_flags
 @click.option(
     WITH_CONTROLLERS,

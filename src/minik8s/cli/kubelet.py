@@ -13,6 +13,7 @@ import click
 from minik8s.cli.options.client import build_grpc_transport, client_flags
 from minik8s.cli.options.component import as_component_command
 from minik8s.cli.options.eviction import eviction_flags
+from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.node import (
     allowed_unsafe_sysctls_flag,
     cloud_provider_flag,
@@ -21,6 +22,7 @@ from minik8s.cli.options.node import (
     restart_backoff_flag,
 )
 from minik8s.cli.options.option_types import PORT, POSITIVE_DURATION, parse_key_value_pairs
+from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.linux import kernel
@@ -37,12 +39,14 @@ if TYPE_CHECKING:
 
 
 @click.command(
+    cls=ComponentCommand,
+    upstream="kubelet",
     epilog="""\b
 Example:
   minik8s kubelet --hostname-override n1 --node-ip 127.0.0.1 --port 10250 --root-dir /tmp/n1/kubelet \\
     --container-runtime-endpoint unix:///tmp/n1/cri.sock --server 127.0.0.1:7443 \\
     --certificate-authority ca.crt --client-certificate n1.crt --client-key n1.key \\
-    --tls-cert-file n1.crt --tls-private-key-file n1.key --client-ca-file ca.crt"""
+    --tls-cert-file n1.crt --tls-private-key-file n1.key --client-ca-file ca.crt""",
 )
 @click.option(
     "--hostname-override",
@@ -251,6 +255,7 @@ Example:
     help="Cgroup driver of the container runtime. Ignored if the runtime reports its driver, as containerd does from "
     "2.0 on.",
 )
+@feature_gates_flag
 @node_umask()
 @as_component_command
 def command(

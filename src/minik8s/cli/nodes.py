@@ -18,6 +18,7 @@ from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.cli import kubelet as kubelets_command
 from minik8s.cli.options.client import build_grpc_transport
 from minik8s.cli.options.component import as_component_command, current_faults, raise_open_files_limit
+from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.node import (
     allowed_unsafe_sysctls_flag,
     cloud_provider_flag,
@@ -26,6 +27,7 @@ from minik8s.cli.options.node import (
     restart_backoff_flag,
 )
 from minik8s.cli.options.option_types import FILE, POSITIVE_DURATION, parse_key_value_pairs, parse_named_addresses
+from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.client.in_flight import IN_FLIGHT_MAX
 from minik8s.cluster.directory.certificates import SIMULATION_USER
 from minik8s.kit.crypto.tls import CertificateAuthority, Identity
@@ -61,10 +63,12 @@ def _accept_ignored_kubelet_flags(command: click.Command) -> click.Command:
 
 @_accept_ignored_kubelet_flags
 @click.command(
+    cls=ComponentCommand,
+    upstream="kubelet",
     epilog="""\b
 Example:
   minik8s nodes --instances n1=127.0.1.1,n2=127.0.1.2 --root-dir /tmp/nodes \\
-    --server 127.0.0.1:7443 --certificates-dir pki"""
+    --server 127.0.0.1:7443 --certificates-dir pki""",
 )
 @click.option(
     "--instances",
@@ -243,6 +247,7 @@ Example:
     "system, sysctls or a runtime class, and ignore their readiness gates. These nodes have no Leases, "
     "so the controllers need --trust-simulated-nodes.",
 )
+@feature_gates_flag
 @as_component_command
 def command(
     instances: str,

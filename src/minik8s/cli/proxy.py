@@ -9,6 +9,8 @@ import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
 from minik8s.cli.options.component import as_component_command, raise_open_files_limit
+from minik8s.cli.options.feature_gates import feature_gates_flag
+from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -18,10 +20,12 @@ if TYPE_CHECKING:
 
 
 @click.command(
+    cls=ComponentCommand,
+    upstream="kube-proxy",
     epilog="""\b
 Example:
   minik8s proxy --server 127.0.0.1:7443,127.0.0.1:7444 \\
-    --certificate-authority ca.crt --client-certificate proxy.crt --client-key proxy.key"""
+    --certificate-authority ca.crt --client-certificate proxy.crt --client-key proxy.key""",
 )
 @client_flags
 @click.option(
@@ -82,6 +86,7 @@ Example:
     "address go to the second. With --proxy-mode nftables or iptables, the first one must not be a loopback address, "
     "which is not forwarded.  [default: none]",
 )
+@feature_gates_flag
 @as_component_command
 def command(
     proxy_mode: str,

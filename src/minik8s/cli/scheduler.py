@@ -9,6 +9,8 @@ from click.core import ParameterSource
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
 from minik8s.cli.options.component import as_component_command, leader_election_flags
+from minik8s.cli.options.feature_gates import feature_gates_flag
+from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.data import ids
 from minik8s.kit.net.proxies import settings_from_environment
 from minik8s.kit.process.run import Component
@@ -48,10 +50,12 @@ def _compile_device_selector(expression: str) -> "DeviceSelector":
 
 
 @click.command(
+    cls=ComponentCommand,
+    upstream="kube-scheduler",
     epilog="""\b
 Example:
   minik8s scheduler --server 127.0.0.1:6444 --certificate-authority pki/ca.crt \\
-    --client-certificate pki/scheduler.crt --client-key pki/scheduler.key"""
+    --client-certificate pki/scheduler.crt --client-key pki/scheduler.key""",
 )
 @client_flags
 @leader_election_flags
@@ -80,6 +84,7 @@ Example:
     help="For the copy of a cluster: also schedule pods with any other spec.schedulerName, by the first profile. "
     "Copied pods that were waiting for their scheduler keep waiting.",
 )
+@feature_gates_flag
 @as_component_command
 def command(
     leader_elect: bool,

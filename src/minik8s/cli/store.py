@@ -10,6 +10,7 @@ import click
 
 from minik8s.cli.options.component import as_component_command, current_faults
 from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error
+from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.crypto import tls
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component, StartError
@@ -40,7 +41,7 @@ _COLLECTIONS = (10_000, 20, 1_000)
 _switch = partial(click.option, is_flag=False, flag_value=True, default=False, type=bool)
 
 
-class _StoreCommandGroup(click.Group):
+class _StoreCommandGroup(ComponentCommand, click.Group):
     """A click group that runs a store member if no subcommand is given.
 
     Subcommands are imported when they are called.
@@ -63,6 +64,7 @@ class _StoreCommandGroup(click.Group):
 
 @click.group(
     cls=_StoreCommandGroup,
+    upstream="etcd",
     invoke_without_command=True,
     subcommand_metavar="[COMMAND]",
     epilog="""\b

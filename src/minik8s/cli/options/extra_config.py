@@ -7,7 +7,9 @@ from pathlib import Path
 
 import click
 
+from minik8s.cli.options.feature_gates import check_flag_values
 from minik8s.cli.options.option_types import F
+from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.cluster.directory.ownership import is_name_of_clusters
 from minik8s.cluster.plan.tasks import COMMANDS
 
@@ -48,6 +50,8 @@ def _find_option(component: str, flag: str) -> click.Option:
     for parameter in command.params:
         options |= {name.removeprefix("--"): parameter for name in (*parameter.opts, *parameter.secondary_opts)}
     option = options.get(flag)
+    if option is None and isinstance(command, ComponentCommand) and (refusal := command.refusal_of(flag)):
+        raise click.BadParameter(refusal)
     if not isinstance(option, click.Option):
         similar = "".join(f" Did you mean {name}?" for name in difflib.get_close_matches(flag, options, 1, 0.75))
         raise click.BadParameter(f"there is no such flag.{similar} `minik8s {component} --help` lists the flags")
@@ -57,6 +61,8 @@ def _find_option(component: str, flag: str) -> click.Option:
 
 
 def _resolve_value(option: click.Option, value: str, directory: Path, *, is_saved: bool) -> str:
+    if option.name == "feature_gates":
+        check_flag_values(None, option, (value,))
     if not (isinstance(option.type, click.Path | click.File) or option.metavar == "FILE"):
         option.type.convert(value, option, None)
         return value

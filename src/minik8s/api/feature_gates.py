@@ -1,0 +1,67 @@
+"""The feature gates of Kubernetes, with the state that each has here. None can be changed.
+
+`feature_gates.txt` has upstream's stages and defaults. A gate without a visible effect has its default.
+"""
+
+import difflib
+from functools import cache
+from importlib.resources import files
+
+# Upstream enables these by default.
+_MISSING = """
+    APIServerIdentity APIServerTracing CPUCFSQuotaPeriod CPUManagerPolicyBetaOptions CPUManagerPolicyOptions
+    CRDObservedGenerationTracking ContainerCheckpoint ExternalServiceAccountTokenSigner GracefulNodeShutdown
+    GracefulNodeShutdownBasedOnPodPriority ImageMaximumGCAge KubeletCgroupDriverFromCRI KubeletPSI
+    KubeletPodResourcesDynamicResources KubeletPodResourcesGet KubeletPodResourcesListUseActivePods
+    KubeletSeparateDiskGC KubeletServiceAccountTokenForCredentialProviders KubeletTracing LoggingBetaOptions
+    NodeLogQuery NodeSwap ReloadKubeletClientCAFile StructuredAuthenticationConfigurationEgressSelector
+    StructuredAuthenticationConfigurationJWKSMetrics SystemdWatchdog TopologyManagerPolicyBetaOptions
+    TopologyManagerPolicyOptions UnknownVersionInteroperabilityProxy UserNamespacesSupport WinDSR WinOverlay
+    WindowsGracefulNodeShutdown
+"""
+_OF_STAGES = ("AllAlpha", "AllBeta")
+_BOOLEANS = dict.fromkeys(("1", "t", "T", "true", "TRUE", "True"), True) | dict.fromkeys(
+    ("0", "f", "F", "false", "FALSE", "False"), False
+)
+_NAMED_MAX = 5
+
+
+def check_feature_gates(text: str) -> None:
+    """Checks that a value of --feature-gates changes no gate. Raises ValueError with a message for users."""
+    requested = _parse(text)
+    changed = []
+    for name, (stage, is_enabled) in feature_gates().items():
+        of_stage = requested.get(f"All{stage}", is_enabled)
+        if requested.get(name, of_stage) != is_enabled:
+            changed.append(f"{name} is always {'on' if is_enabled else 'off'}")
+    if changed:
+        more = f", and {len(changed) - _NAMED_MAX} more differ" if len(changed) > _NAMED_MAX else ""
+        raise ValueError(f"changing a feature gate is not supported here: {', '.join(changed[:_NAMED_MAX])}{more}")
+
+
+@cache
+def feature_gates() -> dict[str, tuple[str, bool]]:
+    """Returns the stage of each gate, and whether it is enabled here."""
+    missing = _MISSING.split()
+    gates = {}
+    for line in files(__package__).joinpath("feature_gates.txt").read_text().splitlines()[1:]:
+        name, stage, default = line.split()
+        gates[name] = stage, default == "true" and name not in missing
+    assert gates.keys() >= set(missing), "a gate that upstream has removed is still listed as missing"
+    return gates
+
+
+def _parse(text: str) -> dict[str, bool]:
+    requested = {}
+    for pair in filter(None, text.split(",")):
+        name, sign, value = (part.strip() for part in pair.partition("="))
+        name = name.removeprefix("kube:")
+        if name not in feature_gates() and name not in _OF_STAGES:
+            similar = difflib.get_close_matches(name, feature_gates(), 1, 0.8)
+            raise ValueError(f"unrecognized feature gate: {name}" + "".join(f". Did you mean {n}?" for n in similar))
+        if not sign:
+            raise ValueError(f"missing bool value for {name}")
+        if value not in _BOOLEANS:
+            raise ValueError(f"invalid value of {name}={value}: use true or false")
+        requested[name] = _BOOLEANS[value]
+    return requested

@@ -1,0 +1,38 @@
+"""A feature gate is accepted in the state that it has here."""
+
+import pytest
+
+from minik8s.api.feature_gates import check_feature_gates
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        "ImageVolume=true,HPAScaleToZero=false,",
+        " kube:WatchList = 1 ,WatchListClient=True",
+        "APIServerIdentity=false",
+        "AllAlpha=false",
+        "HPAScaleToZero=true,HPAScaleToZero=false",
+    ],
+)
+def test_gates_in_their_state_are_accepted(text: str):
+    assert check_feature_gates(text) is None
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("ImageVolume=true,HPAScaleToZero=true", "not supported here: HPAScaleToZero is always off$"),
+        ("WatchList=false,NodeSwap=true", "here: NodeSwap is always off, WatchList is always on$"),
+        ("AllAlpha=true", r"here: APIServingWithRoutine is always off, .*, and \d+ more differ$"),
+        ("AllBeta=false,APIResponseCompression=true", "here: AllowParsingUserUIDFromCertAuth is always on, "),
+        ("ImageVolumes=true", r"^unrecognized feature gate: ImageVolumes\. Did you mean ImageVolume\?$"),
+        ("AllGA=true", "^unrecognized feature gate: AllGA$"),
+        ("ImageVolume", "^missing bool value for ImageVolume$"),
+        ("ImageVolume=yes", "^invalid value of ImageVolume=yes"),
+    ],
+)
+def test_other_state_or_unknown_gate_is_named(text: str, said: str):
+    with pytest.raises(ValueError, match=said):
+        check_feature_gates(text)
