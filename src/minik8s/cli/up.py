@@ -12,9 +12,10 @@ from minik8s.api import releases
 from minik8s.cli.options.cluster_selection import complete_cluster_name
 from minik8s.cli.options.external_store import external_store_flags
 from minik8s.cli.options.extra_config import extra_config, resolve_extra_config
+from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.flag_groups import CommandWithFlagGroups
 from minik8s.cli.options.installation import InstallFlags, install_flags, split_program_command_lines
-from minik8s.cli.options.option_types import SIZE, RenamedOption, exit_with_message_on_error
+from minik8s.cli.options.option_types import PORT_OR_0, SIZE, RenamedOption, exit_with_message_on_error
 from minik8s.cli.options.source_limits import parse_source_limits, source_limit
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore, default_data_directory, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
@@ -45,7 +46,8 @@ _GROUPS = {
     "The copy of another cluster": ("--from", "--context", "--source-limit"),
     "Size": ("--stores", "--apiservers", "--schedulers", "--controllers", "--nodes"),
     "Pods": ("--engine", "--simulation", "--pod-lifecycle", "--ip-families"),
-    "APIs and controllers": ("--kubernetes-version", "--gateway-api", "--no-cloud"),
+    "APIs and controllers": ("--kubernetes-version", "--feature-gates", "--gateway-api", "--no-cloud"),
+    "The address of the API": ("--apiserver-port", "--apiserver-names"),
     "Testing": ("--fault-injection", "--history-limit"),
     "Your operator": ("--install", "--values", "--deployment", "--host-network"),
     "Several machines": ("--advertise-address", "--control-plane-endpoint", "--force-new-cluster"),
@@ -174,6 +176,22 @@ _SUMMARIES = {
     f"as 1.{releases.NEWEST}. To change it, stop the cluster first.  "
     f"[default: 1.{releases.NEWEST}; an existing cluster keeps its release]",
 )
+@feature_gates_flag
+@click.option(
+    "--apiserver-port",
+    type=PORT_OR_0,
+    metavar="PORT",
+    help="Port on 127.0.0.1 at which you reach the API. 0: minik8s chooses one. To change it, stop the cluster first.  "
+    "[default: a free port from 20000 to 29999; an existing cluster keeps its port]",
+)
+@click.option(
+    "--apiserver-names",
+    multiple=True,
+    metavar="NAME,…",
+    help="Further DNS names and IP addresses for the API's certificate, such as those of a tunnel or proxy that you "
+    "run. The API does not listen at them. May be repeated; '' removes them. To change them, stop the cluster first.  "
+    "[default: none; an existing cluster keeps its names]",
+)
 @click.option(
     "--advertise-address",
     metavar="IP",
@@ -277,6 +295,8 @@ def command(
     pod_lifecycle: str | None,
     ip_families: str | None,
     kubernetes_version: str | None,
+    apiserver_port: int | None,
+    apiserver_names: tuple[str, ...],
     advertise_address: str | None,
     control_plane_endpoint: str | None,
     kubeconfig_file: Path | None,
@@ -326,6 +346,8 @@ def command(
         pod_lifecycle=pod_lifecycle,
         ip_families=ip_families,
         kubernetes_version=kubernetes_version,
+        api_port=apiserver_port,
+        certificate_names=_split_names(apiserver_names),
         links=links,
         history_bytes=history_limit,
         advertise_address=advertise_address,
@@ -392,6 +414,12 @@ def command(
         lock.close()
         if foreground:
             launch.run_in_foreground(supervisor)
+
+
+def _split_names(values: tuple[str, ...]) -> list[str] | None:
+    """Returns the names in the values of a repeated flag; None if it was not given."""
+    names = (name.strip().lower() for name in ",".join(values).split(","))
+    return sorted(set(filter(None, names))) if values else None
 
 
 def _saved_flags_note(directory: Path) -> str:

@@ -159,6 +159,7 @@ def _create_cluster_record(join_request: JoinRequest, bundle: ControlPlaneBundle
         kubeconfig=join_request.kubeconfig,
         extra_config=common | dict(join_request.extra_config),
         kubernetes_version=bundle.kubernetes_version,
+        certificate_names=bundle.certificate_names,
         engine="oci",
         advertise_address=join_request.ip,
         store_ip=join_request.ip,

@@ -116,7 +116,7 @@ def restored_cluster_record(old: Cluster, name: str, options: RestoreOptions) ->
     )
     check_advertise_address(cluster, cluster.nodes)
     check_ip_families(cluster)
-    return cluster if are_addresses_still_free(cluster) else msgspec.structs.replace(cluster, ports={})
+    return cluster if are_addresses_still_free(cluster) else msgspec.structs.replace(cluster, ports={}, api_port=0)
 
 
 def _check_can_run_here(cluster: Cluster) -> None:

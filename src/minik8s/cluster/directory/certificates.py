@@ -117,7 +117,7 @@ class ClusterCertificates:
         elsewhere = [urlsplit(place.client).hostname or "" for place in self._cluster.others.values()]
         named = self._cluster.control_plane_endpoint.partition(":")[0]
         hosts = [*_LOOPBACK, self._cluster.host_ip, first_service, *names, *advertised, *elsewhere, named]
-        hosts = list(dict.fromkeys(filter(None, hosts)))
+        hosts = list(dict.fromkeys(filter(None, [*hosts, *self._cluster.certificate_names])))
         return self._kubernetes.issue("apiserver", user="kube-apiserver", hosts=hosts)
 
     def kubelet_client_identity(self) -> Identity:

@@ -105,6 +105,8 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
     is_copy: bool = False  # whether its objects are from another cluster, whose addresses it must never use
     advertise_address: str = ""  # the address for other machines that join; "": none can join
     control_plane_endpoint: str = ""  # HOST[:PORT] of the user that leads to any machine of the control plane
+    api_port: int = 0  # the port of the load balancer, if the user has chosen it
+    certificate_names: list[str] = []  # the user's DNS names and addresses in the certificate of the API servers
     store_ip: str = "127.0.0.1"  # the address where stores listen; advertise_address if other machines can have members
     others: dict[str, RemoteStoreMember] = {}  # the last known members of the store on other machines
     machine: str = ""  # the name of this machine, if the cluster was created on another one
@@ -157,9 +159,14 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
         return f"{CONTEXT_PREFIX}{self.name}"
 
     @property
+    def has_load_balancer(self) -> bool:
+        """Whether clients reach the API through a load balancer. With it, the servers keep their own addresses."""
+        return self.apiservers > 1 or bool(self.advertise_address or self.api_port)
+
+    @property
     def api_url(self) -> str:
         """The URL of the API for this machine: that of the load balancer, or of the only API server."""
-        if self.apiservers > 1 or self.advertise_address:
+        if self.has_load_balancer:
             return f"https://127.0.0.1:{self.ports['loadbalancer']}"
         return f"https://{self.outer_ip}:{self.ports['apiserver-0/rest']}"
 

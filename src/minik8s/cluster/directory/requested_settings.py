@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.api import releases
-from minik8s.cluster.directory import deletion, node_record, ownership
+from minik8s.cluster.directory import api_address, deletion, node_record, ownership
 from minik8s.cluster.directory.access_errors import why_unwritable
 from minik8s.cluster.directory.addresses import (
     NoFreeAddressError,
@@ -56,6 +56,7 @@ _OTHER_COMMAND_S = 60.0
 _CHANGEABLE = (
     *("apiservers", "nodes", "schedulers", "controllers", "store", "kubeconfig", "extra_config"),
     *("control_plane_endpoint", "kubernetes_version", "history_bytes", "pod_lifecycle"),
+    *("api_port", "certificate_names"),
 )
 _USUAL_PORTS = {"ingress": 80, "ingress/https": 443, "advertised": 6443}  # the usual ports for browsers and kubeadm
 _MOVABLE = ("ingress", "ingress/https")  # these may change, as Ingresses contain them; joined machines would not notice
@@ -85,6 +86,8 @@ class RequestedSettings(msgspec.Struct, frozen=True, kw_only=True):
     advertise_address: str | None = None
     control_plane_endpoint: str | None = None
     copied_nodes: int | None = None  # for a new cluster that is a copy: how many Nodes it has
+    api_port: int | None = None  # 0: any free one
+    certificate_names: list[str] | None = None
 
 
 def resolve_settings(
@@ -113,6 +116,8 @@ def resolve_settings(
                 raise ClusterError(
                     f"cluster {settings.name} is running; these flags take effect when it starts: {again}"
                 )
+            if previous and not set(previous.certificate_names) <= set(cluster.certificate_names):
+                (directory / "pki/apiserver.crt").unlink(missing_ok=True)  # A start would keep one with more names.
             if cluster != previous:
                 save_cluster(cluster, directory)
     return cluster
@@ -127,6 +132,8 @@ def restore_settings(previous: Cluster, directory: Path) -> bool:
     if cluster is None:
         return False
     restored = msgspec.structs.replace(cluster, **{name: getattr(previous, name) for name in _CHANGEABLE})
+    if cluster.api_port != previous.api_port:
+        restored = msgspec.structs.replace(restored, ports=api_address.ports_as_before(cluster, previous))
     if restored != cluster:
         save_cluster(restored, directory)
     return restored != cluster
@@ -148,6 +155,7 @@ def check_settings(directory: Path, settings: RequestedSettings) -> None:
         raise ClusterError("--fault-injection needs a store of the cluster's own: leave out --store-endpoints")
     if settings.store and settings.stores is not None:
         raise ClusterError("--stores sets the members of the cluster's own store: leave out it or --store-endpoints")
+    api_address.check_certificate_names(settings.certificate_names or ())
     _check_against_record(directory, settings)
 
 
@@ -180,6 +188,9 @@ def _check_against_record(directory: Path, settings: RequestedSettings) -> tuple
         check_endpoint(previous or _new_cluster_record(settings, size, 0), settings.control_plane_endpoint)
     if unwritable := why_unwritable(directory):
         raise ClusterError(unwritable)
+    if api_port := _first_not_none(settings.api_port, previous.api_port if previous else 0):
+        has_processes = read_state(directory) is not None
+        api_address.check_port(api_port, previous, _other_clusters(directory), has_processes=has_processes)
     return previous, size
 
 
@@ -242,7 +253,8 @@ def _assign_addresses(
                 previous, name=settings.name, **size, store=settings.store or previous.store
             )
         taken = {port for neighbour in neighbours for port in neighbour.ports.values()}
-        ports = dict(kept)
+        api_port = cluster.api_port if settings.api_port is None else settings.api_port
+        ports = api_address.ports_with_api_port(kept, api_port, cluster.api_port)
         for listener in cluster.listeners():
             if listener not in ports:
                 in_use = taken | set(ports.values())
@@ -264,9 +276,12 @@ def _assign_addresses(
     )
     history_bytes = cluster.history_bytes if settings.history_bytes is None else settings.history_bytes
     kubernetes_version = settings.kubernetes_version
+    names = cluster.certificate_names if settings.certificate_names is None else settings.certificate_names
     return msgspec.structs.replace(
         cluster,
         ports=ports,
+        api_port=api_port,
+        certificate_names=names,
         kubeconfig=kubeconfig,
         extra_config=extra_config,
         control_plane_endpoint=endpoint,
@@ -288,9 +303,7 @@ def _needs_other_kubelet_port(cluster: Cluster) -> bool:
 
 def _settings_needing_restart(cluster: Cluster) -> tuple[object, ...]:
     """Return the settings that users can change, and that take effect at the next start."""
-    counts = cluster.apiservers, cluster.nodes, cluster.schedulers, cluster.controllers
-    endpoint, version = cluster.control_plane_endpoint, cluster.kubernetes_version
-    return *counts, cluster.store, cluster.extra_config, endpoint, version, cluster.history_bytes, cluster.pod_lifecycle
+    return tuple(getattr(cluster, name) for name in _CHANGEABLE if name != "kubeconfig")
 
 
 def _pod_networks(settings: RequestedSettings, size: dict[str, int]) -> int:

@@ -38,6 +38,7 @@ class ControlPlaneBundle(msgspec.Struct, frozen=True, kw_only=True):
     extra_config: dict[str, str]
     control_plane_endpoint: str = ""
     kubernetes_version: str = ""  # the release whose removed API versions are served as well
+    certificate_names: list[str] = []
 
 
 def new_key() -> str:
@@ -87,6 +88,7 @@ def build_control_plane_bundle(cluster: Cluster, pki: Path) -> ControlPlaneBundl
         files={name: (pki / name).read_text() for name in AUTHORITIES},
         extra_config=cluster.extra_config,
         kubernetes_version=cluster.kubernetes_version,
+        certificate_names=cluster.certificate_names,
         control_plane_endpoint=cluster.advertised_url.removeprefix("https://")
         if cluster.control_plane_endpoint
         else "",

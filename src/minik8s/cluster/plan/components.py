@@ -140,7 +140,7 @@ class _TaskBuilder:
         for name in cluster.store_names:
             yield servers.store_member_task(self._site, name, keeps_fork_server=keeps_fork_server)
         yield from (servers.apiserver_task(self._site, name) for name in cluster.apiserver_names)
-        if cluster.apiservers > 1 or cluster.advertise_address:
+        if cluster.has_load_balancer:
             yield servers.load_balancer_task(self._site)
         # Before the nodes: a kubelet is Ready only after a controller has assigned its range of pod addresses.
         yield self._controller_manager_task("controllers")

@@ -61,6 +61,7 @@ def take_snapshot(cluster: Cluster, directory: Path, target: Path) -> Cluster:
         members=[],
         changing="",
         ports={},
+        api_port=0,
         kubeconfig="",
         is_compact=True,
         links=True,
