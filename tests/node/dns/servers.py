@@ -49,6 +49,7 @@ class Elsewhere(asyncio.DatagramProtocol):
 
     def __init__(self, is_silent: Callable[[], bool] = lambda: False) -> None:
         self.heard: list[str] = []
+        self.copies = 1  # of the record in each response
         self._is_silent = is_silent
 
     def connection_made(self, transport) -> None:
@@ -58,7 +59,7 @@ class Elsewhere(asyncio.DatagramProtocol):
         question = DNSRecord.parse(data)
         self.heard.append(str(question.q.qname))
         reply = question.reply()
-        reply.add_answer(RR(question.q.qname, QTYPE.A, rdata=A("192.0.2.1"), ttl=9))
+        reply.add_answer(*[RR(question.q.qname, QTYPE.A, rdata=A("192.0.2.1"), ttl=9)] * self.copies)
         if not self._is_silent():
             self._transport.sendto(reply.pack(), client)
 

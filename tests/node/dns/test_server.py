@@ -58,26 +58,63 @@ def test_large_answer_is_truncated_over_udp_and_complete_over_tcp():
     asyncio.run(main())
 
 
-@pytest.mark.slow
-def test_unresponsive_upstream_servers_are_skipped_until_they_recover():
-    async def main():
-        silent = True
-        async with elsewhere(lambda: silent) as (other, protocol), serving(ZONE, [free_address(), other]) as (where, _):
+@pytest.fixture
+def quick_checks(monkeypatch):
+    monkeypatch.setattr(forward, "CHECK_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(forward, "CHECK_EVERY_S", 0.01)
 
-            async def was_asked_elsewhere() -> bool:
+
+@pytest.mark.usefixtures("quick_checks")
+def test_upstream_server_that_fails_its_checks_is_still_asked():
+    async def main():
+        async with (
+            elsewhere(lambda: protocol.heard[-1] != "example.com.") as (other, protocol),
+            serving(ZONE, [other]) as (where, _),
+        ):
+            await until(lambda: len(protocol.heard) > forward.CHECKS)
+            assert addresses(await ask(where, "example.com")) == ["192.0.2.1"]
+
+    asyncio.run(main())
+
+
+@pytest.mark.usefixtures("quick_checks")
+def test_unresponsive_upstream_server_is_asked_last_until_it_recovers():
+    async def main():
+        is_silent = True
+        async with (
+            elsewhere(lambda: is_silent) as (first, protocol),
+            elsewhere() as (second, _),
+            serving(ZONE, [free_address(), first, second]) as (where, _),
+        ):
+
+            async def is_first_asked() -> bool:
                 protocol.heard.clear()
-                assert RCODE.get((await ask(where, "example.com")).header.rcode) == "SERVFAIL"
+                assert addresses(await ask(where, "example.com")) == ["192.0.2.1"]
                 return "example.com." in protocol.heard
 
-            while await was_asked_elsewhere():
+            await until(lambda: len(protocol.heard) > forward.CHECKS)
+            while await is_first_asked():
                 pass
-            assert not any([await was_asked_elsewhere() for _ in range(20)])
-            silent = False
+            is_silent = False
+            await until(is_first_asked)
 
-            async def answers() -> bool:
-                return bool((await ask(where, "example.com")).rr)
+    asyncio.run(main())
 
-            await until(answers)
+
+def test_query_fails_if_no_upstream_server_listens():
+    async def main():
+        async with serving(ZONE, [free_address()]) as (where, _):
+            assert RCODE.get((await ask(where, "example.com")).header.rcode) == "SERVFAIL"
+
+    asyncio.run(main())
+
+
+def test_forwarded_response_that_is_too_large_for_udp_is_truncated():
+    async def main():
+        async with elsewhere() as (other, protocol), serving(ZONE, [other]) as (where, _):
+            protocol.copies = 100
+            reply = await ask(where, "example.com")
+            assert (reply.header.tc, reply.header.rcode, str(reply.q.qname), reply.rr) == (1, 0, "example.com.", [])
 
     asyncio.run(main())
 

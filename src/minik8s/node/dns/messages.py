@@ -83,6 +83,14 @@ def encode_response(query: Query, answer: RecordSet, *, why: tuple[int, str] | N
     return _pack_response(query, answer, EDNS0(udp_len=UDP_BYTES_MAX, opts=options) if query.has_edns else None)
 
 
+def fit_response(query: Query, data: bytes) -> bytes:
+    """Returns another server's response. One that is too large loses its records, so that the client asks over TCP."""
+    if len(data) <= query.size_max:
+        return data
+    empty = encode_response(query, RecordSet())
+    return data[:2] + bytes([data[2] | 0x02, data[3]]) + empty[4:]
+
+
 def is_truncated(data: bytes) -> bool:
     """Returns whether a response was truncated, so that the query should be repeated over TCP."""
     return data[2] & 0x02 != 0

@@ -1,8 +1,7 @@
 """Forwards all other queries to upstream DNS servers, and tries them in turn until one responds.
 
-Without a network this must fail fast: servers that do not respond are checked in the background, and while none of them
-works, queries are refused at once. A server that forwards back to this one is ignored (CoreDNS' plugin `loop` ends the
-process).
+Servers that do not respond are checked in the background, and are asked last and only once: they may just be slow with
+the name of the check. A server that forwards back to this one is ignored (CoreDNS' plugin `loop` ends the process).
 """
 
 import asyncio
@@ -23,7 +22,7 @@ log = get_logger(__name__)
 TIMEOUT_S, TOTAL_S = 2.0, 5.0  # for a response, and for all attempts to get one, as CoreDNS
 ROUNDS = 3  # A datagram may be lost.
 # a server is down after this many checks in a row without a response
-CHECK_TIMEOUT_S, CHECKS, CHECK_EVERY_S = 1.0, 2, 1.0
+CHECK_TIMEOUT_S, CHECKS, CHECK_EVERY_S = TIMEOUT_S, 2, 1.0
 CONCURRENT_MAX = 1000  # queries in progress; more are refused, as in kubeadm's configuration of CoreDNS
 _NO_REACHABLE_AUTHORITY = 22  # of RFC 8914
 
@@ -86,10 +85,13 @@ class ForwardHandler:
 
     async def _try_all_servers(self, query: Query) -> DnsReply:
         ends_s = self._clock.monotonic_s() + TOTAL_S
-        for server in self._servers * ROUNDS:
-            if server.is_well and not server.is_loop and self._clock.monotonic_s() < ends_s:
-                if data := await self._query_server(server, query, TIMEOUT_S):
-                    return DnsReply(data, self.name)
+        well = [server for server in self._servers if server.is_well]
+        down = [server for server in self._servers if not server.is_well]
+        for server in (*well, *down, *well * (ROUNDS - 1)):
+            left_s = ends_s - self._clock.monotonic_s()
+            if not server.is_loop and left_s > 0:
+                if data := await self._query_server(server, query, min(TIMEOUT_S, left_s)):
+                    return DnsReply(messages.fit_response(query, data), self.name)
                 server.is_doubted.set()
         servers = ", ".join(str(server.address) for server in self._servers) or "none is configured"
         return self._failure_reply(query, f"no DNS server for names outside the cluster responds: {servers}")
