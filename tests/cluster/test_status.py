@@ -18,8 +18,9 @@ from minik8s.cluster.processes.supervisor_state import (
     log_path,
 )
 from minik8s.cluster.startup import degraded_components
-from minik8s.cluster.status import collect_cluster_status, leader_problems
+from minik8s.cluster.status import collect_cluster_status, collect_joined_node_status, leader_problems
 from tests.clocks import HandClock
+from tests.cluster.factories import joined
 from tests.ports import free_port
 
 ERROR = "Error: 1.wal: corrupt at byte 7"
@@ -67,3 +68,15 @@ def test_up_warns_with_the_last_error(cluster: Cluster, tmp_path: Path) -> None:
         cluster, tmp_path, ClusterCertificates(cluster, tmp_path / "pki"), HandClock()
     )
     assert warning.startswith("store-0 is not healthy") and warning.endswith(ERROR)
+
+
+def test_status_of_a_joined_machine_asks_the_components_that_have_a_health_port(tmp_path: Path) -> None:
+    create_state_directories(tmp_path)
+    process = find_process(os.getpid())
+    tasks = [
+        TaskState(name="policy", process=process, command=["minik8s", "policy", f"--health-port={free_port()}"]),
+        TaskState(name="proxy", process=process, command=["minik8s", "proxy"]),
+    ]
+    (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(SupervisorState(supervisor=process, tasks=tasks)))
+    policy, proxy = collect_joined_node_status(joined(), tmp_path).components
+    assert ("Connection refused" in policy.health, proxy.health) == (True, "ok")

@@ -32,6 +32,7 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.node.routes import PROTOCOL
 
 KUBELET_HEALTH_PORT = 10248  # as upstream
+_HEALTH_PORTS = {"kubelet": KUBELET_HEALTH_PORT, "proxy": 10251, "policy": 10252}  # on loopback
 _API_PORT, _GRPC_PORT = 6441, 6442  # of this machine's load balancer for the API servers, on loopback
 READY = "the node to be Ready"
 
@@ -109,7 +110,7 @@ def build_node_tasks(
         pod_network=directory / "cni",
         serving=serving,
         clients=dict.fromkeys(("kubelet", "proxy", "policy"), client),
-        health_ports={"kubelet": KUBELET_HEALTH_PORT},
+        health_ports=_HEALTH_PORTS,
         cgroup=cgroup_root(directory, joined.node),
         own={"kubelet": rotating | {"cluster-dir": directory}, "proxy": nodes.BETWEEN_MACHINES},
     )
