@@ -140,6 +140,8 @@ def _policies(cluster: Cluster) -> str:
             wait_until(lambda: _asks(cluster, url, who), "an answer in spite of the policy")
             return "no"
         wait_until(lambda: not _asks(cluster, url, who), "the policy to be followed")
+        _apply(cluster, "NetworkPolicy", "deny", "networking.k8s.io/v1", spec=closed | {"ingress": [{}]})
+        wait_until(lambda: _asks(cluster, url, who), "an answer that the policy allows")
     finally:
         cluster.kubectl("delete", "networkpolicy/deny")
     return "yes"

@@ -50,11 +50,33 @@ class Place:
         os.close(self.fd)
 
 
+class UserPlace(Place):
+    """A network namespace of a user namespace, as that of a node without root."""
+
+    def __init__(self) -> None:
+        command = ["unshare", "-Urn", "sh", "-c", "echo; exec cat"]
+        self._holder = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        assert self._holder.stdout is not None and self._holder.stdout.readline()
+        self.fd = os.open(f"/proc/{self._holder.pid}/ns/net", os.O_RDONLY)
+        self.path = Path(f"/proc/{os.getpid()}/fd/{self.fd}")
+
+    def path_with_limited_nft(self, directory: Path) -> str:
+        """A value for PATH with which `nft` has only the rights of that user namespace."""
+        program = directory / "nft"
+        program.write_text(f'#!/bin/sh\nexec nsenter -U -t {self._holder.pid} {shutil.which("nft")} "$@"\n')
+        program.chmod(0o755)
+        return f"{directory}:{os.environ['PATH']}"
+
+    def close(self) -> None:
+        super().close()
+        self._holder.communicate()
+
+
 class Networks:
     """Servers in the pods answer with their address and that of whom they see."""
 
-    def __init__(self) -> None:
-        self.node, self.outside, self.pods = Place(), Place(), {FIRST: Place(), SECOND: Place()}
+    def __init__(self, node: Place | None = None) -> None:
+        self.node, self.outside, self.pods = node or Place(), Place(), {FIRST: Place(), SECOND: Place()}
         self._servers: list[socket.socket] = []
         self.node.call(lambda: Path("/proc/sys/net/ipv4/ip_forward").write_text("1"))
         self._link("eth0", self.outside, NODE, OUTSIDE)
@@ -72,6 +94,13 @@ class Networks:
             if from_port:
                 client.send(b"?")
             return tuple(client.recv(100).decode().split())
+
+    def answers(self, place: Place, ip: str, port: int = 8080, *, from_port: int = 0) -> bool:
+        """Whether an answer comes soon. To see that one does come, wait until this is true."""
+        try:
+            return bool(self.ask(place, ip, port, from_port=from_port, timeout_s=0.2))
+        except OSError:
+            return False
 
     def close(self) -> None:
         for server in self._servers:

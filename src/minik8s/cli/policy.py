@@ -1,6 +1,7 @@
 """`minik8s policy`: enforces NetworkPolicies for the pods of a node."""
 
 import platform
+from pathlib import Path
 from typing import Any
 
 import click
@@ -40,8 +41,16 @@ Example:
     show_default=True,
     help="Also enforce NetworkPolicies for the IPv6 addresses of pods. Needs a kernel with IPv6.",
 )
+@click.option(
+    "--cni-conf-dir",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="The --cni-conf-dir of the node's `minik8s runtime`. A file there tells it that the cluster has "
+    "NetworkPolicies, so that after a restart of the node, pods wait for the rules.  [default: pods do not wait]",
+)
 @as_component_command
-def command(hostname_override: str, cluster_dns: str, ipv6: bool, **server: Any) -> Component:
+def command(
+    hostname_override: str, cluster_dns: str, ipv6: bool, cni_conf_dir: Path | None, **server: Any
+) -> Component:
     """Enforce NetworkPolicies for the pods of a node, with nftables in the node's network.
 
     It needs root. The rules remain when the process stops.
@@ -50,5 +59,5 @@ def command(hostname_override: str, cluster_dns: str, ipv6: bool, **server: Any)
     from minik8s.node.policy.policy import Config, NetworkPolicyAgent
 
     client = Client(build_grpc_transport(**server), field_manager="network-policies")
-    config = Config(node=hostname_override.lower(), dns_ip=cluster_dns, has_ipv6=ipv6)
+    config = Config(node=hostname_override.lower(), dns_ip=cluster_dns, has_ipv6=ipv6, cni_conf_directory=cni_conf_dir)
     return NetworkPolicyAgent(config, client, clock=SystemClock(), rng=ids.system_random())

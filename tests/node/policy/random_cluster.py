@@ -65,7 +65,7 @@ class RandomCluster:
         spec = {"nodeName": rng.choice([NODE, "other"]), "containers": [{"name": "c", "ports": [port]}]}
         ips = [rng.choice(ADDRESSES[:4]), rng.choice(ADDRESSES[4:])][: rng.choice([0, 1, 2, 2, 2])]
         status = {"podIPs": [{"ip": ip} for ip in ips], "phase": "Failed" if rng.random() < 0.1 else "Running"}
-        meta = {"namespace": namespace, "name": name, "labels": self._labels()}
+        meta = {"namespace": namespace, "name": name, "uid": namespace + name, "labels": self._labels()}
         return msgspec.convert({"metadata": meta, "spec": spec, "status": status}, Pod)
 
     def _policy(self, namespace: str, name: str) -> NetworkPolicy:

@@ -1,43 +1,34 @@
 """The agent changes the tables step by step. They equal those rendered anew, and allow what the policies allow."""
 
-import asyncio
 import itertools
-import random
 import re
 import subprocess
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
-from types import SimpleNamespace
 
 import pytest
 
-from minik8s.api.core_v1 import PODS
-from minik8s.api.networking_v1 import NETWORKPOLICIES
-from minik8s.client.client import Client
-from minik8s.kit.time.clock import LoopClock
-from minik8s.node.policy import policy as agent_module
+from minik8s.node.pod_links import pod_link_group
 from minik8s.node.policy.allowed_traffic import PolicyPeerResolver, pod_addresses
 from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
 from tests.calls import counted_calls
-from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.node.networks import Place, needs_networks
 from tests.node.policy.random_cluster import ADDRESSES, NODE, PORTS, PROTOCOLS, RandomCluster
 from tests.node.policy.test_policy import WEB, pod, policy
-from tests.waiting import until
 
 
 class Tables:
     """Follows scripts as the kernel does, and decides about packets."""
 
     def __init__(self, script: str) -> None:
-        self.objects = {(ip, f"{way}-pods"): [] for ip in ("ip", "ip6") for way in ("ingress", "egress")}
+        self.objects = {}
         self.load(script)
 
     def load(self, script: str) -> None:
-        commands = re.findall(r"^(\w+) (set|chain|rule|element) (\S+) \S+ (\S+) ?(.*)$", script, re.MULTILINE)
+        commands = re.findall(r"^(\w+) (set|map|chain|rule|element) (\S+) \S+ (\S+) ?(.*)$", script, re.MULTILINE)
         for verb, kind, ip, name, rest in commands:
             elements = rest.strip("{ }").split(", ")
-            if verb == "add" and kind in ("set", "chain"):
+            if verb == "add" and kind in ("set", "map", "chain"):
                 assert self.objects.setdefault((ip, name), new := []) is new
             elif verb == "add":
                 self.objects[ip, name] += [rest] if kind == "rule" else elements
@@ -51,9 +42,15 @@ class Tables:
     def contents(self) -> dict[tuple[str, str], list[str]]:
         return {key: sorted(content) for key, content in self.objects.items()}
 
-    def accepts(self, direction: str, own: str, peer: str, protocol: str, port: int) -> bool:
+    def accepts(self, direction: str, own: str, peer: str, protocol: str, port: int, group: int = 0) -> bool:
+        """With `group`, the pod is recognized by its link."""
         ip = "ip6" if ":" in own else "ip"
         chain = dict(each.split(" : goto ") for each in self.objects[ip, f"{direction.lower()}-pods"]).get(own)
+        if group:
+            verdicts = dict(each.split(" : ") for each in self.objects[ip, f"{direction.lower()}-links"])
+            if str(group) not in verdicts:
+                return not self.objects[ip, f"{direction.lower()}-unknown"]
+            chain = verdicts[str(group)].partition(" ")[2] or None
         fields = {"daddr": own, "saddr": peer} if direction == "Ingress" else {"saddr": own, "daddr": peer}
 
         def holds(field: str, value: str) -> bool:
@@ -66,6 +63,8 @@ class Tables:
             return is_within(fields[field], value.strip("{ }").split(", "))
 
         def is_accepted(rule: str) -> bool:
+            if "ifgroup" in rule:
+                return own == peer
             if rule.startswith("jump "):
                 return any(map(is_accepted, self.objects[ip, rule[5:]]))
             conditions = re.findall(r"(daddr \. th dport|[sd]addr|l4proto|dport) (\{.*?\}|\S+)", rule)
@@ -127,6 +126,46 @@ def test_changed_tables_accept_the_connections_that_policies_allow(seed):
                 assert tables.accepts(*connection) == is_allowed(cluster, *connection), connection
 
 
+@pytest.mark.parametrize("seed", range(5))
+def test_link_of_a_pod_passes_the_same_connections_as_its_address(seed):
+    cluster = RandomCluster(seed)
+    tables = Tables(cluster.renderer.render_whole_script())
+    for _ in range(60):
+        cluster.change()
+        tables.load(cluster.renderer.render_update_script())
+        local = [each for each in cluster.pods.values() if each.spec.nodeName == NODE]
+        for connection in connections():
+            owners = [each for each in local if connection[1] in pod_addresses(each)]
+            if len(owners) == 1:
+                group = pod_link_group(owners[0].metadata.uid)
+                assert tables.accepts(*connection, group) == tables.accepts(*connection), connection
+
+
+def test_pod_with_the_annotation_of_a_mirror_does_not_open_the_link_of_another_pod():
+    closed, other = pod("10.4.0.2"), pod("10.4.0.3", app="web")
+    closed.metadata.uid, other.metadata.annotations = "u", {"kubernetes.io/config.mirror": "u"}
+    renderer = IncrementalPolicyRenderer("n")
+    renderer.set_policy("a", "deny", policy(egress=[]))
+    renderer.set_policy("a", "allow", policy(**WEB, egress=[{}]))
+    renderer.set_pod("a", "mirror", other)
+    connection = ("Egress", "10.4.0.2", "10.4.9.9", "TCP", 80, pod_link_group("u"))
+    assert Tables(renderer.render_whole_script()).accepts(*connection), "it is the mirror of a static pod"
+    renderer.set_pod("a", "closed", closed)
+    assert not Tables(renderer.render_whole_script()).accepts(*connection)
+
+
+def test_named_port_of_a_sidecar_is_allowed_but_not_that_of_an_init_container():
+    inits = [
+        {"name": "proxy", "restartPolicy": "Always", "ports": [{"name": "mesh", "containerPort": 81}]},
+        {"name": "setup", "ports": [{"name": "mesh", "containerPort": 82}]},
+    ]
+    renderer = IncrementalPolicyRenderer("n")
+    renderer.set_pod("a", "p", pod("10.4.0.2", initContainers=inits))
+    renderer.set_policy("a", "p", policy(ingress=[{"ports": [{"port": "mesh"}]}]))
+    tables = Tables(renderer.render_whole_script())
+    assert [tables.accepts("Ingress", "10.4.0.2", "10.4.0.3", "TCP", port) for port in (81, 82)] == [True, False]
+
+
 @pytest.mark.slow
 @needs_networks
 def test_kernel_accepts_all_changes_and_has_the_tables_rendered_anew():
@@ -172,6 +211,20 @@ def test_work_for_a_pod_does_not_grow_with_other_pods_and_namespaces(node):
     assert work_beside(200) == work_beside(1)
 
 
+def test_work_for_a_pod_and_its_policy_does_not_grow_with_other_policies_of_the_namespace():
+    def work_beside(count: int) -> int:
+        renderer = IncrementalPolicyRenderer("n")
+        for number in (*range(count), 250):
+            own = {"podSelector": {"matchLabels": {"app": str(number)}}}
+            new_pod, new_policy = pod(f"10.4.0.{number}", app=str(number)), policy(**own, ingress=[{"from": [own]}])
+            with counted_calls() as calls:
+                renderer.set_pod("a", str(number), new_pod)
+                renderer.set_policy("a", str(number), new_policy)
+        return calls.count
+
+    assert work_beside(50) <= work_beside(1)
+
+
 def test_pod_that_no_rule_of_the_node_refers_to_changes_nothing():
     renderer = IncrementalPolicyRenderer("n")
     renderer.set_pod("a", "own", pod("10.4.0.2"))
@@ -181,68 +234,3 @@ def test_pod_that_no_rule_of_the_node_refers_to_changes_nothing():
     renderer.set_pod("a", "db", pod("10.4.1.2", app="db", nodeName="other"))
     renderer.set_pod("b", "web", pod("10.4.1.3", "b", app="web", nodeName="other"))
     assert not renderer.has_changes
-
-
-@scenario
-async def test_agent_loads_the_whole_table_after_a_rejected_change(monkeypatch):
-    scripts: asyncio.Queue[str] = asyncio.Queue()
-
-    async def run(*command, stdin):
-        scripts.put_nowait(stdin)
-        return (0, "") if "delete table" in stdin else (1, "No such file or directory")
-
-    monkeypatch.setattr(agent_module, "run", run)
-    monkeypatch.setattr(agent_module, "shutil", SimpleNamespace(which=lambda name: name))
-    async with local_api() as api:
-        client = Client(api.as_user(ADMIN), field_manager="test")
-        spec = {"nodeName": "n", "containers": [{"name": "c", "image": "i"}]}
-        await client.create(PODS, {"metadata": {"name": "p"}, "spec": spec}, namespace="default")
-        await client.patch(PODS, "p", {"status": {"podIP": "10.4.0.2"}}, namespace="default", subresource="status")
-        agent = agent_module.NetworkPolicyAgent(
-            agent_module.Config("n"), client, clock=LoopClock(), rng=random.Random(1)
-        )
-        running = asyncio.create_task(agent.run())
-        assert "drop" not in await scripts.get()
-        deny = {"metadata": {"name": "deny"}, "spec": {"podSelector": {}}}
-        await client.create(NETWORKPOLICIES, deny, namespace="default")
-        change, whole = await scripts.get(), await scripts.get()
-        assert "ingress-10.4.0.2 drop" in change and "delete table" not in change
-        assert "ingress-10.4.0.2 drop" in whole and "delete table" in whole
-        running.cancel()
-
-
-@pytest.mark.slow
-@needs_networks
-@scenario
-async def test_rules_that_were_flushed_are_back_after_a_change(monkeypatch):
-    place = Place()
-
-    def nft(*arguments: str, script: str = "") -> str:
-        return place.call(lambda: subprocess.check_output(["nft", *arguments], input=script, text=True))
-
-    async def run(program, *arguments, stdin):
-        return 0, nft(*arguments, script=stdin)
-
-    async def is_enforcing() -> bool:
-        return "vmap @ingress-pods" in nft("list", "ruleset")
-
-    monkeypatch.setattr(agent_module, "run", run)
-    monkeypatch.setattr(agent_module, "RELOAD_S", 0.1, raising=False)
-    async with local_api() as api:
-        client = Client(api.as_user(ADMIN), field_manager="test")
-        spec = {"nodeName": "n", "containers": [{"name": "c", "image": "i"}]}
-        await client.create(PODS, {"metadata": {"name": "p"}, "spec": spec}, namespace="default")
-        await client.patch(PODS, "p", {"status": {"podIP": "10.4.0.2"}}, namespace="default", subresource="status")
-        agent = agent_module.NetworkPolicyAgent(
-            agent_module.Config("n"), client, clock=LoopClock(), rng=random.Random(1)
-        )
-        running = asyncio.create_task(agent.run())
-        try:
-            await until(is_enforcing)
-            nft("flush", "table", "ip", "network-policies")  # Chains and sets stay, so the kernel accepts changes.
-            deny = {"metadata": {"name": "deny"}, "spec": {"podSelector": {}}}
-            await client.create(NETWORKPOLICIES, deny, namespace="default")
-            await until(is_enforcing)
-        finally:
-            running.cancel()
-            place.close()

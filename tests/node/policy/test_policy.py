@@ -18,7 +18,7 @@ from tests.node.networks import FIRST, OUTSIDE, SECOND, Networks, needs_networks
 def pod(ip: str, namespace: str = "a", *, app: str = "", port: int = 8080, phase: str = "Running", **spec: Any) -> Pod:
     container = {"name": "c", "ports": [{"name": "http", "containerPort": port}]}
     document = {
-        "metadata": {"name": ip, "namespace": namespace, "labels": {"app": app}},
+        "metadata": {"name": ip, "uid": ip, "namespace": namespace, "labels": {"app": app}},
         "spec": {"nodeName": "n", "containers": [container]} | spec,
         "status": {"podIP": ip, "phase": phase},
     }

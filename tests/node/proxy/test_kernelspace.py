@@ -14,14 +14,14 @@ from prometheus_client import CollectorRegistry
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.endpoints.slices import ServiceEndpoint
-from minik8s.node.proxy import conntrack
+from minik8s.node.proxy import conntrack, kernelspace
 from minik8s.node.proxy.kernelspace import BACKENDS, KernelProxy
 from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
 from minik8s.node.proxy.node_liveness import NodeLivenessMonitor
 from minik8s.node.proxy.rules import FrontendRule, Rules, ServiceFrontend
 from minik8s.node.proxy.userspace import UserspaceProxy
 from tests.node import sctp
-from tests.node.networks import FIRST, NODE, OUTSIDE, PODS, SECOND, Networks, needs_networks
+from tests.node.networks import FIRST, NODE, OUTSIDE, PODS, SECOND, Networks, UserPlace, needs_networks
 from tests.waiting import until
 
 pytestmark = [pytest.mark.slow, needs_networks]
@@ -239,6 +239,51 @@ def test_udp_client_that_sent_while_the_rules_were_gone_is_served_again(networks
         networks.run("nft", "delete table ip own")
 
     networks.node.call(lambda: asyncio.run(with_proxy(networks.mode, scenario)))
+
+
+def test_flushed_rules_come_back_without_a_change(networks: Kernel, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(kernelspace, "_IPTABLES_CHECK_EVERY_S", 0.0, raising=False)
+    flush = {"nftables": ["nft", "flush", "ruleset"], "iptables": ["iptables", "-t", "nat", "-F"]}
+
+    async def scenario(proxy: KernelProxy) -> None:
+        proxy.apply({WEB: FrontendRule("d/w", (B,))})
+        await until(lambda: not proxy.sync_delay_s())
+        networks.run(*flush[networks.mode])
+        await until(lambda: asyncio.to_thread(networks.answers, networks.pods[FIRST], WEB.ip, WEB.port))
+
+    networks.node.call(lambda: asyncio.run(with_proxy(networks.mode, scenario)))
+
+
+def test_large_table_is_loaded_and_replaced_in_a_user_namespace(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = UserPlace()
+    networks = Networks(node)
+    monkeypatch.setenv("PATH", node.path_with_limited_nft(tmp_path))
+    crowd = tuple(ServiceEndpoint(f"10.4.{10 + number // 250}.{number % 250}", 80) for number in range(8000))
+    last, sticky = ServiceFrontend("10.5.0.2", 400), ServiceFrontend("10.5.0.4", 80)
+
+    def rules(endpoint: ServiceEndpoint) -> Rules:
+        many = {ServiceFrontend(last.ip, 1 + port): FrontendRule("d/many", (endpoint,)) for port in range(last.port)}
+        return many | {WEB: FrontendRule("d/crowd", crowd), sticky: FrontendRule("d/sticky", (A, B), 1000)}
+
+    def ask(frontend: ServiceFrontend) -> str:
+        return networks.ask(networks.outside, frontend.ip, frontend.port)[0]
+
+    async def scenario(proxy: KernelProxy) -> None:
+        proxy.apply(rules(A))
+        await until(lambda: not proxy.sync_delay_s())
+        chosen = ask(sticky)
+        assert ask(last) == FIRST
+        proxy.apply(rules(B))
+        while proxy.sync_delay_s():
+            assert await asyncio.to_thread(ask, sticky) == chosen
+        assert (ask(last), ask(sticky)) == (SECOND, chosen)
+
+    try:
+        node.call(lambda: asyncio.run(with_proxy("nftables", scenario)))
+    finally:
+        networks.close()
 
 
 def test_client_of_an_endpoint_on_an_unreachable_node_is_rerouted(networks: Kernel) -> None:

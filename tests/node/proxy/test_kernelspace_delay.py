@@ -4,10 +4,10 @@ import asyncio
 from types import SimpleNamespace
 
 from minik8s.node.endpoints.slices import ServiceEndpoint
-from minik8s.node.proxy import kernelspace
 from minik8s.node.proxy.kernelspace import KernelProxy
 from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 from tests.control.apiserver.harness import scenario
+from tests.node.proxy.fake_kernel import replace_kernel
 
 
 @scenario
@@ -15,23 +15,19 @@ async def test_sync_delay_does_not_accumulate_under_constant_service_changes(mon
     begun_s: list[float] = []
     is_enough = asyncio.Event()
 
-    async def run(*command, stdin=""):
-        if stdin:
-            begun_s.append(asyncio.get_running_loop().time())
-            change(len(begun_s))
-            await asyncio.sleep(0.001)
+    async def load(script):
+        begun_s.append(asyncio.get_running_loop().time())
+        change(len(begun_s))
+        await asyncio.sleep(0.001)
         if len(begun_s) == 10:
             is_enough.set()
             await asyncio.Event().wait()
-        return 0, ""
 
     def change(number):
         rule = FrontendRule("d/w", (ServiceEndpoint("10.4.0.1", 8000 + number),))
         proxy.apply({ServiceFrontend("10.5.0.1", 80): rule})
 
-    monkeypatch.setattr(kernelspace, "run", run)
-    monkeypatch.setattr(kernelspace.conntrack, "TIMEOUTS", {})
-    monkeypatch.setattr(kernelspace, "shutil", SimpleNamespace(which=lambda name: name == "nft"))
+    replace_kernel(monkeypatch, load)
     proxy = KernelProxy("10.4.0.0/16", SimpleNamespace(apply=lambda rules: None, run=asyncio.Event().wait))
     change(0)
     running = asyncio.create_task(proxy.run())

@@ -21,7 +21,8 @@ WEB = ServiceFrontend("10.5.0.1", 80)
             FrontendRule("d/web", (A, B)),
             """
             ip saddr != 10.4.0.0/16 jump mark-for-masquerade
-            meta l4proto tcp dnat ip to numgen random mod 2 map { 0 : 10.4.1.2 . 8080, 1 : 10.4.2.2 . 8080 }
+            numgen random mod 2 0 meta l4proto tcp dnat to 10.4.1.2:8080
+            meta l4proto tcp dnat to 10.4.2.2:8080
             """,
             id="cluster IP",
         ),
@@ -43,16 +44,16 @@ WEB = ServiceFrontend("10.5.0.1", 80)
             """
             ip saddr != { 10.0.0.0/8 } drop
             jump mark-for-masquerade
-            meta l4proto tcp dnat ip to numgen random mod 1 map { 0 : 10.4.1.2 . 8080 }
+            meta l4proto tcp dnat to 10.4.1.2:8080
             """,
             id="external, with source ranges",
         ),
         pytest.param(
             FrontendRule("d/web", (), is_external=True, for_pods=(B,)),
             """
-            ip saddr 10.4.0.0/16 meta l4proto tcp dnat ip to numgen random mod 1 map { 0 : 10.4.2.2 . 8080 }
+            ip saddr 10.4.0.0/16 meta l4proto tcp dnat to 10.4.2.2:8080
             fib saddr type local jump mark-for-masquerade
-            fib saddr type local meta l4proto tcp dnat ip to numgen random mod 1 map { 0 : 10.4.2.2 . 8080 }
+            fib saddr type local meta l4proto tcp dnat to 10.4.2.2:8080
             drop
             """,
             id="external, policy Local, nothing here",
@@ -64,6 +65,16 @@ def test_service_port_is_rendered_as_an_nftables_chain(rule, expected):
     assert " ".join(chain).split() == expected.split()
 
 
+def test_many_endpoints_are_split_into_rules_that_give_each_the_same_chance():
+    endpoints = tuple(ServiceEndpoint("10.4.1.2", port) for port in range(1, 2501))
+    (chain,) = nft.render({WEB: FrontendRule("d/web", endpoints)}, PODS).chains.values()
+    assert [rule.partition(", ")[0] for rule in chain[1:]] == [
+        "numgen random mod 2500 < 1000 meta l4proto tcp dnat ip to numgen random mod 1000 map { 0 : 10.4.1.2 . 1",
+        "numgen random mod 1500 < 1000 meta l4proto tcp dnat ip to numgen random mod 1000 map { 0 : 10.4.1.2 . 1001",
+        "meta l4proto tcp dnat ip to numgen random mod 500 map { 0 : 10.4.1.2 . 2001",
+    ]
+
+
 def test_only_changed_rules_are_sent_to_nft():
     before = nft.render({WEB: FrontendRule("d/web", (A,)), DNS: FrontendRule("d/dns", ())}, PODS)
     after = nft.render({WEB: FrontendRule("d/web", (A,)), DNS: FrontendRule("d/dns", (B,))}, PODS)
@@ -72,8 +83,7 @@ def test_only_changed_rules_are_sent_to_nft():
         "delete element ip kube-proxy refused { 10.5.0.10 . udp . 53 }",
         "add chain ip kube-proxy to-10.5.0.10-53-udp",
         "add rule ip kube-proxy to-10.5.0.10-53-udp ip saddr != 10.4.0.0/16 jump mark-for-masquerade",
-        "add rule ip kube-proxy to-10.5.0.10-53-udp "
-        "meta l4proto udp dnat ip to numgen random mod 1 map { 0 : 10.4.2.2 . 8080 }",
+        "add rule ip kube-proxy to-10.5.0.10-53-udp meta l4proto udp dnat to 10.4.2.2:8080",
         "add element ip kube-proxy services { 10.5.0.10 . udp . 53 : goto to-10.5.0.10-53-udp }",
         "add element ip kube-proxy hairpins { 10.4.2.2 . 10.4.2.2 }",
     ]

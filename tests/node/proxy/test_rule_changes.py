@@ -3,15 +3,14 @@
 import asyncio
 import random
 import sys
-from types import SimpleNamespace
 
 import pytest
 
 from minik8s.kit.time.clock import LoopClock
-from minik8s.node.proxy import kernelspace
 from minik8s.node.proxy.proxy import Config, ServiceProxy
 from minik8s.node.proxy.rules import RuleRenderer, apply_changes
 from tests.control.apiserver.harness import scenario
+from tests.node.proxy.fake_kernel import replace_kernel
 from tests.node.proxy.test_rules import HOST, endpoint, endpoint_slice, render_rules, service
 
 
@@ -48,13 +47,7 @@ def test_update_returns_the_rules_of_all_services():
 async def test_work_for_an_endpoint_does_not_grow_with_other_services(monkeypatch):
     scripts: asyncio.Queue[str] = asyncio.Queue()
 
-    async def run(*command, stdin=""):
-        scripts.put_nowait(stdin)
-        return 0, ""
-
-    monkeypatch.setattr(kernelspace, "run", run)
-    monkeypatch.setattr(kernelspace.conntrack, "TIMEOUTS", {})
-    monkeypatch.setattr(kernelspace, "shutil", SimpleNamespace(which=lambda name: name == "nft"))
+    replace_kernel(monkeypatch, scripts.put)
 
     async def work_beside(count: int) -> int:
         """Returns the lines of the proxy that run for a change, as loops need no calls."""

@@ -90,7 +90,7 @@ def proxy_task(node: PlannedNode) -> SupervisedTask:
 
 def network_policy_task(node: PlannedNode) -> SupervisedTask:
     """Return the task that enforces NetworkPolicies for the node's pods."""
-    flags: Flags = {"hostname-override": node.name, "cluster-dns": node.dns_ip}
+    flags: Flags = {"hostname-override": node.name, "cluster-dns": node.dns_ip, "cni-conf-dir": node.pod_network}
     if "," in node.cluster_cidr:
         flags["ipv6"] = "true"
     return _node_component_task(node, "policy", flags, stage=STAGE_CLIENT)

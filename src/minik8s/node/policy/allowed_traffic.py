@@ -187,11 +187,18 @@ def _resolve_named_port(pods: Sequence[Pod], name: str, protocol: str) -> Mappin
     """Returns the port numbers with this name, each with the addresses of its pods."""
     addresses: dict[int, set[str]] = defaultdict(set)
     for pod in pods:
-        for container in pod.spec.containers:
-            for port in container.ports or ():
-                if port.name == name and (port.protocol or "TCP") == protocol:
-                    addresses[port.containerPort].update(pod_addresses(pod))
+        for number in named_port_numbers(pod, name, protocol):
+            addresses[number].update(pod_addresses(pod))
     return addresses
+
+
+def named_port_numbers(pod: Pod, name: str, protocol: str) -> Iterator[int]:
+    """Yields the numbers that a port's name has in the containers of a pod, and in its sidecars."""
+    sidecars = [init for init in pod.spec.initContainers or () if init.restartPolicy == "Always"]
+    for container in (*pod.spec.containers, *sidecars):
+        for port in container.ports or ():
+            if port.name == name and (port.protocol or "TCP") == protocol:
+                yield port.containerPort
 
 
 def _pod_namespace(pod: Pod) -> str:

@@ -1,24 +1,35 @@
 """Renders for nftables only what a change of a pod, a policy or a namespace changes for one node. Pure.
 
-    forward ─▶ egress  ─ by source ─────▶ egress-POD  ─▶ its policies' chains, which accept; else drop
-    forward ─▶ ingress ─ by destination ▶ ingress-POD ─▶ likewise
+    forward ─▶ egress  ─ by the link it comes from ─▶ egress-POD  ─▶ its policies' chains, which accept; else drop
+    forward ─▶ ingress ─ by the link it goes to ────▶ ingress-POD ─▶ likewise
 
 Both have to accept. Traffic from the node itself to its pods is not forwarded, and so always allowed, as upstream.
+
+A link has the group of its pod (pod_links.py). While the cluster has a policy for a direction, the link of a pod that
+is not known passes nothing in it. Pods of other runtimes have no such group, and are recognized by their addresses.
+
 IPv4 and IPv6 have a table each. A policy has chains while it selects a pod of the node.
 """
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from minik8s.api.core_v1 import Pod
 from minik8s.api.networking_v1 import NetworkPolicy
+from minik8s.api.pod_phases import has_ended
 from minik8s.api.syntax.selectors import ParsedLabelSelector
+from minik8s.node.pod_links import POD_GROUP_BIT, pod_link_group
 from minik8s.node.policy.allowed_traffic import Labels, pod_addresses
+from minik8s.node.policy.label_matching import ItemsByLabels, ItemsBySelector
 from minik8s.node.policy.pod_sets import ADDRESS_TYPES, PodSet, PodSets, addresses_in_families, family_of, name_digest
 from minik8s.node.policy.policy_rules import ENDS, accept_rules, directions_of, pod_selector_of
 from minik8s.node.policy.table_changes import TABLE, TableChanges, TableObject
 
 _NAME_MAX = 120
+_MIRROR = "kubernetes.io/config.mirror"
+_LINK_ENDS = {"Ingress": ("oifgroup", "iifgroup"), "Egress": ("iifgroup", "oifgroup")}
+"""Direction → the fields with the group of the pod's link, and with that of its peer."""
 
 
 @dataclass(slots=True, eq=False)
@@ -38,6 +49,8 @@ class _LocalPod:
 
     labels: Labels
     addresses: list[str]
+    group: int  # of its link
+    is_mirror: bool
     policies: set[_KnownPolicy] = field(default_factory=set)
 
 
@@ -50,9 +63,24 @@ class IncrementalPolicyRenderer:
         self._families = ("ip", "ip6") if has_ipv6 else ("ip",)
         self._table = TableChanges()
         self._pod_sets = PodSets(self._table, self._families)
-        self._policies: dict[str, dict[str, _KnownPolicy]] = {}  # by namespace and name, as the next
-        self._local_pods: dict[str, dict[str, _LocalPod]] = {}
+        self._policies: dict[tuple[str, str], _KnownPolicy] = {}  # by namespace and name, as the next
+        self._local_pods: dict[tuple[str, str], _LocalPod] = {}
+        self._policy_indexes: dict[str, ItemsBySelector[_KnownPolicy]] = {}  # by namespace, as the next
+        self._pod_indexes: dict[str, ItemsByLabels[_LocalPod]] = {}
         self._by_address: dict[str, set[_LocalPod]] = {}  # A new pod can have the address of one that is still known.
+        self._by_group: dict[int, set[_LocalPod]] = {}
+        self._policy_counts: Counter[str] = Counter()  # of the whole cluster, by direction
+        self._released: set[str] = set()
+
+    @property
+    def has_policies(self) -> bool:
+        """Whether the cluster has any policy."""
+        return bool(self._policies)
+
+    def take_released_addresses(self) -> set[str]:
+        """Returns the addresses that pods of the node have lost since the last call."""
+        released, self._released = self._released, set()
+        return released
 
     @property
     def has_changes(self) -> bool:
@@ -65,38 +93,45 @@ class IncrementalPolicyRenderer:
 
     def set_pod(self, namespace: str, name: str, pod: Pod | None) -> None:
         """Adds or replaces a pod. None removes it."""
-        pod = pod if pod and pod_addresses(pod) else None
-        self._pod_sets.set_pod(namespace, name, pod)
-        local_pods = self._local_pods.setdefault(namespace, {})
-        old = local_pods.pop(name, None)
-        if pod and pod.spec.nodeName == self._node:
-            local_pods[name] = self._add_local_pod(namespace, pod)
+        self._pod_sets.set_pod(namespace, name, pod if pod and pod_addresses(pod) else None)
+        index = self._pod_indexes.setdefault(namespace, ItemsByLabels())
+        old = self._local_pods.pop((namespace, name), None)
+        new = None
+        if pod and pod.spec.nodeName == self._node and not pod.spec.hostNetwork and not has_ended(pod):
+            new = self._local_pods[namespace, name] = self._add_local_pod(namespace, pod)
+            index.add(new, new.labels)
         if old:
+            index.remove(old)
             self._remove_local_pod(old)  # After the new one, so that policies keep their chains and sets.
-        if not local_pods:
-            del self._local_pods[namespace]
+            self._released.update(set(old.addresses).difference(new.addresses if new else ()))
+        if not index.labels:
+            del self._pod_indexes[namespace]
 
     def set_policy(self, namespace: str, name: str, policy: NetworkPolicy | None) -> None:
         """Adds or replaces a policy. None removes it."""
-        policies, local_pods = self._policies.setdefault(namespace, {}), self._local_pods.get(namespace, {}).values()
-        old, changed = policies.pop(name, None), list[_LocalPod]()
+        index = self._policy_indexes.setdefault(namespace, ItemsBySelector())
+        local_pods = self._pod_indexes.get(namespace) or ItemsByLabels()
+        old = self._policies.pop((namespace, name), None)
+        changed: set[_LocalPod] = set()
         if policy:
             # Names of policies may be longer than nftables allows for chains.
             suffix = f"{name_digest((namespace, name))}-{namespace}/{name}"
             chains = {direction: f"{direction.lower()}-{suffix}"[:_NAME_MAX] for direction in directions_of(policy)}
-            new = policies[name] = _KnownPolicy(policy, pod_selector_of(policy), chains)
-            for local in local_pods:
-                if new.selector.matches(local.labels):
-                    self._select(new, local)
-                    changed.append(local)
-        for local in local_pods:
-            if old in local.policies:
+            new = self._policies[namespace, name] = _KnownPolicy(policy, pod_selector_of(policy), chains)
+            index.add(new, new.selector)
+            for local in local_pods.matching(new.selector):
+                self._select(new, local)
+                changed.add(local)
+        if old:
+            index.remove(old, old.selector)
+            for local in local_pods.matching(old.selector):
                 self._deselect(old, local)
-                changed.append(local)
-        for address in {address for local in changed for address in local.addresses}:
-            self._update_pod_chains(address)
-        if not policies:
-            del self._policies[namespace]
+                changed.add(local)
+        self._count_policy(directions_of(policy) if policy else (), old.chains if old else ())
+        for local in changed:
+            self._update_chains_of(local)
+        if not index:
+            del self._policy_indexes[namespace]
 
     def render_whole_script(self) -> str:
         """Returns the input for `nft -f` that replaces the tables."""
@@ -108,13 +143,17 @@ class IncrementalPolicyRenderer:
         return "".join(f"{line}\n" for line in self._table.take_commands())
 
     def _add_local_pod(self, namespace: str, pod: Pod) -> _LocalPod:
-        local = _LocalPod(pod.metadata.labels or {}, addresses_in_families(pod, self._families))
-        for known in self._policies.get(namespace, {}).values():
-            if known.selector.matches(local.labels):
-                self._select(known, local)
+        uid = pod.metadata.uid or ""
+        static_uid = (pod.metadata.annotations or {}).get(_MIRROR)  # The runtime knows a static pod by this one.
+        addresses = addresses_in_families(pod, self._families)
+        local = _LocalPod(pod.metadata.labels or {}, addresses, pod_link_group(static_uid or uid), bool(static_uid))
+        policies = self._policy_indexes.get(namespace)
+        for known in policies.matching(local.labels) if policies else ():
+            self._select(known, local)
         for address in local.addresses:
             self._by_address.setdefault(address, set()).add(local)
-            self._update_pod_chains(address)
+        self._by_group.setdefault(local.group, set()).add(local)
+        self._update_chains_of(local)
         return local
 
     def _remove_local_pod(self, local: _LocalPod) -> None:
@@ -124,7 +163,25 @@ class IncrementalPolicyRenderer:
             self._by_address[address].remove(local)
             if not self._by_address[address]:
                 del self._by_address[address]
-            self._update_pod_chains(address)
+        self._by_group[local.group].remove(local)
+        if not self._by_group[local.group]:
+            del self._by_group[local.group]
+        self._update_chains_of(local)
+
+    def _count_policy(self, added: Iterable[str], removed: Iterable[str]) -> None:
+        """Counts the directions of a policy. The first one for a direction closes the links of unknown pods."""
+        before = set(self._policy_counts)
+        self._policy_counts = self._policy_counts + Counter(iter(added)) - Counter(iter(removed))
+        if before == set(self._policy_counts):
+            return
+        closed = {
+            TableObject("element", family, f"{direction.lower()}-unknown", str(POD_GROUP_BIT)): "drop"
+            for direction in self._policy_counts
+            for family in self._families
+        }
+        self._table.set_objects("unknown pods", closed)
+        for group in self._by_group:
+            self._update_link_chains(group)
 
     def _select(self, known: _KnownPolicy, local: _LocalPod) -> None:
         local.policies.add(known)
@@ -150,11 +207,31 @@ class IncrementalPolicyRenderer:
         self._pod_sets.change_use(used, known.pod_sets)
         known.pod_sets = used
 
-    def _update_pod_chains(self, address: str) -> None:
-        policies = {known for local in self._by_address.get(address, ()) for known in local.policies}
+    def _update_chains_of(self, local: _LocalPod) -> None:
+        self._update_link_chains(local.group)
+        for address in local.addresses:
+            self._update_address_chains(address)
+
+    def _update_link_chains(self, group: int) -> None:
+        pods = self._by_group.get(group, set())
+        # Anybody can give a pod the annotation of a mirror, and must not open another pod's link by that.
+        owners = [local for local in pods if not local.is_mirror] or pods
+        objects = {}
+        for direction in self._policy_counts if owners else ():
+            jumps = _jump_rules(owners, direction)
+            chain = f"{direction.lower()}-link-{group}"
+            to_itself = f"{_LINK_ENDS[direction][1]} {group} accept"
+            for family in self._families:
+                if jumps:
+                    objects[TableObject("chain", family, chain)] = "\n".join([to_itself, *jumps, "drop"])
+                link = TableObject("element", family, f"{direction.lower()}-links", str(group))
+                objects[link] = f"goto {chain}" if jumps else "accept"
+        self._table.set_objects(group, objects)
+
+    def _update_address_chains(self, address: str) -> None:
         objects, family = {}, family_of(address)
         for direction, (_, peer) in ENDS.items():
-            if jumps := sorted({f"jump {known.chains[direction]}" for known in policies if direction in known.chains}):
+            if jumps := _jump_rules(self._by_address.get(address, ()), direction):
                 chain = f"{direction.lower()}-{address.replace(':', '_')}"  # nftables allows no colons in names.
                 to_itself = f"{family} {peer} {address} accept"
                 objects[TableObject("chain", family, chain)] = "\n".join([to_itself, *jumps, "drop"])
@@ -163,17 +240,28 @@ class IncrementalPolicyRenderer:
 
     def _frame(self, family: str) -> Iterator[str]:
         table = f"{family} {TABLE}"
-        yield from (f"add table {table}", f"delete table {table}", f"table {table} {{")
-        for direction, (own, _) in ENDS.items():
-            prefix = direction.lower()
-            yield f"  map {prefix}-pods {{ type {ADDRESS_TYPES[family]} : verdict; }}"
-            yield f"  chain {prefix} {{"
-            yield "    type filter hook forward priority filter + 10;"
-            yield "    ct state established,related accept;"
-            if family == "ip6":
-                yield "    icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, packet-too-big } accept;"
-            if direction == "Egress" and self._dns_ip and family_of(self._dns_ip) == family:
-                yield f"    ct original {family} daddr {self._dns_ip} accept;"
-            yield f"    {family} {own} vmap @{prefix}-pods;"
-            yield "  }"
-        yield "}"
+        yield from (f"add table {table}", f"delete table {table}", f"add table {table}")
+        for direction in ENDS:
+            chain = direction.lower()
+            for name, key_type in (("links", "devgroup"), ("unknown", "devgroup"), ("pods", ADDRESS_TYPES[family])):
+                yield f"add map {table} {chain}-{name} {{ type {key_type} : verdict; }}"
+            yield f"add chain {table} {chain} {{ type filter hook forward priority filter + 10; }}"
+            yield from (f"add rule {table} {chain} {rule}" for rule in self._base_rules(direction, family))
+
+    def _base_rules(self, direction: str, family: str) -> Iterator[str]:
+        prefix = direction.lower()
+        own_link = _LINK_ENDS[direction][0]
+        yield "ct state established,related accept"
+        if family == "ip6":
+            yield "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, packet-too-big } accept"
+        if direction == "Egress" and self._dns_ip and family_of(self._dns_ip) == family:
+            yield f"ct original {family} daddr {self._dns_ip} accept"
+        yield f"{own_link} vmap @{prefix}-links"
+        yield f"{own_link} and {POD_GROUP_BIT} vmap @{prefix}-unknown"
+        yield f"{family} {ENDS[direction][0]} vmap @{prefix}-pods"
+
+
+def _jump_rules(pods: Iterable[_LocalPod], direction: str) -> list[str]:
+    """Returns a rule for each policy that selects one of the pods in a direction."""
+    policies = {known for local in pods for known in local.policies}
+    return sorted(f"jump {known.chains[direction]}" for known in policies if direction in known.chains)

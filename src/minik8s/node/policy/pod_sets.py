@@ -2,14 +2,15 @@
 
 import hashlib
 from collections import Counter
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 
 import msgspec
 
 from minik8s.api.core_v1 import Pod
 from minik8s.api.syntax.selectors import ParsedLabelSelector
 from minik8s.kit.net.canonical_address import canonical_address
-from minik8s.node.policy.allowed_traffic import Labels, pod_addresses
+from minik8s.node.policy.allowed_traffic import Labels, named_port_numbers, pod_addresses
+from minik8s.node.policy.label_matching import ItemsByLabels, ItemsBySelector
 from minik8s.node.policy.table_changes import TableChanges, TableObject, TableObjects
 
 ADDRESS_TYPES = {"ip": "ipv4_addr", "ip6": "ipv6_addr"}
@@ -49,37 +50,44 @@ class PodSets:
 
     def __init__(self, table: TableChanges, families: Collection[str]) -> None:
         self._table, self._families = table, families
-        self._pods: dict[str, dict[str, Pod]] = {}  # by namespace and name
+        self._pods: dict[tuple[str, str], Pod] = {}  # by namespace and name
+        self._pod_names: dict[str, ItemsByLabels[str]] = {}  # by namespace
         self._namespaces: dict[str, Labels] = {}
         self._users: Counter[PodSet] = Counter()  # never 0
-        # The sets in use, with their names. Those with a selector of namespaces are under None.
-        self._by_namespace: dict[str | None, dict[PodSet, str]] = {}
+        self._names: dict[PodSet, str] = {}  # of the sets in use
+        # The same sets. Those with a selector of namespaces are under None.
+        self._by_namespace: dict[str | None, ItemsBySelector[PodSet]] = {}
+        self._selecting_namespaces: set[PodSet] = set()
 
     def set_pod(self, namespace: str, name: str, pod: Pod | None) -> None:
         """Adds or replaces a pod. None removes it."""
-        pods = self._pods.setdefault(namespace, {})
+        names = self._pod_names.setdefault(namespace, ItemsByLabels())
+        if old := self._pods.pop((namespace, name), None):
+            names.remove(name)
         if pod:
-            pods[name] = pod
-        else:
-            pods.pop(name, None)
-        if not pods:
-            del self._pods[namespace]
+            self._pods[namespace, name] = pod
+            names.add(name, pod.metadata.labels or {})
+        if not names.labels:
+            del self._pod_names[namespace]
+        for pod_set in {*self._sets_of(namespace, old), *self._sets_of(namespace, pod)}:
+            set_name = self._names[pod_set]
+            self._table.set_objects((set_name, namespace, name), self._elements(pod_set, set_name, pod) if pod else {})
+
+    def _sets_of(self, namespace: str, pod: Pod | None) -> Iterator[PodSet]:
         for place in (namespace, None):
-            for pod_set, set_name in self._by_namespace.get(place, {}).items():
-                is_included = self._has_namespace(pod_set, namespace)
-                elements = self._elements(pod_set, set_name, pod) if pod and is_included else {}
-                self._table.set_objects((set_name, namespace, name), elements)
+            if pod and (sets := self._by_namespace.get(place)):
+                matching = sets.matching(pod.metadata.labels or {})
+                yield from (pod_set for pod_set in matching if self._has_namespace(pod_set, namespace))
 
     def set_namespace(self, namespace: str, labels: Labels) -> None:
         """Sets the labels of a namespace."""
-        selecting = self._by_namespace.get(None, {})
-        before = {pod_set: self._has_namespace(pod_set, namespace) for pod_set in selecting}
+        before = {pod_set: self._has_namespace(pod_set, namespace) for pod_set in self._selecting_namespaces}
         self._namespaces[namespace] = labels
         if not labels:
             del self._namespaces[namespace]
-        for pod_set, set_name in selecting.items():
+        for pod_set in self._selecting_namespaces:
             if self._has_namespace(pod_set, namespace) != before[pod_set]:
-                self._set_members(pod_set, set_name, namespace, are_included=not before[pod_set])
+                self._set_members(pod_set, self._names[pod_set], namespace, are_included=not before[pod_set])
 
     def change_use(self, used: Iterable[PodSet], unused: Iterable[PodSet]) -> None:
         """Counts one more user for some sets, and one less for others. A set exists while it has users."""
@@ -95,23 +103,29 @@ class PodSets:
 
     def _set_existence(self, pod_set: PodSet, *, exists: bool) -> None:
         set_name, place = pod_set.name(), pod_set.namespaces if isinstance(pod_set.namespaces, str) else None
-        sets = self._by_namespace.setdefault(place, {})
+        sets = self._by_namespace.setdefault(place, ItemsBySelector())
         if exists:
-            sets[pod_set] = set_name
+            self._names[pod_set] = set_name
+            sets.add(pod_set, pod_set.pods)
+            if place is None:
+                self._selecting_namespaces.add(pod_set)
         else:
-            del sets[pod_set]
+            del self._names[pod_set]
+            sets.remove(pod_set, pod_set.pods)
+            self._selecting_namespaces.discard(pod_set)
         if not sets:
             del self._by_namespace[place]
         port = " . inet_service" if pod_set.port_name else ""
         types = {TableObject("set", family, set_name): ADDRESS_TYPES[family] + port for family in self._families}
         self._table.set_objects(pod_set, types if exists else {})
-        for namespace in self._pods if place is None else [place]:
+        for namespace in self._pod_names if place is None else [place]:
             if self._has_namespace(pod_set, namespace):
                 self._set_members(pod_set, set_name, namespace, are_included=exists)
 
     def _set_members(self, pod_set: PodSet, set_name: str, namespace: str, *, are_included: bool) -> None:
-        for name, pod in self._pods.get(namespace, {}).items():
-            if elements := self._elements(pod_set, set_name, pod):
+        names = self._pod_names.get(namespace)
+        for name in names.matching(pod_set.pods) if names else ():
+            if elements := self._elements(pod_set, set_name, self._pods[namespace, name]):
                 self._table.set_objects((set_name, namespace, name), elements if are_included else {})
 
     def _has_namespace(self, pod_set: PodSet, namespace: str) -> bool:
@@ -123,18 +137,10 @@ class PodSets:
         """Returns the elements for a pod of one of the set's namespaces."""
         if not pod_set.pods.matches(pod.metadata.labels or {}) or pod_set.node not in ("", pod.spec.nodeName):
             return {}
-        ports = [f" . {number}" for number in _port_numbers(pod, pod_set)] if pod_set.port_name else [""]
+        numbers = named_port_numbers(pod, pod_set.port_name, pod_set.protocol)
+        ports = [f" . {number}" for number in numbers] if pod_set.port_name else [""]
         return {
             TableObject("element", family_of(address), set_name, address + port): ""
             for address in addresses_in_families(pod, self._families)
             for port in ports
         }
-
-
-def _port_numbers(pod: Pod, pod_set: PodSet) -> list[int]:
-    return [
-        port.containerPort
-        for container in pod.spec.containers
-        for port in container.ports or ()
-        if port.name == pod_set.port_name and (port.protocol or "TCP") == pod_set.protocol
-    ]

@@ -6,6 +6,7 @@ import random
 import shutil
 from asyncio import sleep
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -13,6 +14,7 @@ from prometheus_client import CollectorRegistry, Histogram
 
 from minik8s.api.core_v1 import NAMESPACES, Namespace, Pod
 from minik8s.api.networking_v1 import NETWORKPOLICIES, NetworkPolicy
+from minik8s.api.pod_phases import has_ended
 from minik8s.client.client import Client
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.informer import Informer, stale_watches_error
@@ -22,14 +24,15 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.process.run_command import run
 from minik8s.kit.time.clock import Clock
+from minik8s.node.nftables.loader import NftLoader, RuleLoadError
+from minik8s.node.nftables.sync_state import RuleSyncState
+from minik8s.node.pod_links import POLICIES_FILE, flow_deletion_commands
 from minik8s.node.policy.allowed_traffic import pod_addresses
 from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
 
 log = get_logger(__name__)
 
 RETRY_S = 2.0
-RELOAD_S = 60.0
-"""The whole table is loaded this long after a change, as the kernel accepts changes even after `nft flush table`."""
 
 
 class Config(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -39,6 +42,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     dns_ip: str = ""  # the DNS Service that every pod may use; "": none
     has_ipv6: bool = False  # whether pods have IPv6 addresses as well
     batch_s: float = 0.005  # changes within this time are processed together
+    cni_conf_directory: Path | None = None  # where the runtime learns whether the cluster has policies; None: nowhere
 
 
 class NetworkPolicyAgent:
@@ -54,15 +58,15 @@ class NetworkPolicyAgent:
         self._namespaces = Informer(client, NAMESPACES, clock=clock, rng=rng)
         self._informers = (self._policies, self._pods, self._namespaces)
         self._renderer = IncrementalPolicyRenderer(config.node, config.dns_ip, has_ipv6=config.has_ipv6)
-        self._dirty = asyncio.Event()
-        self._was_loaded = False
-        self._needs_whole_table = True
-        self._reload_at_s: float | None = None  # in the time of the event loop; None: no change since the whole table
+        self._loader = NftLoader()
+        self._state = RuleSyncState()
+        self._released: set[str] = set()  # addresses whose flows have to end
+        self._has_released = asyncio.Event()
         self._syncs = Histogram("minik8s_policy_sync_seconds", "Time to load rules.", registry=self.registry)
 
     def checks(self) -> Mapping[str, Check]:
         return {
-            "rules": lambda: None if self._was_loaded else "not loaded yet",
+            "rules": self._state.readiness_error,
             "watches": lambda: stale_watches_error(self._informers),
         }
 
@@ -78,53 +82,74 @@ class NetworkPolicyAgent:
                 group.create_task(informer.run())
             for informer in self._informers:
                 await informer.synced.wait()
+            group.create_task(self._delete_released_flows())
+            self._state.mark_changed()
             while True:
-                self._dirty.clear()
-                await self._sync_rules()
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout_at(self._reload_at_s):
-                        await self._dirty.wait()
+                is_whole = await self._state.wait_for_change(self._loader.find_damage)
                 await sleep(self._config.batch_s)
+                await self._sync_rules(is_whole=is_whole)
 
     def _on_policy_changed(self, type_: str, old: NetworkPolicy | None, new: NetworkPolicy) -> None:
         self._renderer.set_policy(new.metadata.namespace, new.metadata.name, None if type_ == "DELETED" else new)
-        self._mark_dirty_if_changed()
+        self._state.mark_changed()
 
     def _on_namespace_changed(self, type_: str, old: Namespace | None, new: Namespace) -> None:
         self._renderer.set_namespace(new.metadata.name, {} if type_ == "DELETED" else new.metadata.labels or {})
-        self._mark_dirty_if_changed()
+        self._state.mark_changed()
 
     def _on_pod_changed(self, type_: str, old: Pod | None, new: Pod) -> None:
         """Ignores changes that rules do not depend on, such as most changes of a status."""
         if old and type_ == "MODIFIED" and _rule_relevant_fields(old) == _rule_relevant_fields(new):
             return
         self._renderer.set_pod(new.metadata.namespace, new.metadata.name, None if type_ == "DELETED" else new)
-        self._mark_dirty_if_changed()
+        self._state.mark_changed()
 
-    def _mark_dirty_if_changed(self) -> None:
-        if self._renderer.has_changes:
-            self._dirty.set()
+    async def _sync_rules(self, *, is_whole: bool) -> None:
+        self._state.begin()
+        self._record_whether_policies_exist()
+        try:
+            if is_whole:
+                with self._syncs.time():
+                    await self._loader.replace(self._renderer.render_whole_script())
+            elif script := self._renderer.render_update_script():
+                with self._syncs.time():
+                    await self._loader.change(script)
+        except RuleLoadError as error:
+            self._state.fail(error, was_whole=is_whole)
+            if is_whole:
+                await sleep(RETRY_S)
+            return
+        self._state.finish()
+        self._released |= self._renderer.take_released_addresses()
+        self._has_released.set()
 
-    async def _sync_rules(self) -> None:
-        now_s = asyncio.get_running_loop().time()
-        reload_at_s = self._reload_at_s or now_s + RELOAD_S
-        is_whole = self._needs_whole_table or now_s >= reload_at_s
-        script = self._renderer.render_whole_script() if is_whole else self._renderer.render_update_script()
-        if not script:
+    def _record_whether_policies_exist(self) -> None:
+        if not self._config.cni_conf_directory:
             return
-        self._reload_at_s = None if is_whole else reload_at_s
-        with self._syncs.time():
-            code, output = await run("nft", "-f", "-", stdin=script)
-        self._needs_whole_table = code != 0
-        if code == 0:
-            self._was_loaded = True
-            return
-        log.error("nft rejected the rules; loading all of them again", error=output[:2000])
-        self._dirty.set()
-        if is_whole:
-            await sleep(RETRY_S)
+        file = self._config.cni_conf_directory / POLICIES_FILE
+        try:
+            if not self._renderer.has_policies:
+                file.unlink(missing_ok=True)
+            elif not file.exists():
+                file.touch()
+        except OSError as error:
+            log.warning("cannot tell the runtime whether policies exist", path=str(file), error=error.strerror)
+
+    async def _delete_released_flows(self) -> None:
+        """Ends the UDP flows of pods that are gone, as runtimes of others do not. No rule waits for that.
+
+        TCP is left alone: the address may have a new pod already, and a stale connection only gets a reset from it.
+        """
+        while True:
+            await self._has_released.wait()
+            self._has_released.clear()
+            while self._released:
+                for command in flow_deletion_commands(self._released.pop()):
+                    if self._renderer.has_policies:
+                        with contextlib.suppress(OSError):  # `conntrack` is optional.
+                            await run(*command, "-p", "udp")
 
 
 def _rule_relevant_fields(pod: Pod) -> tuple[Any, ...]:
-    """The parts of a pod that rules depend on. Its ports cannot change."""
-    return pod_addresses(pod), pod.metadata.labels, pod.spec and pod.spec.nodeName
+    """The parts of a pod that rules depend on. Its ports and its uid cannot change."""
+    return pod_addresses(pod), has_ended(pod), pod.metadata.labels, pod.spec and pod.spec.nodeName

@@ -16,6 +16,7 @@ ENDS = {"Ingress": ("daddr", "saddr"), "Egress": ("saddr", "daddr")}
 """Direction → the address fields of the pod, and of its peer."""
 
 _ALL = ParsedLabelSelector()
+_NETWORKS_PER_RULE = 500  # A rule must fit in one transaction.
 
 
 class AcceptRule(msgspec.Struct, frozen=True):
@@ -80,7 +81,7 @@ def accept_rules(policy: NetworkPolicy, direction: str, node: str) -> Iterator[A
 
 
 def _peer_groups(namespace: str, peers: Sequence[NetworkPolicyPeer]) -> Iterator[PodSet | tuple[str, ...] | None]:
-    """Yields a set for each selector, and the networks of all blocks together. Without peers it yields None."""
+    """Yields a set for each selector, and the networks of all blocks. Without peers it yields None."""
     if not peers:
         yield None
     networks: list[Any] = []
@@ -90,6 +91,6 @@ def _peer_groups(namespace: str, peers: Sequence[NetworkPolicyPeer]) -> Iterator
         else:
             namespaces = from_label_selector(peer.namespaceSelector)
             yield PodSet(namespace if namespaces is None else namespaces, from_label_selector(peer.podSelector) or _ALL)
-    if networks:
-        by_version = ([network for network in networks if network.version == version] for version in (4, 6))
-        yield tuple(str(network) for own in by_version for network in collapse_addresses(own))
+    by_version = ([network for network in networks if network.version == version] for version in (4, 6))
+    texts = tuple(str(network) for own in by_version for network in collapse_addresses(own))
+    yield from (texts[first : first + _NETWORKS_PER_RULE] for first in range(0, len(texts), _NETWORKS_PER_RULE))

@@ -4,7 +4,9 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Mapping
 from typing import NamedTuple
 
-TABLE = "network-policies"
+from minik8s.node.pod_links import POLICY_TABLE
+
+TABLE = POLICY_TABLE
 
 
 class TableObject(NamedTuple):

@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+from collections.abc import Callable
 from typing import Any
 
 from aiohttp import web
@@ -11,16 +12,22 @@ from minik8s.node.proxy.rules import FrontendRule
 
 
 class HealthServer:
-    """Serves the health check of one Service, at any path: 503 if the node has no endpoints, as kube-proxy."""
+    """Serves the health check of one Service, at any path.
 
-    def __init__(self, rule: FrontendRule) -> None:
+    As with kube-proxy, the status is 503 if the node has no endpoints, or if the proxy is not healthy.
+    """
+
+    def __init__(self, rule: FrontendRule, is_healthy: Callable[[], bool] = lambda: True) -> None:
         self._rule = rule
+        self._is_healthy = is_healthy
         self._acceptor: ConnectionAcceptor | None = None
 
     @classmethod
-    async def start(cls, listener: socket.socket, rule: FrontendRule) -> "HealthServer":
+    async def start(
+        cls, listener: socket.socket, rule: FrontendRule, is_healthy: Callable[[], bool] = lambda: True
+    ) -> "HealthServer":
         """Returns a server that is listening."""
-        server = cls(rule)
+        server = cls(rule, is_healthy)
         handler = web.Server(server._serve_health_check, access_log=None)
 
         async def serve(connection: socket.socket, address: Any) -> None:
@@ -40,8 +47,13 @@ class HealthServer:
     async def _serve_health_check(self, request: web.BaseRequest) -> web.Response:
         namespace, _, name = self._rule.service.partition("/")
         count = len({endpoint.ip for endpoint in self._rule.endpoints})
-        body = {"service": {"namespace": namespace, "name": name}, "localEndpoints": count, "serviceProxyHealthy": True}
+        is_healthy = self._is_healthy()
+        body = {
+            "service": {"namespace": namespace, "name": name},
+            "localEndpoints": count,
+            "serviceProxyHealthy": is_healthy,
+        }
         headers = {"X-Content-Type-Options": "nosniff", "X-Load-Balancing-Endpoint-Weight": str(count)}
-        response = web.json_response(body, status=200 if count else 503, headers=headers)
+        response = web.json_response(body, status=200 if count and is_healthy else 503, headers=headers)
         response.force_close()  # so that no client is still connected when the Service is deleted
         return response

@@ -20,10 +20,10 @@ from minik8s.api.core_v1 import Node
 from minik8s.kit.process import health
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, timestamp
+from minik8s.node.nftables.sync_state import LATE_S
 
 log = get_logger(__name__)
 
-_LATE_S = 60.0  # As upstream: two of its synchronization periods.
 _RETRY_S = 5.0
 _TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
 _PLAIN = {"X-Content-Type-Options": "nosniff"}
@@ -88,7 +88,7 @@ class ProxyHttpServer:
         return self._health_response(True, {})
 
     def _health_response(self, is_eligible: bool, more: dict[str, Any]) -> web.Response:
-        now, is_healthy = timestamp(self._clock), self._delay_s() < _LATE_S
+        now, is_healthy = timestamp(self._clock), self._delay_s() < LATE_S
         if is_healthy:
             self._updated = now
         state = {"lastUpdated": self._updated, "healthy": is_healthy}

@@ -1,7 +1,7 @@
 """Loads the proxy's rules into the kernel, with nftables or iptables. Needs root, and their programs.
 
-The rules and existing connections stay when the proxy ends. The next proxy replaces the rules atomically. Health checks
-are served in user space.
+The rules and existing connections stay when the proxy ends. The next proxy replaces the rules atomically. Rules that
+another program deletes are loaded again. Health checks are served in user space.
 """
 
 import asyncio
@@ -14,6 +14,8 @@ from typing import Any
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.process.run_command import run
+from minik8s.node.nftables.loader import NftLoader, RuleLoadError, run_rule_program
+from minik8s.node.nftables.sync_state import RuleSyncState
 from minik8s.node.proxy import conntrack, iptables, nft
 from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
 from minik8s.node.proxy.rules import HEALTH, FrontendRule, RuleChanges, Rules, apply_changes, changes_between
@@ -22,6 +24,7 @@ from minik8s.node.proxy.userspace import UserspaceProxy
 log = get_logger(__name__)
 
 RETRY_S = 2.0
+_IPTABLES_CHECK_EVERY_S = 30.0  # as upstream's syncPeriod
 BACKENDS = {"nftables": nft, "iptables": iptables}
 """The modules that render the rules, by --proxy-mode."""
 
@@ -40,12 +43,9 @@ class KernelProxy:
         self._desired: Rules = {}
         self._health_checks: Rules = {}
         self._pending: RuleChanges = {}  # since the last script
-        self._has_newer_rules = False
-        self._waiting_since_s: float | None = None
         self._is_impatient = False
-        self.has_loaded_rules = False
-        self._changed = asyncio.Event()
-        self._force_full_sync()
+        self.sync_state = RuleSyncState()
+        self._loader = _NftRuleLoader(cluster_cidr) if self._words is nft else _IptablesRuleLoader(cluster_cidr)
 
     def apply(self, rules: Rules) -> None:
         """Sets the rules to load. If they change again soon, intermediate ones may be skipped."""
@@ -55,23 +55,19 @@ class KernelProxy:
         """Does as `apply` for some frontends. With nftables, no other frontend is looked at."""
         apply_changes(self._desired, changes)
         self._pending |= changes
-        self._has_newer_rules = True
-        if self._waiting_since_s is None:
-            self._waiting_since_s = asyncio.get_running_loop().time()
         if checks := {frontend: rule for frontend, rule in changes.items() if frontend.protocol == HEALTH}:
             apply_changes(self._health_checks, checks)
             self._health.apply(dict(self._health_checks))
-        self._changed.set()
+        self.sync_state.mark_changed()
 
     def sync_delay_s(self) -> float:
         """Returns how long the kernel has not had the current rules; 0 if it has them."""
-        since_s = self._waiting_since_s
-        return 0.0 if since_s is None else asyncio.get_running_loop().time() - since_s
+        return self.sync_state.delay_s()
 
     def reroute_unanswered_connections(self) -> None:
         """Applies the rules also to unanswered connections, when their clients retry."""
         self._is_impatient = True
-        self._changed.set()
+        self.sync_state.mark_changed()
 
     async def run(self) -> None:
         """Loads the rules until cancelled. Raises StartError."""
@@ -85,36 +81,29 @@ class KernelProxy:
             await self._run_sync_loop()
 
     async def _run_sync_loop(self) -> None:
-        words, is_loaded = self._words, False
+        state = self.sync_state
         loaded: Rules = {}
         changes: RuleChanges = {}  # that the kernel has not accepted yet
-        is_alone = is_impatient = False
+        is_impatient = False
         while True:
-            await self._changed.wait()
-            self._changed.clear()
-            begun_s = asyncio.get_running_loop().time()
+            is_whole = await state.wait_for_change(self._loader.find_damage)
+            state.begin()
             changes |= self._pending
-            self._pending, self._has_newer_rules = {}, False
+            self._pending = {}
             is_impatient, self._is_impatient = is_impatient or self._is_impatient, False
-            if script := await self._render_update_script(changes):
-                code, output = await run(*words.LOAD, stdin=script)
-                if code != 0:
-                    log.error("the kernel rejected the rules; loading all of them again", error=output[:2000])
-                    self._changed.set()
-                    if not is_loaded:
-                        await sleep(RETRY_S)
-                    is_loaded = False
-                    self._force_full_sync()
-                    # The rules may have been gone, so that any frontend can have stale flows.
-                    changes, loaded = {**loaded, **changes}, {}
-                    continue
-                is_loaded = True
-                if not is_alone:
-                    await _clean_up_other_modes([backend for backend in BACKENDS.values() if backend != words])
-                    _set_conntrack_timeouts()
-                    is_alone = True
-            self.has_loaded_rules = True
-            self._waiting_since_s = begun_s if self._has_newer_rules else None
+            if is_whole:  # The rules may have been gone, so that any frontend can have stale flows.
+                changes, loaded = {**loaded, **changes}, {}
+            try:
+                await self._loader.load(self._desired, None if is_whole else changes)
+            except RuleLoadError as error:
+                state.fail(error, was_whole=is_whole)
+                if is_whole:
+                    await sleep(RETRY_S)
+                continue
+            if not state.has_loaded:
+                await _clean_up_other_modes([backend for backend in BACKENDS.values() if backend != self._words])
+                _set_conntrack_timeouts()
+            state.finish()
             udp = {
                 frontend: rule or FrontendRule("", ())
                 for frontend, rule in changes.items()
@@ -128,24 +117,6 @@ class KernelProxy:
                 await self._delete_stale_flows(loaded, "TCP")
                 is_impatient = False
 
-    def _force_full_sync(self) -> None:
-        """Makes the next script replace all rules."""
-        self._nft_changes: IncrementalNftRenderer | None = None
-        self._iptables_rules: iptables.IptablesRuleset | None = None
-
-    async def _render_update_script(self, changes: RuleChanges) -> str:
-        """Returns the script that changes the rules of the previous one to the desired; "" if they are the same."""
-        if self._words is nft:
-            if self._nft_changes:
-                return self._nft_changes.render_changes(changes)
-            self._nft_changes = IncrementalNftRenderer(self._cluster_cidr)
-            return self._nft_changes.render_update_script(self._desired)
-        old, self._iptables_rules = self._iptables_rules, iptables.render(self._desired, self._cluster_cidr)
-        if old == self._iptables_rules:
-            return ""
-        _, shown = await run(*iptables.SHOW)
-        return iptables.update_script(old, self._iptables_rules, shown)
-
     async def _delete_stale_flows(self, rules: Rules, protocol: str) -> None:
         if not shutil.which("conntrack"):
             return
@@ -153,6 +124,54 @@ class KernelProxy:
             _, listed = await run(*lists[protocol])
             for command in conntrack.stale_flow_deletions(listed, rules, protocol, lists=lists):
                 await run(*command)
+
+
+class _NftRuleLoader:
+    """Loads rules with nftables."""
+
+    def __init__(self, cluster_cidr: str) -> None:
+        self._cluster_cidr = cluster_cidr
+        self._renderer = IncrementalNftRenderer(cluster_cidr)
+        self._tables = NftLoader(kept=(nft.AFFINITY_PREFIX,))
+
+    async def load(self, rules: Rules, changes: RuleChanges | None) -> None:
+        """Loads the changes; with None, all rules. Raises RuleLoadError."""
+        if changes is None:
+            self._renderer = IncrementalNftRenderer(self._cluster_cidr)
+            await self._tables.replace(self._renderer.render_update_script(rules))
+        else:
+            await self._tables.change(self._renderer.render_changes(changes))
+
+    async def find_damage(self) -> str:
+        """Returns what another program has done to the rules; "" if nothing."""
+        return await self._tables.find_damage()
+
+
+class _IptablesRuleLoader:
+    """Loads rules with iptables. It has the methods of `_NftRuleLoader`."""
+
+    def __init__(self, cluster_cidr: str) -> None:
+        self._cluster_cidr = cluster_cidr
+        self._ruleset = iptables.IptablesRuleset()
+        self._next_check_s = 0.0
+
+    async def load(self, rules: Rules, changes: RuleChanges | None) -> None:
+        old = None if changes is None else self._ruleset
+        self._ruleset = iptables.render(rules, self._cluster_cidr)
+        if old != self._ruleset:
+            script = iptables.update_script(old, self._ruleset, await run_rule_program(*iptables.SHOW))
+            await run_rule_program(*iptables.LOAD, stdin=script)
+
+    async def find_damage(self) -> str:
+        now_s = asyncio.get_running_loop().time()
+        if now_s < self._next_check_s:
+            return ""
+        self._next_check_s = now_s + _IPTABLES_CHECK_EVERY_S
+        try:
+            shown = await run_rule_program(*iptables.SHOW)
+        except RuleLoadError as error:
+            return str(error)
+        return "nothing jumps to the chains" if iptables.update_script(self._ruleset, self._ruleset, shown) else ""
 
 
 async def _clean_up_other_modes(backends: Iterable[Any]) -> None:

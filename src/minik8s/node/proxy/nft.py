@@ -26,32 +26,40 @@ LOAD = ("nft", "-f", "-")
 TABLE = "ip kube-proxy"
 TABLE_IPV6 = "ip6 kube-proxy"
 MASQUERADE = "jump mark-for-masquerade"
+AFFINITY_PREFIX = "affinity-"
+
+_ENDPOINTS_WITHOUT_MAP = 8  # Each map in a rule makes it slower to load or list any other one.
+_ENDPOINTS_PER_RULE = 1000  # A rule must fit in one transaction.
 
 _FRAME = """\
-add table {ip} kube-proxy
-delete table {ip} kube-proxy
-table {ip} kube-proxy {{
-  map services {{ type {address} . inet_proto . inet_service : verdict; }}
-  set refused {{ type {address} . inet_proto . inet_service; }}
-  set cluster-ips {{ type {address}; }}
-  set hairpins {{ type {address} . {address}; }}
-  chain services {{ {ip} daddr . meta l4proto . th dport vmap @services; }}
-  chain mark-for-masquerade {{ meta mark set meta mark or 0x4000; }}
-  chain refuse {{
-    ct state new {ip} daddr . meta l4proto . th dport @refused goto reject-with-reason;
-    ct state new {ip} daddr @cluster-ips goto reject-with-reason;
-  }}
-  chain reject-with-reason {{ meta l4proto tcp reject with tcp reset; reject; }}
-  chain prerouting {{ type nat hook prerouting priority dstnat; jump services; }}
-  chain output {{ type nat hook output priority -100; jump services; }}
-  chain filter-forward {{ type filter hook forward priority filter; jump refuse; }}
-  chain filter-output {{ type filter hook output priority filter; jump refuse; }}
-  chain postrouting {{
-    type nat hook postrouting priority srcnat;
-    meta mark and 0x4000 != 0 meta mark set meta mark xor 0x4000 masquerade fully-random;
-    ct status dnat {ip} saddr . {ip} daddr @hairpins masquerade fully-random;
-  }}
-}}
+add table {table}
+delete table {table}
+add table {table}
+add map {table} services {{ type {address} . inet_proto . inet_service : verdict; }}
+add set {table} refused {{ type {address} . inet_proto . inet_service; }}
+add set {table} cluster-ips {{ type {address}; }}
+add set {table} hairpins {{ type {address} . {address}; }}
+add chain {table} services
+add rule {table} services {ip} daddr . meta l4proto . th dport vmap @services
+add chain {table} mark-for-masquerade
+add rule {table} mark-for-masquerade meta mark set meta mark or 0x4000
+add chain {table} reject-with-reason
+add rule {table} reject-with-reason meta l4proto tcp reject with tcp reset
+add rule {table} reject-with-reason reject
+add chain {table} refuse
+add rule {table} refuse ct state new {ip} daddr . meta l4proto . th dport @refused goto reject-with-reason
+add rule {table} refuse ct state new {ip} daddr @cluster-ips goto reject-with-reason
+add chain {table} prerouting {{ type nat hook prerouting priority dstnat; }}
+add rule {table} prerouting jump services
+add chain {table} output {{ type nat hook output priority -100; }}
+add rule {table} output jump services
+add chain {table} filter-forward {{ type filter hook forward priority filter; }}
+add rule {table} filter-forward jump refuse
+add chain {table} filter-output {{ type filter hook output priority filter; }}
+add rule {table} filter-output jump refuse
+add chain {table} postrouting {{ type nat hook postrouting priority srcnat; }}
+add rule {table} postrouting meta mark and 0x4000 != 0 meta mark set meta mark xor 0x4000 masquerade fully-random
+add rule {table} postrouting ct status dnat {ip} saddr . {ip} daddr @hairpins masquerade fully-random
 """
 
 Elements = Mapping[str, str]  # key → verdict, for elements of a map
@@ -120,7 +128,7 @@ def update_script(old: NftRuleset | None, new: NftRuleset, shown: str = "") -> s
 
 
 def _table_skeleton(table: str) -> str:
-    return _FRAME.format(ip=table.split()[0], address=_address_type(table))
+    return _FRAME.format(table=table, ip=table.split()[0], address=_address_type(table))
 
 
 def _address_type(table: str) -> str:
@@ -182,9 +190,17 @@ def _endpoint_choice_rules(
     """Yields the rules that choose an endpoint: the client's last one, or a random one."""
     count, protocol = len(endpoints), f"meta l4proto {frontend.protocol.lower()}"
     ip = "ip6" if ":" in frontend.ip else "ip"
+    if not rule.affinity_s and count <= _ENDPOINTS_WITHOUT_MAP:
+        for left, endpoint in zip(range(count, 0, -1), endpoints, strict=True):
+            share = f"numgen random mod {left} 0 " if left > 1 else ""
+            yield f"{whose}{share}{protocol} dnat to {endpoint}"
+        return
     if not rule.affinity_s:
-        numbered = ", ".join(f"{number} : {endpoint.ip} . {endpoint.port}" for number, endpoint in enumerate(endpoints))
-        yield f"{whose}{protocol} dnat {ip} to numgen random mod {count} map {{ {numbered} }}"
+        for first in range(0, count, _ENDPOINTS_PER_RULE):
+            some = endpoints[first : first + _ENDPOINTS_PER_RULE]
+            share = f"numgen random mod {count - first} < {len(some)} " if first + len(some) < count else ""
+            numbered = ", ".join(f"{number} : {endpoint.ip} . {endpoint.port}" for number, endpoint in enumerate(some))
+            yield f"{whose}{share}{protocol} dnat {ip} to numgen random mod {len(some)} map {{ {numbered} }}"
         return
     leads = {_affinity_set_name(frontend, rule, endpoint): f"{protocol} dnat to {endpoint}" for endpoint in endpoints}
     for clients, lead in leads.items():
@@ -195,9 +211,8 @@ def _endpoint_choice_rules(
 
 def _affinity_set_name(frontend: ServiceFrontend, rule: FrontendRule, endpoint: ServiceEndpoint) -> str:
     """Returns the name of the set with an endpoint's clients. It contains the timeout, which cannot be changed."""
-    return (
-        f"affinity-{rule.affinity_s}s-{_frontend_name(frontend)}-{_ip_as_nft_identifier(endpoint.ip)}-{endpoint.port}"
-    )
+    server = f"{_ip_as_nft_identifier(endpoint.ip)}-{endpoint.port}"
+    return f"{AFFINITY_PREFIX}{rule.affinity_s}s-{_frontend_name(frontend)}-{server}"
 
 
 def _frontend_name(frontend: ServiceFrontend) -> str:

@@ -26,6 +26,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.kit.time.clock import Clock
 from minik8s.node.endpoints.slices import SERVICE_NAME
+from minik8s.node.nftables.sync_state import LATE_S
 from minik8s.node.proxy.http_endpoints import ProxyHttpServer
 from minik8s.node.proxy.kernelspace import KernelProxy
 from minik8s.node.proxy.node_liveness import NodeLivenessMonitor
@@ -95,7 +96,12 @@ class ServiceProxy:
         self._events = EventRecorder(client, "kube-proxy", clock=clock)
         network = SocketBroker(config.gate) if config.gate else OWN_NETWORK
         userspace = UserspaceProxy(
-            clock=clock, rng=rng, registry=self.registry, on_trouble=self._emit_failure_event, network=network
+            clock=clock,
+            rng=rng,
+            registry=self.registry,
+            on_trouble=self._emit_failure_event,
+            network=network,
+            is_healthy=self._is_healthy,
         )
         is_kernels = config.mode != "userspace"
         self._kernel = KernelProxy(config.cluster_cidr, userspace, mode=config.mode) if is_kernels else None
@@ -122,7 +128,7 @@ class ServiceProxy:
     def checks(self) -> Mapping[str, Check]:
         return {
             "informers": self._informer_sync_error,
-            "rules": self._first_rules_error,
+            "rules": self._rules_error,
             "watches": lambda: stale_watches_error(self._informers),
         }
 
@@ -139,9 +145,13 @@ class ServiceProxy:
         waiting = [informer.kind.plural for informer in self._informers if not informer.synced.is_set()]
         return f"not yet listed: {', '.join(waiting)}" if waiting else None
 
-    def _first_rules_error(self) -> str | None:
-        is_applied = self._has_synced_rules and (self._kernel is None or self._kernel.has_loaded_rules)
-        return None if is_applied else "the rules of the Services are not applied yet"
+    def _rules_error(self) -> str | None:
+        if not self._has_synced_rules:
+            return "the rules of the Services are not applied yet"
+        return self._kernel.sync_state.readiness_error() if self._kernel else None
+
+    def _is_healthy(self) -> bool:
+        return not self._kernel or self._kernel.sync_delay_s() < LATE_S
 
     async def run(self) -> None:
         """Serves until cancelled."""

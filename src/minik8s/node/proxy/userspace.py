@@ -56,9 +56,11 @@ class UserspaceProxy:
         registry: CollectorRegistry,
         on_trouble: Callable[[ServiceFrontend, FrontendRule, str], None],
         network: SocketOpener = OWN_NETWORK,
+        is_healthy: Callable[[], bool] = lambda: True,
     ) -> None:
         self._network = network
         self._on_trouble = on_trouble
+        self._is_healthy = is_healthy  # for the health checks of Services
         self._clock = clock
         self._rng = rng
         self._servers: dict[ServiceFrontend, Server] = {}
@@ -174,7 +176,9 @@ class UserspaceProxy:
         if frontend.protocol == "UDP":
             return UdpServiceForwarder(self._network.listen(socket.SOCK_DGRAM, address), balancer, self._flows)
         if frontend.protocol == HEALTH:
-            return await HealthServer.start(self._network.listen(socket.SOCK_STREAM, address), balancer.rule)
+            return await HealthServer.start(
+                self._network.listen(socket.SOCK_STREAM, address), balancer.rule, self._is_healthy
+            )
         raise OSError(errno.EPROTONOSUPPORT, os.strerror(errno.EPROTONOSUPPORT))
 
     def _record_frontend_error(self, frontend: ServiceFrontend, rule: FrontendRule, why: str) -> None:

@@ -53,7 +53,7 @@ from minik8s.node.runtime.engines.oci.runc import PATH, Runc, check_program, fin
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
 from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
-from minik8s.node.runtime.errors import CriCallError, failed_precondition
+from minik8s.node.runtime.errors import CriCallError, failed_precondition, operation_failed
 from minik8s.node.runtime.images.service import ImageService
 from minik8s.node.runtime.images.store import ImageStore
 from minik8s.node.runtime.pod_addresses import check_cidrs
@@ -144,6 +144,11 @@ class OciEngine:
 
     async def start_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> Sequence[str]:
         sandbox = self._oci_sandbox(record.id, config)
+        if sandbox.has_network:
+            try:
+                await self._network.wait_for_policy_rules()
+            except CniError as error:
+                raise operation_failed(f"failed to setup network for sandbox {record.id}: {error}") from error
         return await asyncio.to_thread(sandbox.start, self._network, self._runc)
 
     async def stop_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> None:

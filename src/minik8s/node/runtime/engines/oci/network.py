@@ -5,13 +5,19 @@ restart, after a change of the configuration, or if a plugin failed.
 """
 
 import json
+from asyncio import sleep
 from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.api.documents import Document
+from minik8s.node.nftables import netlink
+from minik8s.node.pod_links import POLICIES_FILE, POLICY_CHAIN, POLICY_TABLE
 from minik8s.node.runtime.engines.oci import cni
 from minik8s.node.runtime.engines.oci.cni import CniError, NetworkConfigList, PodAttachment
 from minik8s.node.runtime.engines.oci.plugins import invoke
+
+_POLICY_CHECKS = 100
+_POLICY_CHECK_EVERY_S = 0.1
 
 
 class CniNetworkManager:
@@ -84,6 +90,17 @@ class CniNetworkManager:
             network, result, own = attachment
             for plugin, document in cni.plugin_requests(network, "CHECK", pod):
                 self._call_plugin("CHECK", plugin, document | {"prevResult": result}, pod, own)
+
+    async def wait_for_policy_rules(self) -> None:
+        """Waits if the cluster has NetworkPolicies and the kernel has none, as after a reboot.
+
+        Raises CniError, OSError.
+        """
+        for _ in range(_POLICY_CHECKS):
+            if not (self._conf / POLICIES_FILE).exists() or netlink.has_chain(POLICY_TABLE, POLICY_CHAIN):
+                return
+            await sleep(_POLICY_CHECK_EVERY_S)
+        raise CniError("the NetworkPolicies of the cluster are not applied on this node yet: see minik8s status")
 
     def _call_plugin(
         self, command: str, plugin: str, document: Document, pod: PodAttachment, own: Sequence[str] = ()

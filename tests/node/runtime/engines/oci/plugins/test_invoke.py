@@ -14,15 +14,16 @@ from typing import Any
 import pytest
 
 from minik8s.kit.linux import kernel
+from minik8s.node.pod_links import pod_link_group
 from minik8s.node.runtime.engines.oci import cni
 from minik8s.node.runtime.engines.oci.cni import CniError, Document, PodAttachment
 from minik8s.node.runtime.engines.oci.plugins import invoke
 
 STOCK = Path("/usr/lib/cni")
-_MISSING = [program for program in ("ip", "nft") if not shutil.which(program)]
+_MISSING = [program for program in ("ip", "nft", "conntrack") if not shutil.which(program)]
 
 needs_root = pytest.mark.skipif(
-    os.getuid() != 0 or bool(_MISSING), reason=f"needs root, iproute2, nftables ({_MISSING})"
+    os.getuid() != 0 or bool(_MISSING), reason=f"needs root, iproute2, nftables, conntrack ({_MISSING})"
 )
 needs_stock = pytest.mark.skipif(not (STOCK / "ptp").exists(), reason="needs Debian's containernetworking-plugins")
 
@@ -36,7 +37,7 @@ class Place:
     pod: str = "c1"
 
     def call(self, command: str, plugin: str, document: Document) -> Document:
-        pod = PodAttachment(self.pod, self.netns)
+        pod = PodAttachment(self.pod, self.netns, {"IgnoreUnknown": "1", "K8S_POD_UID": "u"})
         return invoke.call_plugin(plugin, document, cni.plugin_environment(command, pod, str(self.directory)))
 
     def shows(self) -> list[Any]:
@@ -129,6 +130,25 @@ def test_built_in_cni_plugins_give_the_same_results_as_the_upstream_plugins(tmp_
     stock, own = within(STOCK, life), within(tmp_path / "none", life)
     for theirs, ours in zip(stock, own, strict=True):
         assert ours == theirs
+
+
+@needs_root
+def test_link_has_the_group_of_its_pod_and_its_connections_end_with_it(tmp_path):
+    def life(place: Place) -> None:
+        document = network("ptp", "1.0.0", tmp_path)
+        result = place.call("ADD", "ptp", document)
+        (link,) = json.loads(_run("ip", "-json", "link", "show", "dev", result["interfaces"][0]["name"]))
+        assert link["group"] == str(pod_link_group("u"))
+        (own, own_ipv6), other = cni.pod_addresses(result), "10.4.1.99"
+        flows = [(own, other), (other, own), ("fd00::9", own_ipv6), (other, "10.4.1.98")]
+        for client, server in flows:
+            _run("conntrack", "-I", "-p", "udp", "-s", client, "-d", server, "--sport=1", "--dport=2", "-t", "999")
+        place.call("DEL", "ptp", document | {"prevResult": result})
+        (left,) = _run("conntrack", "-L", "-p", "udp").splitlines()
+        assert "10.4.1.98" in left
+        assert own_ipv6 not in _run("conntrack", "-L", "-f", "ipv6")
+
+    within(tmp_path / "none", life)
 
 
 def _anonymous(result: Document) -> Document:

@@ -4,6 +4,7 @@ The chains are the same for all pods. What belongs to a pod are elements of sets
 be found and deleted even after an incomplete start.
 """
 
+import contextlib
 import json
 import subprocess
 from collections import defaultdict
@@ -11,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
 from typing import Any
 
+from minik8s.node.pod_links import flow_deletion_commands
 from minik8s.node.runtime.engines.oci.cni import CniError
 from minik8s.node.runtime.engines.oci.plugins.protocol import PodAddress
 from minik8s.node.runtime.engines.oci.plugins.veth import PATH
@@ -89,6 +91,14 @@ def delete_pod_nft_elements(owner: str) -> None:
                 for name, keys in gone.items()
             ]
             _run_nft_checked("-j", "-f", "-", input_text=json.dumps({"nftables": commands}))
+
+
+def delete_connections(addresses: Iterable[PodAddress]) -> None:
+    """Makes the kernel forget a pod's connections, as they would reach the next pod past its NetworkPolicies."""
+    for each in addresses:
+        for command in flow_deletion_commands(str(each.own.ip)):
+            with contextlib.suppress(FileNotFoundError):  # The program is optional. It fails if there are none.
+                subprocess.run(command, capture_output=True, env={"PATH": PATH}, check=False)
 
 
 def has_host_ports(owner: str) -> bool:

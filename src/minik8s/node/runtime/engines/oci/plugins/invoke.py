@@ -40,12 +40,14 @@ def call_plugin(
     directory = Path(environment["CNI_PATH"])
     if plugin not in was_ours and not uses_builtin_plugin(directory, plugin):
         return _run_plugin_program(directory / plugin, document, environment)
+    arguments = dict(each.partition("=")[::2] for each in environment.get("CNI_ARGS", "").split(";"))
     request = PluginCall(
         environment["CNI_CONTAINERID"],
         environment["CNI_NETNS"],
         environment["CNI_IFNAME"],
         document,
         lambda configuration: call_plugin(_ipam_plugin_name(configuration), configuration, environment),
+        arguments.get("K8S_POD_UID", ""),
     )
     try:
         if unknown := _unknown_fields_error(plugin, document):

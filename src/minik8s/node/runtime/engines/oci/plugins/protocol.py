@@ -21,6 +21,7 @@ class PluginCall(msgspec.Struct, frozen=True):
     configuration: Document
     manage_addresses: Callable[[Document], Document]
     """Calls the IPAM plugin with the same command, and returns its result."""
+    pod_uid: str = ""  # "": the caller has not told it
 
     @property
     def owner(self) -> str:

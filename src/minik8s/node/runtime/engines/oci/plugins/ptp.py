@@ -1,6 +1,6 @@
 """The CNI plugin `ptp`: a point-to-point link between a pod and its node.
 
-All traffic passes the node's firewall rules.
+All traffic passes the node's firewall rules, which recognize the pod by the group of its link (pod_links.py).
 """
 
 from collections.abc import Iterator, Sequence
@@ -9,6 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from minik8s.api.documents import Document
+from minik8s.node.pod_links import pod_link_group
 from minik8s.node.runtime.engines.oci.plugins import firewall, veth
 from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PodAddress, check_version, parse_plugin_result
 
@@ -21,9 +22,9 @@ def add(call: PluginCall) -> Document:
     answer = parse_plugin_result(call.manage_addresses(call.configuration))
     create, interfaces = veth.veth_pair_command(call, answer.addresses)
     veth.enable_ip_forwarding(answer.addresses)
-    veth.run_ip_commands(
-        [create, *_node_side_commands(veth.host_interface_name(call), answer.addresses)], cwd=Path(call.netns).parent
-    )
+    link = veth.host_interface_name(call)
+    group = [f"link set dev {link} group {pod_link_group(call.pod_uid)}"] if call.pod_uid else []
+    veth.run_ip_commands([create, *group, *_node_side_commands(link, answer.addresses)], cwd=Path(call.netns).parent)
     veth.run_ip_commands(
         [*_pod_side_commands(call.interface, answer.addresses), *veth.route_commands(call, answer)], call.netns
     )
@@ -34,8 +35,9 @@ def add(call: PluginCall) -> Document:
 
 
 def delete(call: PluginCall) -> None:
-    """Handles DEL: removes the link and releases the addresses. Raises CniError, OSError."""
+    """Handles DEL: removes the link, ends its connections, and releases the addresses. Raises CniError, OSError."""
     veth.remove_veth_pair(call)
+    firewall.delete_connections(parse_plugin_result(call.configuration.get("prevResult") or {}).addresses)
     if call.configuration.get("ipMasq"):
         firewall.delete_pod_nft_elements(call.owner)
     call.manage_addresses(call.configuration)

@@ -1,0 +1,208 @@
+"""Turns a script for `nft` into transactions of a limited size, which take effect in one step. Pure.
+
+    stage     adds the sets and chains under names with a prefix that is not in use; no packet passes them yet
+    switch    one small transaction replaces the rules of the base chains, which are those with a hook
+    clean up  deletes all other sets and chains
+
+A script has one command in each line. Tables keep their names, so a component of another release can replace them.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+_PREFIXES = ("a-", "b-")
+_ELEMENTS_PER_COMMAND = 200
+_REFERENCE = re.compile(r"(@|\bjump |\bgoto )([^\s,]+)")
+
+
+class NftCommand(NamedTuple):
+    """A line of a script, such as `add rule ip kube-proxy services drop`."""
+
+    verb: str  # add, flush or delete
+    kind: str  # table, chain, rule, set, map or element
+    family: str
+    table: str
+    name: str = ""  # for a rule or element, the name of its chain, set or map
+    body: str = ""
+
+    @property
+    def elements(self) -> list[str]:
+        """The elements of a command for elements."""
+        return self.body.strip("{ }").split(", ")
+
+
+class NftObjectName(NamedTuple):
+    """The name of a chain, or of a set or map. Sets and maps share their names."""
+
+    family: str
+    table: str
+    name: str
+    is_chain: bool
+
+
+class TableListing(msgspec.Struct, frozen=True):
+    """What the kernel has in some tables."""
+
+    sizes: Counter[NftObjectName] = msgspec.field(default_factory=Counter)  # the numbers of rules or elements
+    maps: set[NftObjectName] = msgspec.field(default_factory=set)
+    base_rules: dict[NftObjectName, str] = msgspec.field(default_factory=dict)  # of each base chain, as JSON
+
+
+class TableReplacement(msgspec.Struct, frozen=True):
+    """The steps that replace tables. Only `switch` has to be one transaction."""
+
+    prefix: str
+    leftovers: Sequence[NftCommand]  # delete what an interrupted replacement has staged
+    stage: Sequence[NftCommand]
+    switch: Sequence[NftCommand]
+    clean_up: Sequence[NftCommand]
+
+
+def parse_script(script: str) -> list[NftCommand]:
+    """Returns the commands of a script. One for many elements becomes several."""
+    commands = []
+    for line in script.splitlines():
+        command = NftCommand(*line.split(" ", 5))
+        if command.kind != "element":
+            commands.append(command)
+            continue
+        elements = command.elements
+        for first in range(0, len(elements), _ELEMENTS_PER_COMMAND):
+            some = ", ".join(elements[first : first + _ELEMENTS_PER_COMMAND])
+            commands.append(command._replace(body=f"{{ {some} }}"))
+    return commands
+
+
+def render_command(command: NftCommand) -> str:
+    """Returns the line of a command."""
+    return " ".join(filter(None, command)) + "\n"
+
+
+def with_prefix(command: NftCommand, prefix: str, kept: tuple[str, ...]) -> NftCommand:
+    """Returns the command with a prefix before all names, except those that begin with one of `kept`."""
+
+    def rename(name: str) -> str:
+        return name if name.startswith(kept) else prefix + name
+
+    body = _REFERENCE.sub(lambda match: match[1] + rename(match[2]), command.body)
+    return NftCommand(command.verb, command.kind, command.family, command.table, rename(command.name), body)
+
+
+def plan_replacement(commands: Sequence[NftCommand], listing: TableListing, kept: tuple[str, ...]) -> TableReplacement:
+    """Returns the steps that give the listed tables the contents of a whole script.
+
+    Sets whose names begin with one of `kept` keep their names, and the elements that packets have added.
+    """
+    first, second = _PREFIXES
+    is_first_in_use = any(f'"{first}' in rules or f'"@{first}' in rules for rules in listing.base_rules.values())
+    prefix = second if is_first_in_use else first
+    hooked = {_object_name(each) for each in commands if each.kind == "chain" and " hook " in each.body}
+    stage = [NftCommand("add", "table", *table) for table in tables_of(commands)]
+    switch = [_chain_command("flush", chain) for chain in listing.base_rules]
+    for command in commands:
+        if command.kind == "table":
+            continue
+        renamed = with_prefix(command, prefix, kept)
+        if _object_name(command) in hooked:
+            switch.append(renamed._replace(name=command.name))
+        else:
+            stage.append(renamed)
+    needed = hooked | {_object_name(each) for each in stage}
+    leftovers = [each for each in listing.sizes if each.name.startswith(prefix)]
+    former = [each for each in listing.sizes if not each.name.startswith(prefix) and each not in needed]
+    return TableReplacement(prefix, _deletions(leftovers, listing), stage, switch, _deletions(former, listing))
+
+
+def tables_of(commands: Iterable[NftCommand]) -> list[tuple[str, str]]:
+    """Returns the family and the name of each table that a whole script replaces."""
+    return sorted({(each.family, each.table) for each in commands if each.kind == "table"})
+
+
+def first_transaction(lines: Sequence[str], bytes_max: float) -> Sequence[str]:
+    """Returns as many of the first lines as fit in a size, and at least one."""
+    size_bytes = 0
+    for number, line in enumerate(lines):
+        size_bytes += len(line)
+        if number and size_bytes > bytes_max:
+            return lines[:number]
+    return lines
+
+
+def count_changes(sizes: Counter[NftObjectName], commands: Iterable[NftCommand]) -> None:
+    """Changes the numbers of rules and elements as the commands do."""
+    for command in commands:
+        name = _object_name(command)
+        if command.kind == "rule":
+            sizes[name] += 1
+        elif command.kind == "element":
+            sizes[name] += len(command.elements) * (1 if command.verb == "add" else -1)
+        elif command.verb != "add":
+            sizes.pop(name, None)
+
+
+def describe_difference(
+    expected: Mapping[NftObjectName, int], listed: Mapping[NftObjectName, int], kept: tuple[str, ...]
+) -> str:
+    """Returns how the kernel's tables differ from those that were loaded; "" if they do not."""
+    for each in (*expected, *listed):
+        wanted = expected.get(each, 0)
+        present = listed.get(each, 0)
+        if wanted != present and not each.name.startswith(kept):
+            parts = "rules" if each.is_chain else "elements"
+            return f"{each.name} in the table {each.family} {each.table} has {present} {parts} instead of {wanted}"
+    return ""
+
+
+class _ListedObject(msgspec.Struct):
+    """The fields that matter here of any object in the JSON output of `nft`."""
+
+    family: str = ""
+    table: str = ""
+    name: str = ""
+    chain: str = ""  # of a rule
+    hook: str = ""  # of a base chain
+    expr: msgspec.Raw = msgspec.Raw()
+    elem: list[msgspec.Raw] = []
+
+
+def add_to_listing(listing: TableListing, output: str) -> None:
+    """Adds the output of `nft --json list table`. Raises msgspec.DecodeError."""
+    document = msgspec.json.decode(output, type=dict[str, list[dict[str, _ListedObject]]])
+    for entry in document.get("nftables", ()):
+        for kind, listed in entry.items():
+            name = NftObjectName(listed.family, listed.table, listed.chain or listed.name, kind in ("chain", "rule"))
+            if kind == "rule":
+                listing.sizes[name] += 1
+                if name in listing.base_rules:
+                    listing.base_rules[name] += bytes(listed.expr).decode()
+            elif kind in ("chain", "set", "map"):
+                listing.sizes[name] = len(listed.elem)
+                if kind == "map":
+                    listing.maps.add(name)
+                elif listed.hook:
+                    listing.base_rules[name] = ""
+
+
+def _deletions(names: Sequence[NftObjectName], listing: TableListing) -> list[NftCommand]:
+    """Returns commands in an order in which nothing is deleted while a rule or an element refers to it."""
+
+    def commands() -> Iterator[NftCommand]:
+        yield from (_chain_command("flush", each) for each in names if each.is_chain)
+        yield from (NftCommand("flush", "map", *each[:3]) for each in names if each in listing.maps)
+        for each in names:
+            kind = "chain" if each.is_chain else "map" if each in listing.maps else "set"
+            yield NftCommand("delete", kind, *each[:3])
+
+    return list(commands())
+
+
+def _chain_command(verb: str, chain: NftObjectName) -> NftCommand:
+    return NftCommand(verb, "chain", chain.family, chain.table, chain.name)
+
+
+def _object_name(command: NftCommand) -> NftObjectName:
+    return NftObjectName(command.family, command.table, command.name, command.kind in ("chain", "rule"))

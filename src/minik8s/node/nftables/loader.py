@@ -1,0 +1,117 @@
+"""Loads scripts with the program `nft`, and reads the tables back to notice what other programs do to them.
+
+In a user namespace, `nft` cannot enlarge the buffer of its socket, so a transaction has at most about 200 KiB. The
+loader learns that from the first refusal, and then replaces tables in several transactions (commands.py).
+"""
+
+import asyncio
+import math
+from collections import Counter
+from collections.abc import Sequence
+
+import msgspec
+
+from minik8s.kit.process.run_command import run
+from minik8s.node.nftables import commands, netlink
+from minik8s.node.nftables.commands import NftCommand, NftObjectName, TableListing
+
+_LIMITED_SCRIPT_BYTES = 64 * 1024  # The messages for the kernel are up to three times as large as their script.
+_LISTING_PAUSE_FACTOR = 20  # Listing large tables takes a twentieth of the time at most.
+_LISTING_PAUSE_MAX_S = 30.0
+
+
+class RuleLoadError(Exception):
+    """The kernel has not accepted rules, or they cannot be read."""
+
+
+class NftLoader:
+    """Keeps the tables of one component. After an error or damage, only `replace` may follow."""
+
+    def __init__(self, *, kept: tuple[str, ...] = ()) -> None:
+        """Sets whose names begin with one of `kept` are filled by packets, and outlast a replacement."""
+        self._kept = kept
+        self._tables: Sequence[tuple[str, str]] = ()
+        self._prefix = ""
+        self._sizes: Counter[NftObjectName] = Counter()
+        self._bytes_max = math.inf
+        self._generation: int | None = None  # the kernel's, if no other program has changed anything; None: unknown
+        self._next_listing_s = 0.0
+
+    async def replace(self, script: str) -> None:
+        """Replaces whole tables of any size. Each packet meets the old rules or the new. Raises RuleLoadError."""
+        whole = commands.parse_script(script)
+        self._tables = commands.tables_of(whole)
+        steps = commands.plan_replacement(whole, await self._list_tables(), self._kept)
+        await self._load_in_parts(steps.leftovers)
+        await self._load_in_parts(steps.stage)
+        await self._load([*map(commands.render_command, steps.switch)])
+        self._prefix = steps.prefix
+        self._sizes = Counter()
+        commands.count_changes(self._sizes, (*steps.stage, *steps.switch))
+        await self._load_in_parts(steps.clean_up)
+
+    async def change(self, script: str) -> None:
+        """Changes the tables in one transaction. Raises RuleLoadError, also if that is too large."""
+        changes = [commands.with_prefix(each, self._prefix, self._kept) for each in commands.parse_script(script)]
+        if changes:
+            await self._load([*map(commands.render_command, changes)])
+            commands.count_changes(self._sizes, changes)
+
+    async def find_damage(self) -> str:
+        """Returns how the kernel's tables differ from those that were loaded; "" if no difference is known.
+
+        It can be called often: the tables are listed only after a transaction of another program.
+        """
+        loop = asyncio.get_running_loop()
+        begun_s = loop.time()
+        is_untouched = self._generation is not None and self._generation == netlink.read_generation()
+        if is_untouched or begun_s < self._next_listing_s:
+            return ""
+        try:
+            listing = await self._list_tables()
+        except RuleLoadError as error:
+            return str(error)
+        if damage := commands.describe_difference(self._sizes, listing.sizes, self._kept):
+            return damage
+        self._next_listing_s = loop.time() + min((loop.time() - begun_s) * _LISTING_PAUSE_FACTOR, _LISTING_PAUSE_MAX_S)
+        return ""
+
+    async def _list_tables(self) -> TableListing:
+        self._generation = netlink.read_generation()
+        listing = TableListing()
+        for family, table in self._tables:
+            try:
+                commands.add_to_listing(listing, await run_rule_program("nft", "-j", "list", "table", family, table))
+            except (RuleLoadError, msgspec.DecodeError) as error:
+                if "Error: No such file or directory" not in str(error):
+                    raise RuleLoadError(f"cannot list the table {family} {table}: {error}") from error
+        return listing
+
+    async def _load_in_parts(self, steps: Sequence[NftCommand]) -> None:
+        lines = [*map(commands.render_command, steps)]
+        while lines:
+            part = commands.first_transaction(lines, self._bytes_max)
+            try:
+                await self._load(part)
+            except RuleLoadError as error:
+                if "Message too long" not in str(error) or len(part) == 1:
+                    raise
+                self._bytes_max = min(sum(map(len, part)) * 3 // 4, _LIMITED_SCRIPT_BYTES)
+            else:
+                del lines[: len(part)]
+
+    async def _load(self, lines: Sequence[str]) -> None:
+        await run_rule_program("nft", "-f", "-", stdin="".join(lines))
+        if self._generation is not None:
+            self._generation += 1
+
+
+async def run_rule_program(*command: str, stdin: str = "") -> str:
+    """Returns the output of a program such as `nft`. Raises RuleLoadError."""
+    try:
+        code, output = await run(*command, stdin=stdin)
+    except OSError as error:
+        raise RuleLoadError(f"cannot run {command[0]}: {error.strerror}") from error
+    if code:
+        raise RuleLoadError(output[:2000].strip() or f"{command[0]} has ended with the code {code}")
+    return output
