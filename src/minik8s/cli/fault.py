@@ -17,6 +17,7 @@ from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_w
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.faults import schedule as fault_schedule
 from minik8s.cluster.faults.connection_faults import DIRECTIONS
+from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -96,7 +97,13 @@ def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
                 raise ClusterError(
                     f"{directory.name} is a node of a cluster on another machine: run this command there"
                 )
-            function(faults=ClusterFaultInjector(cluster, directory), cluster=cluster, **arguments)
+            # No component recovers on a full disk, but a paused one can continue.
+            if click.get_current_context().command is not resume and (error := full_disk_message(directory)):
+                raise ClusterError(error)
+            try:
+                function(faults=ClusterFaultInjector(cluster, directory), cluster=cluster, **arguments)
+            except FaultError as failure:
+                raise FaultError("\n".join(filter(None, (str(failure), full_disk_message(directory))))) from failure
 
     return cluster_flags(called)
 

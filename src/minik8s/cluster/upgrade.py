@@ -35,6 +35,7 @@ from minik8s.cluster.plan import network
 from minik8s.cluster.plan.tasks import STAGE_CLIENT
 from minik8s.cluster.processes import supervisor_state
 from minik8s.cluster.processes.component_locks import hold_shared_lock, lock_data_directory, no_restart_lock_path
+from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.process_identity import Process, parent_pid, wait_for_exit
 from minik8s.cluster.processes.supervisor import GRACE_S
 from minik8s.cluster.processes.supervisor_state import (
@@ -73,6 +74,8 @@ def upgrade_cluster(directory: Path, progress: StartupProgress, wait_s: float) -
         raise ClusterError(
             f"the cluster ends with process {caller}, which started it: stop that process, then start it again"
         )
+    if error := full_disk_message(directory):
+        raise ClusterError(error)
     with lock_data_directory(directory / "run"):
         cluster, node = load_cluster(directory), node_record.load(directory)
         if cluster:

@@ -3,7 +3,9 @@
 import io
 import os
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -298,3 +300,25 @@ def test_timeout_names_the_whole_wait_and_not_what_earlier_steps_left_of_it(tmp_
     progress = StartupProgress(io.StringIO())
     with pytest.raises(StartupError, match="waited 60 s for the ServiceAccount"):
         StartupWaiter(small_cluster(), tmp_path, SlowApi(), progress, lambda: True, 60.0, b"", clock).wait()
+
+
+@pytest.mark.parametrize("is_full_for_good", [True, False])
+def test_full_disk_ends_a_wait_early_unless_it_gets_room_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_full_for_good: bool
+) -> None:
+    clock = HandClock()
+    end_s = clock.at_s + 8
+
+    def is_reached() -> bool:
+        clock.at_s += 1
+        return clock.at_s >= end_s
+
+    def statvfs(path: Path) -> SimpleNamespace:
+        free = 0 if is_full_for_good or (end_s - clock.at_s) % 2 else 1000
+        return SimpleNamespace(f_frsize=4096, f_blocks=1000, f_bavail=free, f_bfree=free)
+
+    monkeypatch.setattr(os, "statvfs", statvfs)
+    refusal = pytest.raises(StartupError, match=r"stopped waiting for the API, as the disk of .* is full")
+    with refusal if is_full_for_good else nullcontext():
+        wait_until_ready.wait_for(is_reached, "the API", tmp_path, lambda: True, 60.0, clock=clock)
+    assert (clock.at_s < end_s) == is_full_for_good

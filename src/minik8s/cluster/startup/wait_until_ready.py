@@ -38,6 +38,7 @@ from minik8s.node.disks import loop_devices
 _FIRST_PAUSE_S, _LOOK_EVERY_S = 0.005, 0.05  # Most conditions of a start are reached soon after the one before.
 _WATCH_S = 5.0  # after this time, the deadline and the components are checked, even if nodes still change
 _FAILURES_MAX = 4  # 0.1 + 0.2 + 0.4 s of back-off
+_FULL_DISK_S = 2.0  # how long the disk may be full, as another program may delete its file soon
 _LOG_LINES = 12
 _NAMES_MAX = 10  # above this number, nodes are counted and not listed
 _METRICS_S = 15.0  # how long `up` waits for metrics, as the cluster works without them
@@ -278,13 +279,14 @@ def wait_for(
     deadline_s: float | None = None,
 ) -> None:
     """Wait for a condition that depends on the components in `directory`. Those for which `concerns` returns True must
-    not fail meanwhile. Raises StartupError.
+    not fail meanwhile. Nor may the disk be full, as the supervisor cannot report failures then. Raises StartupError.
 
     If several conditions share `wait_s`, pass its end as `deadline_s`.
     """
     if deadline_s is None:
         deadline_s = clock.monotonic_s() + wait_s
     pause_s = _FIRST_PAUSE_S
+    full_since_s = math.inf
     while not is_reached():
         if not is_supervised():
             raise _build_startup_error(
@@ -302,6 +304,10 @@ def wait_for(
         if clock.monotonic_s() > deadline_s:
             message = f"waited {round(wait_s, 1):g} s for {what}; logs: {directory / 'logs'}"
             raise _build_startup_error(directory, message, StartupTimeoutError)
+        full_disk = full_disk_message(directory)
+        full_since_s = min(full_since_s, clock.monotonic_s()) if full_disk else math.inf
+        if clock.monotonic_s() - full_since_s > _FULL_DISK_S:
+            raise StartupError(f"stopped waiting for {what}, as {full_disk}")
         sleep(pause_s)
         pause_s = min(2 * pause_s, _LOOK_EVERY_S)
 
