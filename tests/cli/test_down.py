@@ -2,12 +2,9 @@
 
 import os
 import shutil
-import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import nullcontext
 from pathlib import Path
 
-import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
@@ -15,9 +12,8 @@ from minik8s.cli import down
 from minik8s.cli.main import main
 from minik8s.cluster.directory.latest_start import record_latest_start
 from minik8s.cluster.directory.requested_settings import resolve_settings
-from minik8s.cluster.processes.process_identity import find_process
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, read_state
-from tests.cluster.factories import wanted
+from minik8s.cluster.processes.supervisor_state import read_state
+from tests.cluster.factories import running, wanted
 
 
 @pytest.fixture
@@ -90,15 +86,6 @@ def test_repeated_deletion_does_not_go_on_to_another_cluster(home: Path) -> None
         codes = [CliRunner().invoke(down.command, ["--data-dir", str(home), "--delete"]).exit_code for _ in range(2)]
     assert codes == [0, 1]
     assert (home / "a/cluster.json").exists()
-
-
-@contextmanager
-def running(directory: Path) -> Iterator[None]:
-    """Lets a process stand for the supervisor of a cluster."""
-    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=directory) as process:
-        state = SupervisorState(supervisor=find_process(process.pid), tasks=[])
-        (directory / STATE_FILE).write_bytes(msgspec.json.encode(state))
-        yield
 
 
 def test_deletion_after_a_refused_start_takes_no_other_cluster(home: Path) -> None:

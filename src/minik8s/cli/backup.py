@@ -137,9 +137,10 @@ def command(
             claims = bound_claims.join_claim_names(summary.foreign_claims)
             click.echo(f"warning: the data of these claims is not in {directory}, and not included: {claims}", err=True)
         if keep:
-            for old in backup.backups_to_delete(
-                (path.name for path in file.iterdir()), cluster.name, keep, target.name
-            ):
+            names = [path.name for path in file.iterdir()]
+            # Another command may have made a later backup meanwhile. Both must agree which is the newest.
+            newest = max(target.name, backup.backup_file_name(cluster.name, SystemClock().now_s()))
+            for old in backup.backups_to_delete(names, cluster.name, keep, newest):
                 (file / old).unlink(missing_ok=True)
 
     while every_s is not None:

@@ -7,6 +7,7 @@ import resource
 import stat
 import subprocess
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import msgspec
@@ -167,6 +168,39 @@ def test_restore_of_a_truncated_backup_fails_and_creates_no_cluster(tmp_path):
     with pytest.raises(backup.ArchiveError, match="incomplete"):
         restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
     assert not (tmp_path / "b").exists()
+
+
+def test_restore_that_fails_empties_the_place_that_the_user_has_prepared_for_volumes(tmp_path):
+    file, place = tmp_path / "a.backup", tmp_path / "large"
+    saved(tmp_path)
+    (tmp_path / "a/volumes/files").mkdir(parents=True)
+    (tmp_path / "a/volumes/files/rows").write_text("row")
+    saved(tmp_path, file, volumes=[volume("files", LOCAL_DIRECTORY)])
+    for directory in (place, tmp_path / "b"):
+        directory.mkdir()
+    (tmp_path / "b/volumes").symlink_to(place)
+
+    def write_members_and_block_the_keys(*arguments) -> None:
+        restore_member_data.create_from_backup(*arguments)
+        (tmp_path / "b/pki").touch()
+
+    with pytest.raises(ClusterError, match="the incomplete cluster was deleted"):
+        restore_cluster(file, tmp_path / "b", RestoreOptions(), write_members_and_block_the_keys)
+    assert list(place.iterdir()) == []
+
+
+def test_second_restore_is_refused_and_deletes_nothing_of_the_first(tmp_path):
+    file, write_members = tmp_path / "a.backup", restore_member_data.create_from_backup
+    saved(tmp_path, file)
+
+    def restore_again_and_write_members(*arguments) -> None:
+        with ThreadPoolExecutor(1) as thread:
+            second = thread.submit(restore_cluster, file, tmp_path / "b", RestoreOptions(), write_members)
+        assert "another command is changing cluster b" in str(second.exception())
+        write_members(*arguments)
+
+    restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_again_and_write_members)
+    assert any((tmp_path / "b/store-0").iterdir())
 
 
 def test_restore_leaves_unrelated_files_alone(tmp_path):

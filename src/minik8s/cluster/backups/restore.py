@@ -7,7 +7,8 @@ the old machines' servers are removed from the store; `up` and the components wr
 """
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from ipaddress import IPv4Network
 from pathlib import Path
 from typing import BinaryIO
@@ -65,14 +66,14 @@ def restore_cluster(
         if options.forget_nodes:
             without += keys_dropped_on_restore.node_keys_except(cluster.node_names)
         try:
-            with deletion.create_or_roll_back(directory):
+            with deletion.create_or_roll_back(directory), ExitStack() as places:
                 for name, part in read.parts:
                     if name == contents.STORE:
                         write_members(part, [directory / member for member in cluster.initial_store_members], without)
                     elif name == contents.VOLUMES:
-                        volumes.restore_volumes(part, _empty_place(directory / "volumes"))
+                        volumes.restore_volumes(part, places.enter_context(_empty_place(directory / "volumes")))
                     elif name == contents.DISKS:
-                        volumes.restore_volumes(part, _empty_place(directory / "disks"))
+                        volumes.restore_volumes(part, places.enter_context(_empty_place(directory / "disks")))
                 (directory / "pki").mkdir(mode=0o700, exist_ok=True)
                 for name, data in read.keys.items():
                     write_private_file(directory / "pki" / name, data)
@@ -86,11 +87,20 @@ def restore_cluster(
     return cluster
 
 
-def _empty_place(path: Path) -> Path:
-    """Refuse to overwrite what is on the user's disk for volumes."""
+@contextmanager
+def _empty_place(path: Path) -> Iterator[Path]:
+    """Yield a place for volumes if it is empty, and empty it again if the block raises.
+
+    It may be a mount or a link of the user, which the deletion of a cluster does not enter.
+    """
     if ownership.list_entries(path):
         raise ClusterError(f"{path} contains other files: move them, or give another --name")
-    return path
+    try:
+        yield path
+    except BaseException:
+        for name in ownership.list_entries(path):
+            deletion.delete_files(path / name)
+        raise
 
 
 def restored_cluster_record(old: Cluster, name: str, options: RestoreOptions) -> Cluster:
