@@ -1,5 +1,7 @@
 """A kubelet keeps its data where manifests of CSI drivers expect it, if its user says so."""
 
+import errno
+import os
 from pathlib import Path
 
 import pytest
@@ -73,3 +75,25 @@ def test_cluster_deletion_keeps_pod_directories_of_another_kubelet(tmp_path: Pat
     claim_custom_root_directory(tmp_path / "a")
     deletion.delete(tmp_path / "a")
     assert pod.exists()
+
+
+def test_deletion_that_fails_in_the_kubelet_root_dir_continues_there(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    root, cluster, unlink = tmp_path / "kubelet", tmp_path / "a", os.unlink
+
+    def unlink_unless_stuck(path: Path | str, *, dir_fd: int | None = None) -> None:
+        if path == "stuck":
+            raise OSError(errno.EIO, "Input/output error")
+        unlink(path, dir_fd=dir_fd)
+
+    resolve_settings(cluster, wanted(nodes=1, extra_config={"kubelet.root-dir": str(root)}))
+    claim_custom_root_directory(cluster)
+    (root / "pods/uid").mkdir(parents=True)
+    (root / "pods/uid/stuck").touch()
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "unlink", unlink_unless_stuck)
+        with pytest.raises(OSError, match="Resolve that, then: minik8s down --name a --delete"):
+            deletion.delete(cluster)
+    deletion.delete(cluster)
+    assert (root.exists(), cluster.exists()) == (False, False)

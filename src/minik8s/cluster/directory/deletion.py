@@ -18,8 +18,7 @@ from minik8s.cluster.directory import ownership
 from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, image_pool_directory
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kubelet_directories import delete_custom_root_directory
-from minik8s.cluster.directory.node_record import NodeRecord
-from minik8s.cluster.directory.ownership import CLAIM, DELETED_RECORD, has_only_leftovers
+from minik8s.cluster.directory.ownership import CLAIM, DELETED_RECORD, has_only_leftovers, read_deleted_record
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.kit.linux.file_trees import Leftover, delete_tree
 from minik8s.kit.process.format_versions import DataFormatTooNewError
@@ -55,7 +54,6 @@ def delete_contents(directory: Path) -> list[str]:
         return []
     ownership.record_claim(directory)  # The next cluster needs it if the user's files stay.
     claim = ownership.claim_of(directory)
-    leftovers = delete_custom_root_directory(directory)  # Its path is in the record.
     for name in (JOINED_RECORD, RECORD):
         with contextlib.suppress(FileNotFoundError):
             (directory / name).replace(directory / DELETED_RECORD)
@@ -63,7 +61,8 @@ def delete_contents(directory: Path) -> list[str]:
     # A claim that is derived depends on the age of the CA, so that is deleted last.
     own = [directory / name for name in sorted(filter(claim.covers, names), key="pki".__eq__)]
     notes = [f"kept {path.resolve()}, to which {path} was a link" for path in own if path.is_symlink()]
-    record = _read_deleted_record(directory)
+    record = read_deleted_record(directory)
+    leftovers = delete_custom_root_directory(directory, lambda path: _delete_trees([path]))
     leftovers += _delete_trees(own, directory, is_rootless=isinstance(record, Cluster) and record.is_rootless)
     _prune_image_layers(directory)
     with_state = ownership.entries_with_state(directory, claim)
@@ -136,7 +135,7 @@ def is_partly_deleted(directory: Path) -> bool:
     """Whether the deletion of a cluster has begun, and was not finished. Raises ClusterError."""
     if (directory / RECORD).exists() or not (directory / DELETED_RECORD).exists():
         return False
-    return bool(_read_deleted_record(directory) or ownership.read_claim(directory))
+    return bool(read_deleted_record(directory) or ownership.read_claim(directory))
 
 
 def has_remains(directory: Path) -> bool:
@@ -156,13 +155,6 @@ def has_damaged_record(directory: Path) -> bool:
             continue
         break
     return False
-
-
-def _read_deleted_record(directory: Path) -> msgspec.Struct | None:
-    for kind in (Cluster, NodeRecord):
-        with contextlib.suppress(OSError, msgspec.DecodeError):
-            return msgspec.json.decode((directory / DELETED_RECORD).read_bytes(), type=kind)
-    return None
 
 
 def _prune_image_layers(directory: Path) -> None:

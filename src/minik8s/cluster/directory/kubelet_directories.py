@@ -4,13 +4,15 @@ Manifests of CSI drivers mount directories below /var/lib/kubelet, so users choo
 apply them unchanged.
 """
 
-from collections.abc import Mapping
+import errno
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from itertools import chain
 from pathlib import Path
 
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.ownership import read_deleted_record
 from minik8s.kit.linux import kernel, mount_propagation
 from minik8s.kit.linux.file_trees import Leftover, delete_tree
 
@@ -44,7 +46,7 @@ def check_kubelet_directory(extra_config: Mapping[str, str], nodes: int) -> None
 def custom_root_directory(directory: Path) -> Path | None:
     """Return the root directory that the user has chosen for the kubelet of a cluster; None without one."""
     with suppress(ClusterError):
-        record = load_cluster(directory) or node_record.load(directory)
+        record = load_cluster(directory) or node_record.load(directory) or read_deleted_record(directory)
         chosen = record.extra_config.get(ROOT_DIR, "") if record else ""
         if Path(chosen).is_absolute() and not (isinstance(record, Cluster) and record.engine == "fake"):
             return Path(chosen)
@@ -86,15 +88,20 @@ def unmount_custom_root_volumes(directory: Path) -> None:
         mount_propagation.stop_propagation(root)
 
 
-def delete_custom_root_directory(directory: Path) -> list[Leftover]:
+def delete_custom_root_directory(
+    directory: Path, delete: Callable[[Path], list[Leftover]] = delete_tree
+) -> list[Leftover]:
     """Delete what the kubelet of a cluster has outside of the cluster's directory. Returns what is left of that.
 
-    Raises OSError.
+    If anything but mounts is left, the directory stays the cluster's, so that the deletion can be repeated. Raises
+    OSError.
     """
     root = custom_root_directory(directory)
     if root is None or not _is_owned_by_cluster(root, directory):
         return []
-    leftovers = list(chain.from_iterable(map(delete_tree, _own_content(root))))
+    leftovers = list(chain.from_iterable(map(delete, _own_content(root))))
+    if any(left.error.errno != errno.EBUSY for left in leftovers):
+        return leftovers
     for name in (_OWNER, _EARLIER):
         (root / name).unlink(missing_ok=True)
     with suppress(OSError):  # It contains other files.

@@ -13,7 +13,8 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, ClusterError, read_versioned_record
+from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, ClusterError, read_versioned_record
+from minik8s.cluster.directory.node_record import NodeRecord
 from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.process import format_versions
 
@@ -72,6 +73,17 @@ def read_claim(directory: Path) -> DirectoryClaim | None:
     if claim and claim.format > FORMAT:
         raise ClusterError(f"{directory / CLAIM} has format {claim.format}: install the release that wrote it")
     return claim
+
+
+def read_deleted_record(directory: Path) -> Cluster | NodeRecord | None:
+    """Return the record of a cluster or node whose deletion has begun; None if there is none that can be read."""
+    with suppress(OSError):
+        text = (directory / DELETED_RECORD).read_bytes()
+        with suppress(msgspec.DecodeError):
+            return msgspec.json.decode(text, type=Cluster)
+        with suppress(msgspec.DecodeError):
+            return msgspec.json.decode(text, type=NodeRecord)
+    return None
 
 
 def claim_of(directory: Path) -> DirectoryClaim:
