@@ -6,12 +6,18 @@ happens automatically.
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import click
 from click.core import ParameterSource
 
-from minik8s.cli.options.cluster_selection import complete_cluster_name, running_components, select_cluster_directory
+from minik8s.cli.options.cluster_selection import (
+    complete_cluster_name,
+    running_components,
+    select_cluster_directory,
+    select_cluster_to_shrink,
+)
 from minik8s.cli.options.option_types import exit_with_message_on_error, option_group
 from minik8s.cli.store_client import ENDPOINTS, StoreClient, make_store_client_decorator, with_store_client
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -75,7 +81,8 @@ _shrunk_cluster = option_group(
         shell_complete=complete_cluster_name,
         help="Cluster of `minik8s up` on this machine whose store loses the member. --endpoints is then ignored.  "
         "[default: the store at --endpoints or $ETCDCTL_ENDPOINTS; otherwise the cluster that `minik8s status` shows "
-        "without --name, if it has this member, or else 127.0.0.1:2379]",
+        "without --name, if it has this member, or else 127.0.0.1:2379. Of several clusters, only `default` or the one "
+        "that you have started last is taken]",
     ),
     _CLUSTER_DATA_DIR,
 )
@@ -205,7 +212,9 @@ def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path |
     In a cluster on this machine, the member's process ends and its data is deleted. A member that you started yourself,
     which you can also name by its ID, stops; its data cannot be used again.
     """
-    if directory := _find_member_cluster(name, cluster, data_dir):
+    with exit_with_message_on_error(ClusterError):
+        directory = _find_member_cluster(name, cluster, data_dir)
+    if directory:
         _apply_membership_change(directory, lambda replicas: replicas.remove(name))
         return
     from minik8s.wire.etcd import rpc_pb2
@@ -333,9 +342,13 @@ def _selected_cluster_directory(name: str | None, data_dir: Path | None) -> Path
 
 
 def _find_member_cluster(member: str, name: str | None, data_dir: Path | None) -> Path | None:
-    """Returns the cluster with this name, or the one with this member. Returns None if --endpoints is given."""
+    """Returns the cluster with this name, or the one with this member. Returns None if --endpoints is given.
+
+    Raises ClusterError.
+    """
+    select = partial(select_cluster_to_shrink, name, data_dir, f"store member remove {member}")
     if name or data_dir:
-        return _selected_cluster_directory(name, data_dir)
+        return select()
     if click.get_current_context().get_parameter_source("endpoints") is not ParameterSource.DEFAULT:
         return None
     try:
@@ -343,7 +356,9 @@ def _find_member_cluster(member: str, name: str | None, data_dir: Path | None) -
         cluster = load_cluster(directory) if directory else None
     except ClusterError:
         return None
-    return directory if cluster and member in cluster.store_names else None
+    if cluster is None or member not in cluster.store_names:
+        return None
+    return directory if _variable_addresses() else select()
 
 
 def _variable_addresses() -> set[str]:

@@ -10,8 +10,11 @@ from click.testing import CliRunner
 
 from minik8s.cli.main import main
 from minik8s.cli.options.cluster_selection import select_cluster_directory
+from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.latest_start import record_latest_start
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
+from minik8s.cluster.replicas import StoreReplicas
 
 
 @pytest.fixture
@@ -77,3 +80,27 @@ def test_clusters_are_listed(data: Path, context: Path) -> None:
         ["a", "stopped", "process", "2"],
         ["*", "b", "stopped", "fake"],
     ]
+
+
+@pytest.mark.parametrize("line", ["store member remove store-0", "remove-machine 192.0.2.2"])
+@pytest.mark.parametrize(
+    ("other", "latest", "is_taken"), [("a", "", True), ("b", "a", True), ("b", "b", False), ("b", "", False)]
+)
+def test_member_is_removed_without_a_name_only_from_the_only_or_the_latest_cluster(
+    data: Path, context: Path, monkeypatch: pytest.MonkeyPatch, line: str, other: str, latest: str, is_taken: bool
+) -> None:
+    monkeypatch.setenv("XDG_DATA_HOME", str(data))
+    monkeypatch.delenv("ETCDCTL_ENDPOINTS", raising=False)
+    context.write_text(yaml.safe_dump({"current-context": "minik8s-a"}))
+    for name in {"a", other}:
+        resolve_settings(data / "minik8s" / name, RequestedSettings(name=name))
+    if latest:
+        record_latest_start(data / "minik8s" / latest)
+    changed = []
+    monkeypatch.setattr(StoreReplicas, "remove", lambda self, member: changed.append(self.cluster.name))
+    monkeypatch.setattr(
+        control_plane_membership, "remove_lost_machine", lambda cluster, *_, force: changed.append(cluster.name)
+    )
+    done = CliRunner().invoke(main, line.split())
+    assert changed == (["a"] if is_taken else [])
+    assert (f"minik8s {line} --name b" in done.output) != is_taken

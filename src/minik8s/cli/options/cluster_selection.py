@@ -60,6 +60,12 @@ _NAME_TO_DELETE = click.option(
     help="Name of the cluster on which the command works.  [default: `default`; if it does not exist, the running "
     "cluster that you have started last. If the command deletes nothing, the cluster that `minik8s status` shows]",
 )
+_NAME_TO_SHRINK = click.option(
+    "--name",
+    shell_complete=complete_cluster_name,
+    help="Name of the cluster on which the command works.  [default: the cluster that `minik8s status` shows, if it is "
+    "`default`, the only one, or the one that you have started last]",
+)
 _DATA_DIR = click.option(
     "--data-dir",
     type=click.Path(path_type=Path),
@@ -76,6 +82,11 @@ def cluster_flags(command: Callable[..., Any]) -> Callable[..., Any]:
 def cluster_flags_of_deletion(command: Callable[..., Any]) -> Callable[..., Any]:
     """Adds the same flags to a command that calls `select_cluster_to_delete`."""
     return _NAME_TO_DELETE(_DATA_DIR(command))
+
+
+def cluster_flags_of_removal(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Adds the same flags to a command that calls `select_cluster_to_shrink`."""
+    return _NAME_TO_SHRINK(_DATA_DIR(command))
 
 
 def select_cluster_directory(name: str | None, data_directory: Path | None) -> Path:
@@ -106,11 +117,29 @@ def select_cluster_to_delete(name: str | None, data_directory: Path | None, comm
         return select_cluster_directory(name, data_directory)
     if (latest := latest_started_name(parent)) in existing and is_running(parent / latest):
         return parent / latest
-    where = f" --data-dir {shlex.quote(str(data_directory))}" if data_directory else ""
-    lines = "".join(f"\n  minik8s {command} --name {other}{where}" for other in existing)
+    lines = _commands_with_names(command, existing, data_directory)
     raise ClusterError(
         f"cluster {DEFAULT} does not exist in {parent}, and nothing was deleted. To delete another one, name it:{lines}"
     )
+
+
+def select_cluster_to_shrink(name: str | None, data_directory: Path | None, command: str) -> Path:
+    """Returns the directory of the cluster from which `command` shall remove a member. Raises ClusterError.
+
+    Without a name, that is the cluster of `select_cluster_directory`, but only if it is `default`, the only one, or the
+    one that the user has started last.
+    """
+    directory = select_cluster_directory(name, data_directory)
+    existing = _existing_cluster_names(directory.parent)
+    if name or len(existing) == 1 or directory.name in (DEFAULT, latest_started_name(directory.parent)):
+        return directory
+    lines = _commands_with_names(command, existing, data_directory)
+    raise ClusterError(f"there are several clusters in {directory.parent}, and nothing was removed. Name one:{lines}")
+
+
+def _commands_with_names(command: str, names: list[str], data_directory: Path | None) -> str:
+    where = f" --data-dir {shlex.quote(str(data_directory))}" if data_directory else ""
+    return "".join(f"\n  minik8s {command} --name {name}{where}" for name in names)
 
 
 def _existing_cluster_names(data_directory: Path) -> list[str]:
