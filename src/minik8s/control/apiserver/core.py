@@ -57,7 +57,7 @@ from minik8s.control.apiserver.storage.compactor import Compactor
 from minik8s.control.apiserver.storage.leases import EventLeases
 from minik8s.control.apiserver.storage.recent_objects import RecentObjectCache
 from minik8s.control.apiserver.storage.registry import Registry
-from minik8s.control.apiserver.storage.store import Store, StoreError
+from minik8s.control.apiserver.storage.store import EtcdStore, Store, StoreError
 from minik8s.control.apiserver.virtual_resources.accessreviews import AccessReviewHandler
 from minik8s.control.apiserver.virtual_resources.authentication_reviews import AuthenticationReviewHandler
 from minik8s.control.apiserver.virtual_resources.bindings import BindingHandler
@@ -264,7 +264,7 @@ class ApiServerCore:
                 await create_builtin_objects(
                     handler,
                     service_cidr=self.config.service_cidr,
-                    bind_address=self._advertised_address(),
+                    bind_address="" if await self._is_machine_removed() else self._advertised_address(),
                     secure_port=self.config.secure_port,
                     grpc_port=self.config.grpc_port,
                     now=timestamp(self.clock),
@@ -277,9 +277,13 @@ class ApiServerCore:
                 self.api.first_policy = None
                 await create_missing_ip_addresses(handler, self._object_reader)
                 self.is_bootstrapped = True
-            except StatusError as error:
-                log.warning("cannot create the built-in objects yet; retrying", error=error.message)
+            except (StatusError, StoreError) as error:
+                log.warning("cannot create the built-in objects yet; retrying", error=str(error))
                 await sleep(backoff.next_delay_s())
+
+    async def _is_machine_removed(self) -> bool:
+        """Whether this machine was removed from the control plane, so that no client shall be sent here."""
+        return isinstance(self._store, EtcdStore) and await self._store.is_own_machine_removed()
 
     async def keep_builtin_objects(self) -> None:
         """Restores deleted built-in objects, until it is cancelled."""

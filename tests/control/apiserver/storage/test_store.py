@@ -12,6 +12,7 @@ import pytest
 
 from minik8s.api.request import Request
 from minik8s.control.apiserver.core import ApiServerCore, CoreConfig, is_etcd_progress_notify_reliable
+from minik8s.control.apiserver.storage.members_file import MembersFile
 from minik8s.control.apiserver.storage.registry import Registry
 from minik8s.control.apiserver.storage.store import (
     EtcdConfig,
@@ -63,7 +64,7 @@ def etcd(tmp_path: Path):
 
 
 @contextlib.asynccontextmanager
-async def store_at(*endpoints: str, **options: float) -> AsyncIterator[EtcdStore]:
+async def store_at(*endpoints: str, **options: object) -> AsyncIterator[EtcdStore]:
     store = EtcdStore(EtcdConfig(endpoints, **options))
     try:
         yield store
@@ -110,6 +111,20 @@ async def test_store_endpoints_are_synced_with_the_member_list():
         async with asyncio.timeout(120):
             while store.endpoints != (address,):
                 await store.status()
+
+
+@pytest.mark.parametrize(("own_host", "slices"), [("127.0.0.1", 1), ("127.0.0.2", 0)], ids=["member", "removed"])
+@scenario
+async def test_api_server_announces_itself_only_if_its_machine_has_a_member(tmp_path: Path, own_host: str, slices: int):
+    own, members_file = f"{own_host}:{free_port()}", MembersFile(tmp_path / "members.json")
+    prefix = b"/registry/endpointslices"
+    async with (
+        serving() as (_, address),
+        store_at(own, address, members_file=members_file) as store,
+        local_core(store=store) as core,
+    ):
+        await until(lambda: core.is_bootstrapped)
+        assert (await store.range(rpc.RangeRequest(key=prefix + b"/", range_end=prefix + b"0"))).count == slices
 
 
 def test_local_store_member_is_the_first_endpoint_unless_it_is_a_learner():

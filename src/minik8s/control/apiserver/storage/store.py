@@ -226,6 +226,18 @@ class EtcdStore:
         """Whether calls wait, and no member responds at all."""
         return self._leader_changes.is_store_unreachable
 
+    async def is_own_machine_removed(self) -> bool:
+        """Whether the machine of the first endpoint has no member any more. Only known with a file of members."""
+        if self._config.members_file is None:
+            return False
+        own = _address_host(self._config.endpoints[0])
+        for is_linearizable in (False, True):  # A member that lags may not know a new one yet.
+            data = await self._call_read("Cluster/MemberList", rpc.MemberListRequest(linearizable=is_linearizable))
+            for member in rpc.MemberListResponse.FromString(data).members:
+                if any(_address_host(url.partition("://")[2]) == own for url in member.peerURLs):
+                    return False
+        return True
+
     def _make_channel(self, address: str) -> Channel:
         return Channel(address, _LIMITS, identity=self._config.identity)
 
