@@ -125,7 +125,10 @@ def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
     from minik8s.cluster.teardown import stop_cluster
 
     with exit_with_message_on_error(*_ERRORS):
-        target, _ = _load_snapshot(snapshot_name, data_dir)
+        target = _snapshot_directory(snapshot_name, data_dir)
+        # An interrupted command leaves a directory without a record.
+        if not (target.is_dir() and snapshot_name in ownership.list_entries(_snapshot_directory("", data_dir))):
+            _load_snapshot(snapshot_name, data_dir)  # Its error lists the snapshots.
         with lock_data_directory(target.parent):
             stop_cluster(target)
             (target / RECORD).unlink(missing_ok=True)  # First, so that nothing is forked from a part of it.
@@ -165,24 +168,40 @@ def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconf
             if not is_running(source):  # The machine was restarted.
                 _start_snapshot_process(saved, source)
         with lock_data_directory(directory.parent):
-            if load_cluster(directory) or node_record.load(directory) or directory.exists():
+            if load_cluster(directory) or node_record.load(directory):
+                again = f"give another --name, or delete that cluster first: minik8s down --name {name} --delete"
+                raise ClusterError(f"{directory} exists already: {again}")
+            if directory.exists():
                 raise ClusterError(f"{directory} exists already: give another --name")
             response = request_fork(source, ForkRequest(str(directory), saves_data=True), _FORK_S)
             if response.error:
                 delete_files(directory)
                 raise ClusterError(f"cannot fork {snapshot_name}: {response.error}")
-        ownership.record_claim(directory)
+            try:
+                cluster, file = _register_fork(directory, kubeconfig_file)
+            except BaseException:
+                from minik8s.cluster.teardown import stop_cluster
+
+                stop_cluster(directory)
+                delete_files(directory)
+                raise
         record_latest_start(directory)
-        cluster = load_cluster(directory)
-        assert cluster
-        record_inherited_time(directory)
-        if kubeconfig_file:
-            cluster = msgspec.structs.replace(cluster, kubeconfig=str(kubeconfig_file.absolute()))
-            save_cluster(cluster, directory)
-        file = kubeconfig_path(cluster, directory)
-        admin = ClusterCertificates(cluster, directory / "pki").admin_identity()
-        kubeconfig.add_entries(file, kubeconfig.admin_kubeconfig(cluster.context, cluster.api_url, admin))
     progress.print_line(f"ready in {progress.elapsed_s:.2f} s: context {cluster.context} in {file}")
+
+
+def _register_fork(directory: Path, kubeconfig_file: Path | None) -> tuple[Cluster, Path]:
+    """Claims the directory of a new fork, and adds its context. Returns its record and its kubeconfig."""
+    ownership.record_claim(directory)
+    cluster = load_cluster(directory)
+    assert cluster
+    record_inherited_time(directory)
+    if kubeconfig_file:
+        cluster = msgspec.structs.replace(cluster, kubeconfig=str(kubeconfig_file.absolute()))
+        save_cluster(cluster, directory)
+    file = kubeconfig_path(cluster, directory)
+    admin = ClusterCertificates(cluster, directory / "pki").admin_identity()
+    kubeconfig.add_entries(file, kubeconfig.admin_kubeconfig(cluster.context, cluster.api_url, admin))
+    return cluster, file
 
 
 def _snapshot_directory(name: str, data_dir: Path | None) -> Path:

@@ -1,0 +1,43 @@
+"""What `minik8s snapshot` leaves if it is interrupted or fails."""
+
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from minik8s.cli import snapshot
+from minik8s.cluster.directory.cluster import Cluster, save_cluster
+from minik8s.cluster.snapshots.fork_requests import ForkRequest, ForkResponse
+from tests.cluster.factories import running
+
+
+def write_record(directory: Path) -> None:
+    directory.mkdir(parents=True)
+    ports = {"apiserver-0/rest": 1, "loadbalancer": 2}
+    save_cluster(Cluster(name=directory.name, stores=1, apiservers=1, nodes=0, network=4, ports=ports), directory)
+
+
+@pytest.mark.parametrize(("name", "is_deleted"), [("saved", True), ("../a", False), ("..", False), ("", False)])
+def test_interrupted_deletion_is_finished_and_nothing_else_is_deleted(
+    tmp_path: Path, name: str, is_deleted: bool
+) -> None:
+    write_record(tmp_path / "a")
+    (tmp_path / ".snapshots/saved/pki").mkdir(parents=True)
+    done = CliRunner().invoke(snapshot.command, ["delete", name, "--data-dir", str(tmp_path)])
+    assert (done.exit_code == 0, not (tmp_path / ".snapshots/saved").exists()) == (is_deleted, is_deleted)
+    assert (tmp_path / "a/cluster.json").exists()
+
+
+def test_fork_whose_context_cannot_be_added_is_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fork(source: Path, request: ForkRequest, timeout_s: float) -> ForkResponse:
+        write_record(Path(request.directory))
+        return ForkResponse()
+
+    monkeypatch.setattr(snapshot, "request_fork", fork)
+    write_record(tmp_path / ".snapshots/saved")
+    (tmp_path / "config").write_text("a: [")
+    line = ["fork", "saved", "--name", "a", "--data-dir", str(tmp_path), "--kubeconfig", str(tmp_path / "config")]
+    with running(tmp_path / ".snapshots/saved"):
+        done = CliRunner().invoke(snapshot.command, line)
+    assert done.output.startswith(f"Error: {tmp_path / 'config'}"), done.output
+    assert not (tmp_path / "a").exists()
