@@ -7,7 +7,10 @@ import click
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.kit.time.clock import rfc3339
+
+_OTHER_COMMAND_S = 120.0
 
 
 @click.command()
@@ -41,7 +44,7 @@ def command(name: str | None, data_dir: Path | None, later: str | None, step_s: 
         if cluster is None:
             raise ClusterError(f"{directory.name} is a node of a cluster on another machine: run this command there")
         if later:
-            clock_skip.advance_clock(
-                cluster, directory, DURATION.convert(later.removeprefix("+"), None, None), step_s or 0.0
-            )
+            by_s = DURATION.convert(later.removeprefix("+"), None, None)
+            with lock_cluster(directory, _OTHER_COMMAND_S):
+                clock_skip.advance_clock(cluster, directory, by_s, step_s or 0.0)
         click.echo(rfc3339(clock_skip.cluster_time_s(directory)))
