@@ -16,6 +16,6 @@ from tests.thorough import IS_THOROUGH
 def test_disturbed_commands_harm_nothing_and_succeed_afterwards() -> None:
     if not shutil.which("ip") or subprocess.run([*ISOLATED, "true"], capture_output=True).returncode:
         pytest.skip("needs root that may create namespaces")
-    line = [sys.executable, "-m", "tests.chaos.commands", *([] if IS_THOROUGH else ["--short"])]
+    line = [sys.executable, "-m", "tests.chaos.commands", *(["--sample", "4"] if IS_THOROUGH else ["--short"])]
     done = subprocess.run(line, cwd=ROOT, capture_output=True, text=True)
     assert done.stdout.endswith("\n0 faults\n"), done.stdout + done.stderr

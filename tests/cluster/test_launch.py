@@ -3,12 +3,14 @@
 import fcntl
 import os
 import random
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from minik8s.cluster.directory import addresses
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.ownership import CLAIM, list_entries
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.launch import start_cluster
@@ -40,6 +42,13 @@ def test_concurrent_up_leaves_a_starting_cluster_alone(tmp_path: Path) -> None:
     finally:
         os.close(starting)
     assert list_entries(directory) == [CLAIM, "cluster.json"]
+
+
+def test_second_up_of_a_new_cluster_writes_no_record_while_the_first_one_holds_the_lock(tmp_path: Path) -> None:
+    with lock_cluster(tmp_path / "a", may_create=True), ThreadPoolExecutor(1) as thread:
+        second = thread.submit(start_cluster, tmp_path / "a", wanted(), StartupProgress(), 1.0, follow_parent=True)
+        assert "another command is changing cluster a" in str(second.exception())
+        assert list_entries(tmp_path / "a") == []
 
 
 def test_network_of_a_starting_cluster_is_reserved(tmp_path: Path) -> None:

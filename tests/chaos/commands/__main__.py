@@ -3,7 +3,6 @@
 import argparse
 import gc
 import importlib
-import os
 import subprocess
 import sys
 import tempfile
@@ -15,12 +14,29 @@ from tests.chaos.commands.trials import CaseTrials, try_reading, try_refusals
 
 ISOLATED = ("unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child")
 _WITHOUT_STEPS = {"refused": try_refusals, "reading": try_reading}
-_COMMANDS = ("main", "up", "down", "restore", "certs", "snapshot", "status", "join", "leave", "upgrade", "store")
+_COMMANDS = (
+    "main",
+    "up",
+    "down",
+    "restore",
+    "certs",
+    "snapshot",
+    "status",
+    "join",
+    "leave",
+    "upgrade",
+    "store",
+    "backup",
+)
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="scripts/chaos commands")
     parser.add_argument("--short", action="store_true", help="disturb only a few steps of some commands")
+    parser.add_argument(
+        "--sample", type=int, default=0, help="use each disturbance at only so many steps, spread evenly"
+    )
+    parser.add_argument("--only", default="", help="run the trials with this text, such as 'full disk at open'")
     parser.add_argument("--root", type=Path, help=argparse.SUPPRESS)
     parser.add_argument("cases", nargs="*", help=f"of {', '.join([*_WITHOUT_STEPS, *CASES])}; by default all")
     flags = parser.parse_args()
@@ -29,7 +45,6 @@ def main() -> int:
             return subprocess.run(
                 [*ISOLATED, sys.executable, "-m", __package__, "--root", root, *sys.argv[1:]]
             ).returncode
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     for command in _COMMANDS:
         importlib.import_module(f"minik8s.cli.{command}")
     importlib.import_module("minik8s.store.backups.restore_member_data")
@@ -37,13 +52,21 @@ def main() -> int:
     home, faults = Home(flags.root), 0
     usual = [name for name, case in CASES.items() if not flags.short or case.short_steps or name == "down"]
     for name in flags.cases or [*_WITHOUT_STEPS, *usual]:
-        trials = CaseTrials(home, CASES[name], is_short=flags.short) if name in CASES else None
+        trials = (
+            CaseTrials(home, CASES[name], is_short=flags.short, sample=flags.sample, only=flags.only)
+            if name in CASES
+            else None
+        )
         for fault in trials.run() if trials else _WITHOUT_STEPS[name](home):
             faults += 1
-            print(f"FAULT: {fault}")
-        print(f"{name}: done" + (f", with {trials.count} disturbances" if trials else ""))
+            print(f"FAULT: {fault}", flush=True)
+        print(
+            f"{name}: done" + (f", with {trials.count} of {trials.count_of_all} disturbances" if trials else ""),
+            flush=True,
+        )
+    home.end_processes()
     print(f"{faults} faults", flush=True)
-    os._exit(bool(faults))  # That ends all processes of the namespace.
+    return int(faults > 0)
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import minik8s
+from minik8s.kit.linux import kernel
 
 HANG_S = 60.0
 _SOURCE = str(Path(minik8s.__file__).parent)
@@ -27,7 +28,10 @@ _EVENTS = {
 
 
 class Child:
-    """A running command. Before the step `at`, it calls `disturb`; without that, it pauses until `finish`."""
+    """A running command. Before the step `at`, it calls `disturb`; without that, it pauses until `finish`.
+
+    A first word @FILE names the network namespace in which it runs.
+    """
 
     def __init__(self, words: Sequence[str], at: str = "", disturb: Callable[[], None] | None = None) -> None:
         self.words, self.code, self.output = words, None, ""
@@ -68,18 +72,17 @@ class Child:
     def _run(self) -> None:
         os.dup2(self._output, 1)
         os.dup2(self._output, 2)
-        sys.argv = ["minik8s", *self.words]
+        words = list(self.words)
+        if words[0].startswith("@"):
+            kernel.enter_namespace(Path(words.pop(0)[1:]))
+        sys.argv = ["minik8s", *words]
         sys.addaudithook(self._audit)
         # This ends the interpreter as a program does, with its last collection of garbage, where commands can hang.
         ctypes.pythonapi.PyRun_SimpleString(b"from minik8s.cli.main import main; main()")
         os._exit(70)
 
     def _audit(self, event: str, arguments: tuple) -> None:
-        if (
-            event not in _EVENTS
-            or self._is_in_hook
-            or (event == "open" and not arguments[2] & (os.O_WRONLY | os.O_RDWR))
-        ):
+        if event not in _EVENTS or self._is_in_hook or _changes_nothing(event, arguments):
             return
         self._is_in_hook = True
         try:
@@ -97,6 +100,15 @@ class Child:
     def _pause(self) -> None:
         os.eventfd_write(self._news, 1)
         os.eventfd_read(self._resumed)
+
+
+def _changes_nothing(event: str, arguments: tuple) -> bool:
+    """A disturbance at such a call is the same as one at the next step."""
+    if event == "open":
+        return not arguments[2] & (os.O_WRONLY | os.O_RDWR) or str(arguments[0]).endswith("/.lock")
+    if event == "os.mkdir" and arguments[-1] == -1:
+        return os.path.lexists(arguments[0])
+    return event == "os.remove" and arguments[-1] == -1 and not os.path.lexists(arguments[0])
 
 
 def _name_of_step(event: str) -> str:

@@ -13,7 +13,9 @@ from pathlib import Path
 
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
-from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.cluster.processes.pod_cgroups import remove_cgroups
+from minik8s.cluster.processes.process_identity import is_paused
+from minik8s.cluster.processes.supervisor_state import is_running, read_state
 from minik8s.cluster.teardown import stop_cluster
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.linux import kernel
@@ -22,10 +24,12 @@ from minik8s.kubectl.connection import kubeconfig
 from tests.chaos.commands.child import Child
 
 SMALL = "--engine fake --stores 1 --apiservers 1 --nodes 0"
+_TRIPLE = "--engine fake --stores 3 --apiservers 1 --nodes 0 --fault-injection"
+_OPEN = "--engine oci --stores 1 --apiservers 1 --nodes 0 --advertise-address 192.0.2.1"
 _CONFIGMAPS = "/api/v1/namespaces/default/configmaps"
 _USERS_FILES = ("notes.txt", "store-0.copy/wal/1.wal", "mine/disk/rows", "volumes/rows")
 _MS_REMOUNT = 0x20
-_ROOM = "size=512m"
+_ROOM_BYTES = 512 * 2**20
 
 
 class Start(enum.Enum):
@@ -36,6 +40,10 @@ class Start(enum.Enum):
     STOPPED = enum.auto()
     RUNNING = enum.auto()
     SAVED = enum.auto()  # It runs, and has the snapshot `saved`.
+    TRIPLE = enum.auto()  # It runs with three members of the store, and can have faults.
+    OPEN = enum.auto()  # It runs, and other machines can join it.
+    INVITED = enum.auto()  # Nothing, but a second machine can join the cluster `hub`.
+    JOINED = enum.auto()  # The second machine is a node of `hub`.
 
 
 class Home:
@@ -49,23 +57,49 @@ class Home:
         self._program: subprocess.Popen[bytes] | None = None
         self._foreign: list[Path] = []
         self._before: dict[str, object] = {}
+        self._values: dict[str, str] = {}
+        self._second_machine = 0
         kernel.mount("none", root, "tmpfs")
         os.chdir(root)
+        _enter_new_network()
         os.environ.update(HOME=str(self.path), XDG_DATA_HOME=str(self.path), KUBECONFIG=str(self.kubeconfig))
         self._new_disks()
-        self.must(f"up --name shop {SMALL}")
-        self._api("shop").create(_CONFIGMAPS, {"metadata": {"name": "kept"}, "data": {"a": "b" * 500_000}})
+        self._create_cluster("shop", SMALL)
         self.must("backup shop.backup --name shop")
         self.must("down --name shop")
         shutil.copytree(self.shop, self._template, symlinks=True, ignore=shutil.ignore_patterns("*.sock"))
 
-    def must(self, line: str) -> None:
-        done = Child(line.split()).finish()
+    def words(self, line: str) -> list[str]:
+        """Fills in {there}, which runs a command on the second machine, and {join}, which holds {token}."""
+        return line.format(**self._values).split()
+
+    def must(self, line: str) -> str:
+        done = Child(self.words(line)).finish()
         assert done.code == 0, f"{line}: {done.output}"
+        return done.output
+
+    def _create_cluster(self, name: str, flags: str) -> None:
+        self.must(f"up --name {name} {flags}")
+        self._api(name).create(_CONFIGMAPS, {"metadata": {"name": "kept"}, "data": {"a": "b" * 500_000}})
+
+    def _create_open_cluster(self, name: str) -> None:
+        """Also connects a new second machine, which is a network namespace, with this one."""
+        if self._second_machine:
+            os.close(self._second_machine)
+        self._second_machine = kernel.new_network_namespace()
+        there = f"/proc/1/fd/{self._second_machine}"
+        subprocess.run(["ip", "link", "add", "wire", "type", "veth", "peer", "wire", "netns", there], check=True)
+        for number, namespace in enumerate(("/proc/1/ns/net", there), 1):
+            lines = f"link set lo up\naddress add 192.0.2.{number}/24 dev wire\nlink set wire up\n"
+            subprocess.run(["nsenter", f"--net={namespace}", "ip", "-batch", "-"], input=lines, text=True, check=True)
+        self._create_cluster(name, _OPEN)
+        join = self.must(f"token create --print-join-command --name {name}").split()[1:]
+        self._values = {"there": f"@{there}", "join": " ".join([*join, "--node-name", "second"]), "token": join[3]}
 
     def prepare(self, start: Start) -> None:
         """Ends all that earlier trials have started, and builds the home anew."""
-        self._end_processes()
+        self.end_processes()
+        _enter_new_network()
         self._new_disks()
         shutil.copytree(self._template, self.data / "other", symlinks=True)
         self.kubeconfig.write_text("contexts: [{name: production, context: {cluster: far}}]")
@@ -74,16 +108,29 @@ class Home:
         if start is Start.PROJECT:
             _write(self.shop, ".git/HEAD", "deleted.json", "logs/app.log")
             self._foreign.append(self.shop)
+        elif start is Start.INVITED:
+            self._create_open_cluster("hub")
         elif start is not Start.NOTHING:
+            self._create_shop(start)
+            self._add_things_of_the_user()
+        arguments = [self.shop, self.shop / "runtime-node-0", self.shop / "runtime-node-0/containers/a"]
+        self._program = subprocess.Popen(["sh", "-c", "read -r _", "editor", *arguments], stdin=subprocess.PIPE)
+        self._before = self._foreign_state()
+
+    def _create_shop(self, start: Start) -> None:
+        if start is Start.TRIPLE:
+            self._create_cluster("shop", _TRIPLE)
+        elif start is Start.OPEN:
+            self._create_open_cluster("shop")
+        elif start is Start.JOINED:
+            self._create_open_cluster("hub")
+            self.must("{there} {join} --name shop")
+        else:
             shutil.copytree(self._template, self.shop, symlinks=True)
             if start is not Start.STOPPED:
                 self.must("up --name shop")
             if start is Start.SAVED:
                 self.must("snapshot save saved --name shop")
-            self._add_things_of_the_user()
-        arguments = [self.shop, self.shop / "runtime-node-0", self.shop / "runtime-node-0/containers/a"]
-        self._program = subprocess.Popen(["sh", "-c", "read -r _", "editor", *arguments], stdin=subprocess.PIPE)
-        self._before = self._foreign_state()
 
     def delete_results(self, start: Start) -> None:
         """Deletes backups, forks and new snapshots, which is cheaper than `prepare`."""
@@ -91,6 +138,7 @@ class Home:
         for directory in (self.data / "fork", *snapshots):
             stop_cluster(directory, grace_s=0.0)
             delete_tree(directory)
+        kubeconfig.remove_entries(self.kubeconfig, "minik8s-fork")
         for file in self.backups.glob("shop-*"):
             file.unlink()
 
@@ -106,9 +154,9 @@ class Home:
         for disk in (self.path, self.backups):
             kernel.unmount(disk)
             disk.mkdir(exist_ok=True)
-            kernel.mount("none", disk, "tmpfs", data=_ROOM)
+            kernel.mount("none", disk, "tmpfs", data=f"size={_ROOM_BYTES}")
 
-    def _end_processes(self) -> None:
+    def end_processes(self) -> None:
         """All processes in this namespace were started from here."""
         if self._program:
             self._program.communicate()
@@ -118,14 +166,18 @@ class Home:
                     os.kill(pid, signal.SIGKILL)
             with suppress(ChildProcessError):
                 os.wait()
+        remove_cgroups(self.shop)  # They are not in a namespace.
 
     def fill(self, disk: Path) -> None:
         """Leaves a disk no free block."""
         kernel.mount("none", disk, flags=_MS_REMOUNT, data=f"size={shutil.disk_usage(disk).used}")
 
-    def free_space(self) -> None:
-        for disk in (self.path, self.backups):
-            kernel.mount("none", disk, flags=_MS_REMOUNT, data=_ROOM)
+    def free_space(self) -> bool:
+        """Returns whether a disk was filled."""
+        disks = [disk for disk in (self.path, self.backups) if shutil.disk_usage(disk).total < _ROOM_BYTES]
+        for disk in disks:
+            kernel.mount("none", disk, flags=_MS_REMOUNT, data=f"size={_ROOM_BYTES}")
+        return bool(disks)
 
     def harm(self) -> list[str]:
         """What is foreign, and has changed since `prepare`."""
@@ -155,11 +207,23 @@ class Home:
             return False
         return f"minik8s-{name}" in self._contexts()
 
+    def is_at_rest(self) -> bool:
+        """Whether `shop` serves, with one supervisor, and with components that run and have not failed lately."""
+        state = read_state(self.shop)
+        if state is None or state.successor:
+            return False
+        return (
+            all(task.process and not is_paused(task.process) and task.failures < 3 for task in state.tasks)
+            and self.serves()
+        )
+
     def is_stopped(self) -> bool:
         return not is_running(self.shop) and "minik8s-shop" not in self._contexts()
 
     def is_deleted(self) -> bool:
-        left = {"cluster.json", "deleted.json", "pki", "store-0", "logs"} & {path.name for path in self.shop.glob("*")}
+        left = {"cluster.json", "node.json", "deleted.json", "pki", "store-0", "logs"} & {
+            path.name for path in self.shop.glob("*")
+        }
         return self.is_stopped() and not left
 
     def outline(self) -> frozenset[str]:
@@ -167,9 +231,20 @@ class Home:
         paths = [
             path for pattern in ("*", "*/*", ".snapshots/*/*", "shop/pki/*ca.*") for path in self.data.glob(pattern)
         ]
-        return frozenset(
-            re.sub(r"\d", "", str(path)) for path in (*paths, *self.path.glob("*"), *self.backups.glob("*"))
-        )
+        paths += [*self.path.glob("*"), *self.backups.glob("*"), *self.shop.glob("images/*/*")]
+        facts = {re.sub(r"[\da-f]{8,}|\d", "", str(path)) for path in paths}
+        with suppress(ClusterError):
+            if cluster := load_cluster(self.shop):
+                facts.add(f"{cluster.store_names} {cluster.changing} {cluster.extra_config}")
+        if state := read_state(self.shop):
+            facts.add(f"{state.supervisor.is_alive()} {bool(state.successor)} {bool(state.taken)}")
+        return frozenset(facts | {f"context {name}" for name in self._contexts()})
+
+
+def _enter_new_network() -> None:
+    """Killed clusters leave their interfaces and routes."""
+    kernel.unshare(kernel.CLONE_NEWNET)
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
 
 
 def _write(directory: Path, *names: str) -> list[Path]:

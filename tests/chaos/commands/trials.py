@@ -3,6 +3,8 @@
 import os
 import re
 import signal
+import sys
+import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
@@ -11,6 +13,7 @@ from tests.chaos.commands.child import Child
 from tests.chaos.commands.home import Home, Start, changes, contents
 
 _ADVICE = re.compile(r"minik8s ((?:down|up|upgrade|snapshot delete)(?: saved| --name \w+| --delete)*)")
+_NO_SPACE = re.compile("No space left on device|is full")
 
 
 def try_refusals(home: Home) -> Iterator[str]:
@@ -45,18 +48,25 @@ def try_reading(home: Home) -> Iterator[str]:
 
 
 class CaseTrials:
-    """Runs a command once to learn its steps, and then disturbs it at these."""
+    """Runs a command once to learn its steps, and then disturbs it at these, or at a `sample` of so many.
 
-    def __init__(self, home: Home, case: Case, *, is_short: bool) -> None:
-        self._home, self._case, self._is_short = home, case, is_short
-        self._words = case.line.split()
+    With `only`, it leaves out the trials whose line of progress lacks that text.
+    """
+
+    def __init__(self, home: Home, case: Case, *, is_short: bool, sample: int = 0, only: str = "") -> None:
+        self._only = only
+        self._home, self._case, self._is_short, self._sample = home, case, is_short, sample
         self._recovered: set[frozenset[str]] = set()
         self._is_repeatable = False
-        self.count = 0
+        self.count = self.count_of_all = 0
+
+    @property
+    def _words(self) -> list[str]:
+        return self._home.words(self._case.line)
 
     def run(self) -> Iterator[str]:
         home, case = self._home, self._case
-        home.prepare(case.start)
+        self._prepare(may_keep=False)
         self._recovered.add(home.outline())
         self._is_repeatable = case.is_done(home)
         plain = Child(self._words).finish()
@@ -68,17 +78,33 @@ class CaseTrials:
             "full disk": partial(self._interrupt, partial(home.fill, disk)),
             "twice": self._run_twice,
         }
-        for name, disturb in disturbances.items():
-            for step in self._chosen(plain.steps, is_twice=name == "twice"):
-                if case.keeps_start and home.serves():
-                    home.delete_results(case.start)
-                else:
-                    home.prepare(case.start)
+        for number, (name, disturb) in enumerate(disturbances.items()):
+            # A lock needs no space, and ends with its process.
+            steps = [step for step in plain.steps if name in ("Ctrl-C", "twice") or not step.startswith("fcntl.flock")]
+            self.count_of_all += len(steps)
+            steps = [step for step in steps if self._only in f"{name} at {step}"]
+            for step in self._chosen(steps, offset=(number + 0.5) / len(disturbances)):
+                self._prepare(may_keep=case.keeps_start)
                 self.count += 1
+                print(f"{time.strftime('%T')} {name} at {step}", file=sys.stderr, flush=True)
                 yield from (f"{case.line}, {name} at {step}: {fault}" for fault in disturb(step))
 
-    def _chosen(self, steps: Sequence[str], *, is_twice: bool) -> Sequence[str]:
-        """The short form takes the first steps. Two commands meet best just before one writes its first file."""
+    def _prepare(self, *, may_keep: bool) -> None:
+        home = self._home
+        if may_keep and home.is_at_rest():
+            home.delete_results(self._case.start)
+        else:
+            home.prepare(self._case.start)
+        for line in self._case.before:
+            Child(home.words(line)).finish()
+
+    def _chosen(self, steps: Sequence[str], offset: float) -> Sequence[str]:
+        """The short form takes the first steps. Two commands meet best just before one writes its first file.
+
+        A sample takes a step from each stretch of the same length, at `offset`, which is a part of that length.
+        """
+        if 0 < self._sample < len(steps):
+            return [steps[int((number + offset) * len(steps) / self._sample)] for number in range(self._sample)]
         if not self._is_short:
             return steps
         first = next((number for number, step in enumerate(steps) if "tls.py" in step or "store/" in step), 0)
@@ -87,8 +113,10 @@ class CaseTrials:
     def _interrupt(self, disturb: Callable[[], None], step: str) -> Iterator[str]:
         home = self._home
         done = Child(self._words, step, disturb).finish()
-        home.free_space()
+        is_full = home.free_space()
         yield from _faults_of_any_run(home, done)
+        if done.code and is_full and not _NO_SPACE.search(done.output):
+            yield f"it does not say that the disk is full: {done.output[-400:]}"
         if done.code is None or home.outline() in self._recovered:
             return
         self._recovered.add(home.outline())

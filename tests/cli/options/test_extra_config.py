@@ -8,6 +8,7 @@ from click.testing import CliRunner
 
 from minik8s.cli.main import main
 from minik8s.cli.options.extra_config import extra_config, resolve_extra_config
+from minik8s.cluster import launch
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from tests.cluster.factories import wanted
@@ -57,6 +58,16 @@ def test_up_refuses_a_wrong_setting_and_keeps_the_saved_ones(tmp_path: Path, set
     assert done.output.startswith(f"Error: --extra-config {setting}: ")
     assert said in done.output
     assert load_cluster(tmp_path / "a") == saved
+
+
+def test_up_saves_the_absolute_path_of_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(launch, "full_disk_message", lambda directory: "the start ends here")
+    (tmp_path / "policy.yaml").touch()
+    setting = "apiserver.audit-policy-file=policy.yaml"
+    done = CliRunner().invoke(main, ["up", "--data-dir", "data", "--kubeconfig", "config", "--extra-config", setting])
+    assert "the start ends here" in done.output
+    assert list(load_cluster(tmp_path / "data/default").extra_config.values()) == [str(tmp_path / "policy.yaml")]
 
 
 @pytest.mark.parametrize(
