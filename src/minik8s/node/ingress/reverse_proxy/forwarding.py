@@ -25,7 +25,7 @@ def build_backend_request(
         port=client.connection.port,
     )
     body = RequestBody(client.content, size_max=body_size_max, pause_s=pause_s) if client.content else None
-    upgrade = "" if body else requested_upgrade_protocol(client.headers.items())
+    upgrade = "" if body or "Upgrade" not in client.headers else requested_upgrade_protocol(client.headers.items())
     return BackendRequest(client.method, target, authority, headers, body, upgrade)
 
 

@@ -305,6 +305,24 @@ async def test_a_gateway_can_be_deleted_while_its_ports_are_opened(monkeypatch: 
         await cluster.reaches(GATEWAYS, "second", lambda status: "by nginx" in json.dumps(status.get("listeners")))
 
 
+@scenario
+@with_nginx
+async def test_workers_of_a_killed_nginx_end_after_the_next_change() -> None:
+    [(_, routes)] = World(gateway("front", listener())).table.items()
+    port = free_port(IP)
+    configuration = render_configuration({(IP, port): routes}, {})
+    with listening_socket((IP, port)) as listening:
+        async with contextlib.aclosing(NginxProcess(NGINX or "")) as nginx:
+            await nginx.serve(configuration, [listening])
+            assert (await ask(port, "h", "/"))["status"] == "404"
+            killed = nginx._current
+            killed.kill()
+            await until(lambda: killed.returncode is not None)
+            await nginx.serve(configuration, [listening])
+            await until(lambda: killed not in nginx._tasks)  # Each worker has closed its log.
+            assert (await ask(port, "h", "/"))["status"] == "404"
+
+
 async def is_answered(address: str) -> bool:
     return await ask_gateway(address, 8080) == (200, "web")
 

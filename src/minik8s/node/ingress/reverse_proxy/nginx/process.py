@@ -49,7 +49,7 @@ class NginxProcess:
         previous, self._current = self._current, await self._start_process(configuration, sockets) if sockets else None
         self._served = wanted
         if previous:
-            _send_signal(previous, signal.SIGQUIT)
+            self._send_signal(previous, signal.SIGQUIT)
 
     async def serve_or_pause(self, configuration: NginxConfiguration, sockets: Collection[socket.socket]) -> bool:
         """As `serve`. If nginx fails, returns False, and pauses for a while."""
@@ -68,19 +68,26 @@ class NginxProcess:
     def stop_accepting(self) -> None:
         """Lets nginx end after its last request."""
         if self._current:
-            _send_signal(self._current, signal.SIGQUIT)
+            self._send_signal(self._current, signal.SIGQUIT)
         self._current = self._served = None
 
     async def aclose(self) -> None:
         """Ends all processes. `serve` can be called again."""
         self._current = self._served = None
         for process in self._tasks:
-            _send_signal(process, signal.SIGQUIT)
+            self._send_signal(process, signal.SIGQUIT)
         if self._tasks:
             await asyncio.wait(self._tasks.values(), timeout=_END_S)
         for process in tuple(self._tasks):
-            _send_signal(process, signal.SIGTERM)
+            self._send_signal(process, signal.SIGTERM)
         await asyncio.gather(*self._tasks.values())
+
+    def _send_signal(self, process: Process, number: signal.Signals) -> None:
+        with contextlib.suppress(ProcessLookupError):
+            if process.returncode is None:
+                process.send_signal(number)
+            elif process in self._tasks:  # It was killed. Its workers would go on with their configuration.
+                os.killpg(process.pid, number)
 
     def _end_pause(self) -> None:
         self.is_paused = False
@@ -120,7 +127,7 @@ class NginxProcess:
             async with asyncio.timeout(_START_S):
                 await await_shielded(ready)
         except BaseException:
-            _send_signal(process, signal.SIGTERM)
+            self._send_signal(process, signal.SIGTERM)
             raise
         return process
 
@@ -157,8 +164,3 @@ def _open_memfd_with_content(content: bytes) -> Iterator[int]:
         yield fd
     finally:
         os.close(fd)
-
-
-def _send_signal(process: Process, number: signal.Signals) -> None:
-    with contextlib.suppress(ProcessLookupError):
-        process.send_signal(number)
