@@ -47,7 +47,7 @@ class BalancedClient(RelayConnection):
     def data_received(self, data: bytes) -> None:
         if self.backend:
             self._stalls.begin_wait(self, self.backend)
-        super().data_received(data)
+        RelayConnection.data_received(self, data)  # This is faster than `super()`.
 
     def close(self) -> None:
         """End both sides at once, also if the client or the backend does not read."""
@@ -74,7 +74,7 @@ class BalancedServer(RelayConnection):
 
     def data_received(self, data: bytes) -> None:
         self._stalls.end_wait(self.peer)
-        super().data_received(data)
+        RelayConnection.data_received(self, data)
 
     def close(self) -> None:
         """End a connection that only served as a check."""

@@ -19,9 +19,9 @@ from minik8s.cluster.processes.supervisor_state import read_state
 
 SILENT_S_MAX = 5.0
 """How long a server may not respond if it is unknown whether its process works, as on another machine."""
-_SLOW_S = 0.2  # A client that has waited this long causes a check.
-_FORGET_S = 2.0  # Then its wait causes no more checks: the request is slow, or needs no response.
 _LOOK_EVERY_S = 0.1
+_SLOW_LOOKS = 3  # A client that still waits at this look, after at least 0.2 s, causes a check.
+_FORGET_LOOKS = 21  # Then its wait causes no more checks: the request is slow, or needs no response.
 _IDLE_LOOKS = 6  # at a silent server whose process is not working
 
 
@@ -46,13 +46,14 @@ class StalledBackendDetector:
     ) -> None:
         """`ask` must wait for longer than SILENT_S_MAX. `is_working` returns None if that is unknown."""
         self._ask, self._is_working, self._is_another_ready, self._abandon = ask, is_working, is_another_ready, abandon
-        self._waits: dict[object, tuple[Address, float]] = {}
+        self._looks = 0  # Waits are measured in looks, as reading the clock would slow down every request.
+        self._waits: dict[object, tuple[Address, int]] = {}
         self._has_waits = asyncio.Event()
 
     def begin_wait(self, client: object, backend: Address) -> None:
         """Record that a client has sent data to a backend."""
         if client not in self._waits:
-            self._waits[client] = backend, asyncio.get_running_loop().time()
+            self._waits[client] = backend, self._looks
             self._has_waits.set()
 
     def end_wait(self, client: object) -> None:
@@ -65,11 +66,11 @@ class StalledBackendDetector:
         async with asyncio.TaskGroup() as group:
             while await self._has_waits.wait():
                 await asyncio.sleep(_LOOK_EVERY_S)
-                now_s = asyncio.get_running_loop().time()
-                for client, (backend, since_s) in list(self._waits.items()):
-                    if now_s - since_s >= _SLOW_S and (backend not in checks or checks[backend].done()):
+                self._looks += 1
+                for client, (backend, since) in list(self._waits.items()):
+                    if self._looks - since >= _SLOW_LOOKS and (backend not in checks or checks[backend].done()):
                         checks[backend] = group.create_task(self._check_backend(backend))
-                    if now_s - since_s >= _FORGET_S:
+                    if self._looks - since >= _FORGET_LOOKS:
                         del self._waits[client]
                 if not self._waits:
                     self._has_waits.clear()

@@ -50,7 +50,7 @@ class RelayConnection(asyncio.Protocol):
             self._early.append(data)
             if own := self._open_transport:
                 own.pause_reading()
-        elif other := self.peer._open_transport:
+        elif (other := self.peer.transport) and not other.is_closing():  # `_open_transport` would cost another call.
             other.write(data)
 
     def eof_received(self) -> bool:
