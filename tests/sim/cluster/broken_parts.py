@@ -130,6 +130,12 @@ async def _break_aggregated_server(world: World, users: Users, step: Step) -> No
         await _fail(world, "aggregated server", is_silent=Random(step.seed).random() < 0.5)
 
 
+async def _exhaust_quota(world: World, users: Users, step: Step) -> None:
+    place = ("", "v1", "resourcequotas", world.theme.namespace)
+    async with _registering(users, place, "full", {"spec": {"hard": {"count/jobs.batch": "0"}}}):
+        await _last(world, "a quota has no room for Jobs", "quota")
+
+
 async def _starve(world: World, users: Users, step: Step) -> None:
     """Let a leader run only for a tenth of the time."""
     rng = Random(step.seed)
@@ -198,6 +204,7 @@ BROKEN_PARTS: dict[str, Callable[[World, Users, Step], Awaitable[None]]] = {
     "break a conversion": _break_conversion,
     "damage a secret": _damage_secret,
     "break an aggregated server": _break_aggregated_server,
+    "exhaust a quota": _exhaust_quota,
     "starve": _starve,
     "starve the machine": _starve_machine,
 }

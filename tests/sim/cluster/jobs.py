@@ -155,8 +155,7 @@ def schedule_is_kept(world: World, state: State, cronjob: Object) -> str | None:
         return "keeps too many Jobs"
     if cronjob["spec.suspend"] or (running and cronjob["spec.concurrencyPolicy"] == "Forbid"):
         return None
-    limits = [int(quota["spec.hard"]["count/jobs.batch"]) for quota in state.all("ResourceQuota")]
-    if world.excuses("a quota has no room for a Job", any(len(state.all("Job")) >= limit for limit in limits)):
+    if world.excuses("a quota has no room for a Job", not world.serves("quota")):
         return None
     last_s = seconds(cronjob["status.lastScheduleTime"] or cronjob["metadata.creationTimestamp"])
     return "misses its schedule" if last_s + 60 < world.scheduler.now_s else None

@@ -135,6 +135,8 @@ def _work_beside_broken_parts(rng: random.Random, theme: Theme, at_s: float) -> 
     """Yield parts that break when the other faults are over, and the steps of users once that is old news."""
     yield Step(CALM, 0, at_s + 13)
     yield Step(APPLY, rng.getrandbits(32), at_s + 14)
+    for late_s in (14.5, 39) if theme.idleness else ():  # Schedules are due before the parts break, and afterwards.
+        yield Step(IDLE, 0, at_s + late_s)
     parts = [rng.choice(theme.broken_parts or ["starve"])]
     for part in INDEPENDENT_PARTS if parts[0] in INDEPENDENT_PARTS else ():
         if part in theme.broken_parts and part not in parts and rng.random() < 0.6:

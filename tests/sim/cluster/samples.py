@@ -265,10 +265,6 @@ def _wide_quota(rng: Random, name: str) -> Document:
     return {"spec": {"hard": {"configmaps": rng.choice("2339")} | further}}
 
 
-def _job_quota(rng: Random, name: str) -> Document:
-    return {"spec": {"hard": {"count/jobs.batch": rng.choice("2349")}}}
-
-
 def _local_volume(rng: Random, name: str) -> Document:
     term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [rng.choice(("n0", "n0", "n1"))]}]}
     spec = {"capacity": {"storage": rng.choice(("1Gi", "2Gi"))}, "accessModes": ["ReadWriteOnce"], "claimRef": None}
@@ -488,7 +484,6 @@ ACCOUNT = Sample(core_v1.SERVICEACCOUNTS, ["robot"])
 QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["q"], _quota, ["spec"])
 POD_QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["pods"], _quota)
 WIDE_QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["q"], _wide_quota, ["spec"])
-JOB_QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["jobs"], _job_quota, ["spec"], share=0.5)
 AUTOSCALER = Sample(HORIZONTALPODAUTOSCALERS, ["solo"], _autoscaler, ["spec.metrics"])
 WEBHOOK = Sample(VALIDATINGWEBHOOKCONFIGURATIONS, ["check"], _admission_webhook, ["webhooks"])
 DEFINITION = Sample(

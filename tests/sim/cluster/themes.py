@@ -136,10 +136,11 @@ THEMES = {
         episodes=18,
     ),
     "jobs": Theme(
-        [samples.JOB, samples.JOB, samples.CRONJOB, samples.JOB_POD, samples.JOB_POD, samples.JOB_QUOTA],
+        [samples.JOB, samples.JOB, samples.CRONJOB, samples.JOB_POD, samples.JOB_POD],
         ["job", "cronjob", "ttlafterfinished", "resourcequota", *_NODE_CONTROLLERS],
         nodes=1,
         faults=["reboot"],
+        broken_parts=["exhaust a quota", "exhaust a quota", "starve"],
         idleness=0.15,
         episodes=16,
     ),
