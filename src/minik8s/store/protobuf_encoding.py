@@ -8,27 +8,11 @@ from typing import TypeVar
 
 from google.protobuf.message import DecodeError, Message
 
+from minik8s.kit.data.varints import decode_varint, encode_varint
 from minik8s.store.errors import MALFORMED, EtcdError
 
 _M = TypeVar("_M", bound=Message)
 _SMALL = tuple(bytes((number,)) for number in range(128))
-_SMALL_CONTINUED = tuple(bytes((number | 128,)) for number in range(128))
-
-
-def encode_varint(number: int) -> bytes:
-    """Encode `number` as a base-128 varint; a negative one as 64-bit two's complement, as in int64 fields."""
-    if 0 <= number < 128:
-        return _SMALL[number]
-    if number < 0:
-        number += 1 << 64
-    elif number < 1 << 14:
-        return _SMALL_CONTINUED[number & 127] + _SMALL[number >> 7]
-    out = bytearray()
-    while number > 127:
-        out.append(number & 127 | 128)
-        number >>= 7
-    out.append(number)
-    return bytes(out)
 
 
 def integer_field(field: int, number: int) -> bytes:
@@ -62,8 +46,8 @@ def merge_in_parts(message: Message, data: memoryview, size_bytes: int) -> None:
     start = offset = 0
     while len(data) - start > size_bytes:
         field_start = offset
-        tag, offset = _decode_varint(data, offset)
-        number, offset = _decode_varint(data, offset)
+        tag, offset = decode_varint(data, offset)
+        number, offset = decode_varint(data, offset)
         length = number if tag & 7 == 2 else 0  # etcd's API has no fields of a fixed size.
         offset += length
         if length > size_bytes and (field := message.DESCRIPTOR.fields_by_number[tag >> 3]).message_type:
@@ -76,14 +60,6 @@ def merge_in_parts(message: Message, data: memoryview, size_bytes: int) -> None:
             message.MergeFromString(bytes(data[start:offset]))
             start = offset
     message.MergeFromString(bytes(data[start:]))
-
-
-def _decode_varint(data: memoryview, offset: int) -> tuple[int, int]:
-    """Return the number at `offset`, and the offset after it."""
-    number = shift = 0
-    while (byte := data[offset]) > 127:
-        number, shift, offset = number | (byte & 127) << shift, shift + 7, offset + 1
-    return number | byte << shift, offset + 1
 
 
 def decode(kind: type[_M], data: bytes) -> _M:

@@ -9,6 +9,7 @@ from typing import Generic, TypeVar
 
 import hpack
 
+from minik8s.kit.data.varints import encode_varint
 from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 
 HEADER_LIST_BYTES_MAX = 16_384  # the limit for requests
@@ -105,11 +106,4 @@ def _encode_string(value: bytes) -> bytes:
 def _encode_integer(value: int, prefix_bits: int) -> bytes:
     """Encodes an integer (RFC 7541 §5.1); the bits before the prefix are zero."""
     limit = (1 << prefix_bits) - 1
-    if value < limit:
-        return bytes((value,))
-    encoded, value = bytearray((limit,)), value - limit
-    while value >= 0x80:
-        encoded.append(value & 0x7F | 0x80)
-        value >>= 7
-    encoded.append(value)
-    return bytes(encoded)
+    return bytes((value,)) if value < limit else bytes((limit,)) + encode_varint(value - limit)

@@ -15,14 +15,14 @@ import msgspec
 
 from minik8s.api.syntax.duration import parse_duration_ns
 from minik8s.control.apiserver.bodies.protobuf import MAGIC, UNIONS, ProtobufField, message_fields, message_name
+from minik8s.kit.data.varints import encode_bytes_field, encode_varint
 
 FRAME_LENGTH = struct.Struct(">I")
 """The length that precedes each event of a watch."""
 
-_VARINT, _FIXED64, _BYTES = 0, 1, 2  # wire types
+_VARINT, _FIXED64 = 0, 1  # wire types
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _META_KINDS = ("Status", "PartialObjectMetadata")
-_ONE_BYTE = tuple(bytes([number]) for number in range(128))
 
 _ValueEncoder = Callable[[Any], bytes]
 
@@ -64,25 +64,25 @@ def encode_items(head: DocumentHead, items: Iterable[msgspec.Raw]) -> bytes:
     """Converts some items of a list to a part for `encode_list`."""
     _, number = _list_field_numbers(head)
     message = head.message
-    return b"".join(_bytes_field(number, _encode_message(message, _decode(item))) for item in items)
+    return b"".join(encode_bytes_field(number, _encode_message(message, _decode(item))) for item in items)
 
 
 def encode_list(head: DocumentHead, parts: Iterable[bytes]) -> bytes:
     """Returns a list in protobuf, with the items that `encode_items` has converted."""
     number, _ = _list_field_numbers(head)
-    metadata = _bytes_field(number, _encode_message("meta.v1.ListMeta", head.metadata or {}))
+    metadata = encode_bytes_field(number, _encode_message("meta.v1.ListMeta", head.metadata or {}))
     return _envelope(head, b"".join([metadata, *parts]))
 
 
 def watch_event_frame(event_type: str, body: bytes) -> bytes:
     """Returns a watch event with a JSON object as a frame: its length, and a WatchEvent without an envelope."""
-    event = _bytes_field(1, event_type.encode()) + _bytes_field(2, _bytes_field(1, from_json(body)))
+    event = encode_bytes_field(1, event_type.encode()) + encode_bytes_field(2, encode_bytes_field(1, from_json(body)))
     return FRAME_LENGTH.pack(len(event)) + event
 
 
 def _envelope(head: DocumentHead, raw: bytes) -> bytes:
     type_meta = _encode_message("runtime.TypeMeta", {"apiVersion": head.apiVersion, "kind": head.kind})
-    return MAGIC + _bytes_field(1, type_meta) + _bytes_field(2, raw)
+    return MAGIC + encode_bytes_field(1, type_meta) + encode_bytes_field(2, raw)
 
 
 def _list_field_numbers(head: DocumentHead) -> tuple[int, int]:
@@ -112,7 +112,9 @@ def _field_encoder(number: int, field: ProtobufField) -> _ValueEncoder:
     if field.many == "map:":
         encode_value = _single_field_encoder(2, field.type)
         return lambda entries: b"".join(
-            _bytes_field(number, _bytes_field(1, key.encode()) + (b"" if value is None else encode_value(value)))
+            encode_bytes_field(
+                number, encode_bytes_field(1, key.encode()) + (b"" if value is None else encode_value(value))
+            )
             for key, value in entries.items()
         )
     encode = _single_field_encoder(number, field.type)
@@ -122,14 +124,14 @@ def _field_encoder(number: int, field: ProtobufField) -> _ValueEncoder:
 def _single_field_encoder(number: int, type_: str) -> _ValueEncoder:
     """Returns a function that encodes one value of a type, with its tag."""
     if type_ in ("bool", "int32", "int64"):
-        tag = _varint(number << 3 | _VARINT)
-        return lambda value: tag + _varint(int(value or 0))
+        tag = encode_varint(number << 3 | _VARINT)
+        return lambda value: tag + encode_varint(int(value or 0))
     if type_ == "double":
-        tag = _varint(number << 3 | _FIXED64)
+        tag = encode_varint(number << 3 | _FIXED64)
         return lambda value: tag + struct.pack("<d", value)
     encode = _content_encoder(type_)
     # As in Go, null in a list is the zero value.
-    return lambda value: _bytes_field(number, b"" if value is None else encode(value))
+    return lambda value: encode_bytes_field(number, b"" if value is None else encode(value))
 
 
 def _content_encoder(type_: str) -> _ValueEncoder:
@@ -161,13 +163,13 @@ def _encode_int_or_string(value: int | str) -> bytes:
 
 
 def _encode_embedded_document(document: Any) -> bytes:
-    return _bytes_field(1, _encode_json(document))
+    return encode_bytes_field(1, _encode_json(document))
 
 
 _SPECIAL_ENCODERS: dict[str, _ValueEncoder] = {
     "string": str.encode,
     "bytes": base64.b64decode,
-    "resource.Quantity": lambda quantity: _bytes_field(1, str(quantity).encode()),
+    "resource.Quantity": lambda quantity: encode_bytes_field(1, str(quantity).encode()),
     "intstr.IntOrString": _encode_int_or_string,
     "meta.v1.Time": _encode_timestamp,
     "meta.v1.MicroTime": _encode_timestamp,
@@ -176,19 +178,3 @@ _SPECIAL_ENCODERS: dict[str, _ValueEncoder] = {
     "runtime.RawExtension": _encode_embedded_document,
     "apiextensions.v1.JSON": _encode_embedded_document,
 }
-
-
-def _bytes_field(number: int, data: bytes) -> bytes:
-    return _varint(number << 3 | _BYTES) + _varint(len(data)) + data
-
-
-def _varint(number: int) -> bytes:
-    if 0 <= number < 128:
-        return _ONE_BYTE[number]
-    number &= (1 << 64) - 1  # Negative numbers are written as their two's complement.
-    digits = bytearray()
-    while number > 127:
-        digits.append(number & 127 | 128)
-        number >>= 7
-    digits.append(number)
-    return bytes(digits)

@@ -12,8 +12,10 @@ from typing import Any
 
 import msgspec
 
+from minik8s.kit.data.varints import encode_bytes_field, encode_varint
+
 Encoder = Callable[[Any], bytes]
-_VARINT, _BYTES = 0, 2
+_VARINT = 0
 _WORD = re.compile(r"[A-Za-z][A-Za-z0-9./_-]*")
 _YAML_KEYWORDS = frozenset({"false", "n", "no", "null", "off", "on", "true", "y", "yes"})
 _json = msgspec.json.Encoder().encode
@@ -24,25 +26,12 @@ def encode(document: Mapping[str, Any]) -> bytes:
     return _message_encoder(_DOCUMENT)(document)
 
 
-def _encode_varint(number: int) -> bytes:
-    encoded = bytearray()
-    while number > 0x7F:
-        encoded.append(number & 0x7F | 0x80)
-        number >>= 7
-    encoded.append(number)
-    return bytes(encoded)
-
-
-def _encode_field(number: int, data: bytes) -> bytes:
-    return _encode_varint(number << 3 | _BYTES) + _encode_varint(len(data)) + data
-
-
 def _encode_string(value: str) -> bytes:
     return value.encode()
 
 
 def _encode_any(value: Any) -> bytes:
-    return _encode_field(2, _to_yaml(value).encode())
+    return encode_bytes_field(2, _to_yaml(value).encode())
 
 
 def _to_yaml(value: object) -> str:
@@ -75,28 +64,28 @@ def _message_encoder(fields: Mapping[str, tuple[int, Any]], extensions: int = 0)
         parts = []
         for name, item in value.items():
             if name.startswith("x-") and extensions:
-                parts.append(_encode_field(extensions, _encode_map_entry(name, _encode_any(item))))
+                parts.append(encode_bytes_field(extensions, _encode_map_entry(name, _encode_any(item))))
             elif name in fields:
                 number, how = fields[name]
                 if how is _BooleanField:
-                    parts.append(_encode_varint(number << 3 | _VARINT) + (b"\1" if item else b"\0"))
+                    parts.append(encode_varint(number << 3 | _VARINT) + (b"\1" if item else b"\0"))
                 elif isinstance(item, list):
-                    parts += [_encode_field(number, how(each)) for each in item]
+                    parts += [encode_bytes_field(number, how(each)) for each in item]
                 else:
-                    parts.append(_encode_field(number, how(item)))
+                    parts.append(encode_bytes_field(number, how(item)))
         return b"".join(parts)
 
     return encoder
 
 
 def _encode_map_entry(name: str, value: bytes) -> bytes:
-    return _encode_field(1, name.encode()) + _encode_field(2, value)
+    return encode_bytes_field(1, name.encode()) + encode_bytes_field(2, value)
 
 
 def _map_encoder(number: int, how: Encoder) -> Encoder:
     """Returns an encoder for maps."""
     return lambda value: b"".join(
-        [_encode_field(number, _encode_map_entry(name, how(item))) for name, item in value.items()]
+        [encode_bytes_field(number, _encode_map_entry(name, how(item))) for name, item in value.items()]
     )
 
 
@@ -107,18 +96,18 @@ def _encode_nested_schema(value: Any) -> bytes:
 def _encode_additional_props(value: Any) -> bytes:
     """Encodes additionalProperties: a schema or a boolean."""
     return (
-        _encode_varint(2 << 3 | _VARINT) + (b"\1" if value else b"\0")
+        encode_varint(2 << 3 | _VARINT) + (b"\1" if value else b"\0")
         if isinstance(value, bool)
         else _encode_wrapped_schema(value)
     )
 
 
 def _encode_wrapped_schema(value: Any) -> bytes:
-    return _encode_field(1, _encode_schema(value))
+    return encode_bytes_field(1, _encode_schema(value))
 
 
 def _encode_type(value: str) -> bytes:
-    return _encode_field(1, value.encode())
+    return encode_bytes_field(1, value.encode())
 
 
 _SCHEMA: dict[str, tuple[int, Any]] = {
@@ -141,7 +130,7 @@ _encode_schema = _message_encoder(_SCHEMA, extensions=31)
 def _encode_parameter(value: Mapping[str, Any]) -> bytes:
     """Encodes a parameter. There are three types, each wrapped in messages that name the type."""
     if value["in"] == "body":
-        return _encode_field(1, _encode_field(1, _BODY(value)))
+        return encode_bytes_field(1, encode_bytes_field(1, _BODY(value)))
     return _encode_plain_parameter(tuple(value.items()))
 
 
@@ -150,7 +139,7 @@ def _encode_plain_parameter(items: tuple[tuple[str, str | bool], ...]) -> bytes:
     """Encodes a parameter of a path or a query. All resources have the same few."""
     value = dict(items)
     number, how = (4, _PATH) if value["in"] == "path" else (3, _QUERY)
-    return _encode_field(1, _encode_field(2, _encode_field(number, how(value))))
+    return encode_bytes_field(1, encode_bytes_field(2, encode_bytes_field(number, how(value))))
 
 
 _PLACED: dict[str, tuple[int, Any]] = {
@@ -177,7 +166,7 @@ _OPERATION = _message_encoder(
         "produces": (6, _encode_string),
         "consumes": (7, _encode_string),
         "parameters": (8, _encode_parameter),
-        "responses": (9, _map_encoder(1, lambda value: _encode_field(1, _RESPONSE(value)))),
+        "responses": (9, _map_encoder(1, lambda value: encode_bytes_field(1, _RESPONSE(value)))),
         "schemes": (10, _encode_string),
     },
     extensions=13,
