@@ -9,6 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.api.documents import Document
+from minik8s.api.syntax import image_names
 from minik8s.install.container_replacement import WorkloadContainer, all_containers, operator_containers
 from minik8s.install.dockerfile import project_images
 from minik8s.install.errors import InstallError
@@ -88,18 +89,13 @@ def _executable_name(container: WorkloadContainer) -> str:
     return container.program[1]
 
 
-def _image_name(container: WorkloadContainer) -> str:
-    """Return the name of the image without its registry, path and tag."""
-    return container.program[0].rpartition("/")[2].partition(":")[0]
-
-
 def _built_command(root: Path, container: WorkloadContainer) -> list[str]:
     """Return the built program of a container with the arguments that its image gives it; nothing if there is none."""
     entry_points = _entry_points(root, container)
     preferred_names = [
         _executable_name(container),
         *reversed(entry_points),
-        _image_name(container),
+        image_names.base_name(container.program[0]),
         *_USUAL_NAMES,
         root.resolve().name,
     ]

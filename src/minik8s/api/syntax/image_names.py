@@ -12,7 +12,8 @@ _LABEL = r"[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?"
 _DOMAIN = rf"(?:{_LABEL}(?:\.{_LABEL})*|\[[a-fA-F0-9:]+\])(?::[0-9]+)?"
 _REFERENCE = re.compile(
     rf"(?P<domain>{_DOMAIN})/(?P<path>{_ALPHANUMERIC}(?:/{_ALPHANUMERIC})*)"
-    r"(?::(?P<tag>[a-zA-Z0-9_][a-zA-Z0-9_.-]{0,127}))?(?:@(?P<digest>sha256:[a-f0-9]{64}))?"
+    r"(?::(?P<tag>[a-zA-Z0-9_][a-zA-Z0-9_.-]{0,127}))?"
+    r"(?:@(?P<digest>sha256:[a-f0-9]{64}|sha384:[a-f0-9]{96}|sha512:[a-f0-9]{128}))?"
 )
 _PATH_CHARS_MAX = 255
 _ID = re.compile(r"(?:sha256:)?[a-f0-9]{64}")
@@ -55,6 +56,18 @@ def parse(text: str) -> ImageReference:
         raise ValueError(f"repository name must not be more than {_PATH_CHARS_MAX} characters")
     digest = match["digest"] or ""
     return ImageReference(match["domain"], match["path"], "" if digest else match["tag"] or "latest", digest)
+
+
+def split_tag(text: str) -> tuple[str, str]:
+    """Returns the name and the tag as they are written, without a digest. The text need not be valid."""
+    directory, slash, last = text.partition("@")[0].rpartition("/")
+    name, _, tag = last.partition(":")
+    return directory + slash + name, tag
+
+
+def base_name(text: str) -> str:
+    """Returns the name without its registry, path, tag and digest."""
+    return split_tag(text)[0].rpartition("/")[2]
 
 
 def _split_domain(text: str) -> tuple[str, str]:

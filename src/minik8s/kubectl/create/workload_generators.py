@@ -1,6 +1,7 @@
 """`kubectl create deployment`, `kubectl create job` and `kubectl create cronjob`."""
 
 from minik8s.api.documents import Document
+from minik8s.api.syntax import image_names
 from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
@@ -35,7 +36,7 @@ def _generate_deployment(kubectl: CommandContext, name: str, command: list[str],
 
 def _container_name_for(image: str) -> str:
     """Returns a container name for an image, as upstream: the image name without registry, tag and digest."""
-    return image.rpartition("/")[2].partition("@")[0].partition(":")[0].replace("_", "-").replace(".", "-").lower()
+    return image_names.base_name(image).replace("_", "-").replace(".", "-").lower()
 
 
 def _generate_job(kubectl: CommandContext, name: str, command: list[str], flags: FlagValues) -> Document:

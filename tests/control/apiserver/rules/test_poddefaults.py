@@ -15,6 +15,7 @@ from tests.control.apiserver.resources.kinds import container, created, pod
         ("registry:5000/nginx:1", "IfNotPresent"),
         (f"nginx@sha256:{'a' * 64}", "IfNotPresent"),
         (f"nginx:latest@sha256:{'a' * 64}", "Always"),
+        (f"nginx:latest@sha512:{'a' * 128}", "Always"),
         ("Nginx", "IfNotPresent"),  # no reference, so no tag
     ],
 )

@@ -11,6 +11,7 @@ HEX = "a" * 64
     [
         ("", "image name is empty"),
         ("a//b", 'failed to parse image reference "a//b": invalid reference format'),
+        (f"a@sha512:{HEX * 2}", f'failed to parse image reference "a@sha512:{HEX * 2}": unsupported digest algorithm'),
     ],
 )
 def test_invalid_name_is_rejected_as_by_containerd(text, message):

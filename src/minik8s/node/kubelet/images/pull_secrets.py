@@ -12,6 +12,7 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.api.core_v1 import Pod, Secret
+from minik8s.api.syntax import image_names
 from minik8s.api.syntax.docker_auth import decode_auth_field
 from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference, data_as_bytes, secret_reference
 from minik8s.wire.cri.api_pb2 import AuthConfig
@@ -81,9 +82,7 @@ def _decode_credentials(login: _DockerConfigEntry) -> Iterator[tuple[str, str]]:
 
 def image_repository(image: str) -> str:
     """Returns the name of an image with its registry, without tag and digest."""
-    name = image.partition("@")[0]
-    head, slash, last = name.rpartition("/")
-    name = head + slash + last.partition(":")[0]
+    name, _ = image_names.split_tag(image)
     first = name.partition("/")[0]
     has_registry = "/" in name and (first == "localhost" or "." in first or ":" in first)
     return name if has_registry else f"{_DOCKER_HUB}/{name}"

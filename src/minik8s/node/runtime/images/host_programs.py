@@ -13,6 +13,7 @@ from typing import Self
 
 import msgspec
 
+from minik8s.api.syntax import image_names
 from minik8s.node.runtime.images.image import ImageConfig
 
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -124,5 +125,4 @@ def _is_plainly_a_program(argument: FirstWord, short_image_name: str) -> bool:
 
 def _short_name(image_name: str) -> str:
     """Returns an image's name without its tag and digest, and without the prefix of Docker's official images."""
-    directory, slash, last = image_name.partition("@")[0].rpartition("/")
-    return f"{directory}{slash}{last.partition(':')[0]}".removeprefix("docker.io/").removeprefix("library/")
+    return image_names.split_tag(image_name)[0].removeprefix("docker.io/").removeprefix("library/")

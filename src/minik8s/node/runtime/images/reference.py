@@ -15,9 +15,12 @@ def parse_reference(text: str) -> ImageReference:
     if not text:
         raise invalid_argument("image name is empty")
     try:
-        return image_names.parse(text)
+        reference = image_names.parse(text)
+        if reference.digest and not reference.digest.startswith("sha256:"):
+            raise ValueError("unsupported digest algorithm")
     except ValueError as error:
         raise invalid_argument(f'failed to parse image reference "{text[:200]}": {error}') from error
+    return reference
 
 
 def parse_id(text: str) -> str:
