@@ -71,6 +71,7 @@ LONG = (
     "tests/e2e/test_java.py",
     "tests/ui/",
     "tests/bench/",
+    "tests/conformance/options/",
 )
 """Of the tests whose ID begins with one of these, those marked `slow` are long."""
 

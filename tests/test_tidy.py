@@ -89,7 +89,7 @@ INDEPENDENT = {
 # Package → its parts (folders and files), bottom first: a part imports from those before it. The star is the place of
 # all that are not named: what is before it imports none of them, and they import nothing that is after it.
 ORDER = {
-    "api": "kind encoding * syntax kinds patches nodes compute_resources volumes fault_injection",
+    "api": "kind encoding * syntax query request kinds patches nodes compute_resources volumes fault_injection",
     "cli": "options *",
     "client": "transport client * context manager",
     "cluster": """
@@ -798,3 +798,30 @@ def test_names_in_the_python_api_docs_exist():
     names = re.findall(r"`(minik8s(?:\.\w+)+)`", (ROOT / "docs/python-api.md").read_text())
     assert names
     assert all(pkgutil.resolve_name(name) for name in names)
+
+
+READS_QUERY = re.compile(
+    r"\b(request|http|target|url)\.(raw_)?query\b|\bquery(\.get|\[[^]]*\](?! = ))|\bin query\b|parse_qs"
+)
+# Files of the API server that may, and why.
+QUERY_READERS = {
+    "aggregation/remote_reads.py": "passes the query on",
+    "cel/network.py": "parses the URLs of expressions",
+    "rest/non_resource_paths.py": "serves health checks and debug pages, as every component does",
+}
+
+
+def test_the_api_server_reads_a_query_only_as_decoded_options():
+    sources = {
+        place.removeprefix("control/apiserver/"): (PACKAGE / place).read_text()
+        for place, _ in modules()
+        if place.startswith(("control/apiserver/", "api/fault_injection/"))
+    }
+    readers = {place for place, text in sources.items() if READS_QUERY.search(text)}
+    assert readers == QUERY_READERS.keys(), "add a field to QueryOptions in api/query.py, and read request.options"
+
+
+def test_query_check_detects_each_form():
+    forms = ('call.request.query.get("a")', '"a" in http.query', 'query["a"] == "1"', '"a" in query', "parse_qsl(text)")
+    assert all(map(READS_QUERY.search, forms))
+    assert not READS_QUERY.search('query["a"] = request.options.limit')

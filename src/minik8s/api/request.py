@@ -8,6 +8,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from minik8s.api.query import QueryOptions, RequestQuery
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 JSON = "application/json"
@@ -17,6 +18,11 @@ JSON_PATCH = "application/json-patch+json"
 APPLY_PATCH = "application/apply-patch+yaml"
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
+
+
+def media_type(content_type: str) -> str:
+    """Returns a Content-Type without its parameters."""
+    return content_type.partition(";")[0].strip().lower()
 
 
 class Request(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -37,6 +43,16 @@ class Request(DataclassCompatible, msgspec.Struct, frozen=True):
     has_bare_items: bool = False
     # Audit annotations, which are added while the request is served.
     annotations: dict[str, str] = msgspec.field(default_factory=dict)
+
+    @property
+    def options(self) -> QueryOptions:
+        """The decoded parameters of the query."""
+        return (self.query if isinstance(self.query, RequestQuery) else RequestQuery(self.query.items())).options
+
+    def with_parameters(self, **parameters: str | None) -> "Request":
+        """Returns the request with other values of these parameters. None removes one."""
+        pairs = [(name, text) for name, text in {**self.query, **parameters}.items() if text is not None]
+        return msgspec.structs.replace(self, query=RequestQuery(pairs))
 
     @property
     def path(self) -> str:

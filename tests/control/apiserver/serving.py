@@ -66,6 +66,7 @@ class World:
 async def kubelet(world: World, logs) -> AsyncIterator[int]:
     app = web.Application()
     app.router.add_get("/containerLogs/{namespace}/{pod}/{container}", logs)
+    app.router.add_route("*", "/{stream:exec|attach|portForward}/{rest:.*}", logs)
     runner = web.AppRunner(app)
     await runner.setup()
     context = server_context(world.kubelet, require_client=True)

@@ -6,7 +6,6 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.request.deadline import shorten_to_deadline
-from minik8s.control.apiserver.request_lifecycle import parse_timeout
 from tests.control.apiserver.fairness.test_max_in_flight import World
 from tests.control.apiserver.harness import scenario
 
@@ -21,18 +20,6 @@ async def test_request_that_times_out_returns_504(query):
     assert (caught.value.code, caught.value.reason) == (504, "Timeout")
     async with world.serving("watch"):
         await asyncio.sleep(0.03)
-
-
-@pytest.mark.parametrize(("text", "seconds"), [("0", 0), ("5s", 5), ("1m30s", 90), ("-1s", 0), ("250ms", 0.25)])
-def test_timeout_parameter_is_parsed_as_a_go_duration(text, seconds):
-    assert parse_timeout(text) == seconds
-
-
-@pytest.mark.parametrize(("text", "why"), [("5", "missing unit in"), ("s", "invalid"), ("1d", 'unknown unit "d" in')])
-def test_invalid_timeout_returns_400(text, why):
-    with pytest.raises(StatusError, match=f"in the request URL - time: {why} duration") as caught:
-        parse_timeout(text)
-    assert caught.value.code == 400
 
 
 @scenario

@@ -4,11 +4,11 @@ Pure. `fault_files` carries the faults from `minik8s fault api` and the test fix
 """
 
 import random
-from collections.abc import Mapping
 
 import msgspec
 
 from minik8s.api.fault_injection.request_filter import RequestFilter, summarize_request
+from minik8s.api.query import QueryOptions
 from minik8s.api.request import VERBS, Request
 
 WRITES = ("create", "update", "patch", "delete", "deletecollection")
@@ -39,16 +39,15 @@ _WATCH_REFUSALS = ("throttled", "error", "unavailable", "cut")
 _NEVER_EVENTS = ("throttled", "unavailable")
 
 
-def request_allows_stale_read(verb: str, query: Mapping[str, str]) -> bool:
+def request_allows_stale_read(verb: str, options: QueryOptions) -> bool:
     """Whether an API server that lags could return an older state to this read.
 
     Gets and lists allow it by resourceVersion=0. So does a watch that begins with the current objects (a WatchList).
     Informers begin with one that has no resourceVersion.
     """
-    revision = query.get("resourceVersion", "")
     if verb == "watch":
-        return query.get("sendInitialEvents") == "true" and revision in ("", "0")
-    return verb in ("get", "list") and revision == "0"
+        return bool(options.sendInitialEvents) and options.resourceVersion in ("", "0")
+    return verb in ("get", "list") and options.resourceVersion == "0"
 
 
 class Fault(msgspec.Struct, frozen=True):
@@ -110,7 +109,7 @@ class Fault(msgspec.Struct, frozen=True):
         return (
             request.verb in KINDS[self.kind][1]
             and (request.subresource not in PASSED_ON or self.kind not in _AFTERWARDS)
-            and (self.kind != "stale" or request_allows_stale_read(request.verb, request.query))
+            and (self.kind != "stale" or request_allows_stale_read(request.verb, request.options))
             and self.meant.matches(summarize_request(request, user))
         )
 

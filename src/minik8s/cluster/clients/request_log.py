@@ -11,7 +11,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from time import sleep
 from typing import Any
-from urllib.parse import parse_qsl, urlsplit
 
 from minik8s.api.fault_injection.faults import request_allows_stale_read
 from minik8s.api.fault_injection.request_filter import (
@@ -23,6 +22,7 @@ from minik8s.api.fault_injection.request_filter import (
     RequestFilter,
     RequestSummary,
 )
+from minik8s.api.query import parse_query_string
 from minik8s.api.request import Request
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory.certificates import ClusterCertificates, is_component_user
@@ -123,7 +123,8 @@ def parse_audit_event(event: dict[str, Any]) -> LoggedRequest:
     verb, code = event["verb"], status.get("code", 0)
     notes = event.get("annotations", {})
     is_executed = code < 400 or RESPONSE_LOST in notes or REVISIONS in notes  # The client may have left before the end.
-    is_kept = is_executed and UNCHANGED not in notes and "dryRun=" not in event["requestURI"]
+    options = parse_query_string(event["requestURI"].partition("?")[2]).options
+    is_kept = is_executed and UNCHANGED not in notes and (REVISIONS in notes or not options.dryRun)
     return LoggedRequest(
         verb,
         "/".join(filter(None, (about.get("resource", ""), about.get("subresource", "")))),
@@ -140,7 +141,7 @@ def parse_audit_event(event: dict[str, Any]) -> LoggedRequest:
         revisions=tuple(map(int, filter(None, notes.get(REVISIONS, "").split(",")))),
         fault=notes.get(FAULT, ""),
         is_lost=RESPONSE_LOST in notes,
-        may_be_stale=request_allows_stale_read(verb, dict(parse_qsl(urlsplit(event["requestURI"]).query))),
+        may_be_stale=request_allows_stale_read(verb, options),
         dropped_fields=tuple(filter(None, notes.get(DROPPED_FIELDS, "").split(","))),
     )
 

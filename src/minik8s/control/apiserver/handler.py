@@ -25,7 +25,7 @@ from minik8s.control.apiserver.reads.reader import Reader
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
 from minik8s.control.apiserver.request import authorization as authz
-from minik8s.control.apiserver.request import endpoints_and_verbs, options
+from minik8s.control.apiserver.request import delete_options, endpoints_and_verbs, options
 from minik8s.control.apiserver.request.authorization import Authorizer
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.request.users import SERVER, User
@@ -207,7 +207,8 @@ class UserRequestHandler:
         reader = self._api.reader
         if request.verb == "list":
             return await reader.list(resource, request)
-        options.refuse_export(request)
+        if request.options.export:  # Such a client expects a cleaned object.
+            raise errors.bad_request("the export parameter, deprecated since v1.14, is no longer supported")
         view = _subresource_view(resource, request.subresource)
         response = await reader.get(resource, request)
         if resource.custom:
@@ -225,7 +226,10 @@ class UserRequestHandler:
         pipeline = self._api.pipeline
         versions = self._api.served.served_versions(stored)
         call = WriteCall(self._user, stored, request, resource, partial(self._authorize_create, request), versions)
-        options.validate_write_options(request)
+        if request.verb in ("delete", "deletecollection"):
+            call = replace(call, delete_options=delete_options.parse(request))
+        else:
+            options.validate_write_options(request)
         name = f"{request.resource}/{request.subresource}" if request.subresource else request.resource
         if request.verb == "create" and (handle := self._api.answers.get((resource.group, name))):
             if resource.is_stored or not resource.conversion:
@@ -247,25 +251,28 @@ class UserRequestHandler:
                     raise errors.forbidden(resource.plural, resource.group, request.name, why)
                 return version_conversion.convert_response(resource, await pipeline.delete(call))
             case "deletecollection", "":
-                return await self._delete_collection(resource, request)
+                return await self._delete_collection(call)
         raise errors.method_not_allowed()
 
     async def _authorize_create(self, request: Request) -> None:
         await self._api.authorize(authz.attributes_from_request(self._user, replace(request, verb="create")))
 
-    async def _delete_collection(self, resource: Resource, request: Request) -> Response:
+    async def _delete_collection(self, call: WriteCall) -> Response:
         """Deletes the objects of a list in its order, as upstream. Objects that are already gone are skipped.
 
         After the first other error, no further object is deleted.
         """
-        listed = await self._api.reader.list(resource, replace(request, body=b""))
-        stored = version_conversion.stored_version(resource)
+        request = call.request
+        query = request.options
+        if query.resourceVersion.strip("0") and not (query.resourceVersionMatch or query.continue_):
+            request = request.with_parameters(resourceVersionMatch="Exact")  # As upstream, newer objects stay.
+        listed = await self._api.reader.list(call.requested_resource, request)
         warnings = Warnings()
         for item in msgspec.json.decode(listed.body, type=_NameOnlyList).items:
             single = replace(request, verb="delete", namespace=item.metadata.namespace, name=item.metadata.name)
-            call = WriteCall(self._user, stored, single, resource, is_in_collection=True)
+            deletion = replace(call, request=single, is_in_collection=True)
             try:
-                warnings.add((await self._api.pipeline.delete(call)).warnings)
+                warnings.add((await self._api.pipeline.delete(deletion)).warnings)
             except StatusError as error:
                 warnings.add(error.warnings)
                 if error.reason != "NotFound":

@@ -98,7 +98,7 @@ class Metrics:
         verb = "CONNECT" if request.subresource in _CONNECTED else _VERBS.get(request.verb) or request.verb.upper()
         if request.verb == "patch" and request.content_type.startswith(APPLY_PATCH.partition("+")[0]):
             verb = "APPLY"
-        dry_run = "All" if request.query.get("dryRun") == "All" else ""
+        dry_run = "All" if "All" in request.options.dryRun else ""
         scope = "resource" if request.name else ("namespace" if request.namespace else "cluster")
         named = (request.group, request.version, request.resource, request.subresource, scope)
         place = (verb, dry_run, *named, "apiserver")

@@ -15,8 +15,8 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
+from minik8s.api.query import QueryOptions
 from minik8s.api.request import Request
-from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.audit.log import AuditLog, RequestAudit
 from minik8s.control.apiserver.fairness import flood_detector
@@ -149,13 +149,13 @@ class RequestLifecycle:
         flow: Flow | None = None,
         ticket: QueuedRequest | None = None,
         is_stream: bool = False,
-        timeout: str = "",
+        options: QueryOptions | None = None,
     ) -> AsyncIterator[RequestContext]:
         """Serves a request within the block. Raises StatusError: what the block raises, TooManyRequests, Timeout.
 
         `flow` comes from `flow_for_request`, `ticket` is the seat that the request got before it was parsed.
-        `is_stream` marks a long-running call that its request does not show to be one. `timeout` is the query
-        parameter, if there is no request.
+        `is_stream` marks a long-running call that its request does not show to be one. `options` are those of
+        the query, if there is no request.
         """
         if flow and self.fairness and not ticket and (retry_after_s := self.fairness.reject_if_flood(flow)):
             self.metrics.record_rejection(request)
@@ -165,6 +165,7 @@ class RequestLifecycle:
         if self._audit:
             await self._audit.wait_for_queue_space()
             trail = self._audit.begin_request_audit(attributes, origin, audit_id)
+        options = request.options if request else options or QueryOptions()
         is_long = is_stream or is_long_running(request)
         begin = partial(self._record_audit_stage, trail if is_long else None, "ResponseStarted")
         context = RequestContext(request, trail, begin, self.ending)
@@ -178,7 +179,7 @@ class RequestLifecycle:
                 brought, ticket = ticket, None
                 ticket = self.fairness.admit_or_enqueue(flow, request, now_s, brought)
                 if not ticket.runs:
-                    await self.fairness.wait_for_dispatch(ticket, attributes, requested_timeout_s(request))
+                    await self.fairness.wait_for_dispatch(ticket, attributes, options.timeout)
                     now_s = self._clock.monotonic_s()
                 if is_long:
                     context.on_start = partial(self.fairness.cancel_queued, ticket)
@@ -190,7 +191,9 @@ class RequestLifecycle:
             else:
                 kind = self._acquire_max_in_flight_slot(attributes, request)
                 try:
-                    left_s = self._request_timeout_s(request, timeout) - (now_s - started_s)
+                    options.require_well_formed("timeout")
+                    limit_s = self._config.request_timeout_s
+                    left_s = min(limit_s, options.timeout or limit_s) - (now_s - started_s)
                     if left_s <= 0:
                         raise self._timeout_error(request)
                     async with asyncio.timeout(left_s) as timer:
@@ -275,12 +278,6 @@ class RequestLifecycle:
             self.metrics.record_termination(request, error.code)
             raise
 
-    def _request_timeout_s(self, request: Request | None, timeout: str) -> float:
-        """Returns how long a request may take. Raises StatusError BadRequest."""
-        limit_s = self._config.request_timeout_s
-        requested = request.query.get("timeout", "") if request else timeout
-        return min(limit_s, parse_timeout(requested) or limit_s)
-
     def _timeout_error(self, request: Request | None) -> StatusError:
         self.metrics.record_termination(request, 504)
         return request_timed_out()
@@ -294,19 +291,3 @@ def is_long_running(request: Request | None) -> bool:
 def shutting_down_error() -> StatusError:
     """The 503 error during shutdown. The client can use another API server."""
     return errors.service_unavailable("The apiserver is shutting down, please try again later.")
-
-
-def requested_timeout_s(request: Request | None) -> float:
-    """Returns the time limit that the client has set, or 0 if there is no valid one."""
-    try:
-        return parse_timeout(request.query.get("timeout", "")) if request else 0.0
-    except StatusError:
-        return 0.0
-
-
-def parse_timeout(text: str) -> float:
-    """Returns the seconds of a Go duration such as `1m30s`, or 0 for an empty text. Raises StatusError BadRequest."""
-    try:
-        return max(0.0, parse_duration_s(text)) if text else 0.0
-    except ValueError as error:
-        raise errors.bad_request(f"invalid timeout specified in the request URL - {error}") from None

@@ -20,6 +20,7 @@ from minik8s.api import errors
 from minik8s.api.core_v1 import NODES, PODS
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
+from minik8s.api.query import RequestQuery
 from minik8s.client.client import Client
 from minik8s.client.delegated_access import AuthenticatedUser, DelegatingAuthorizer
 from minik8s.client.unstructured import PartialObject, metadata_kind
@@ -130,12 +131,9 @@ class MetricsServer:
             raise errors.forbidden(resource, metrics_objects.GROUP, name, what)
 
     async def _handle_list(self, request: web.Request) -> web.Response:
-        where, query = request.match_info, request.query
+        where, options = request.match_info, RequestQuery(request.query.items()).options
         items = await self._list_metrics(
-            where["resource"],
-            where.get("namespace", ""),
-            labels=query.get("labelSelector", ""),
-            fields=query.get("fieldSelector", ""),
+            where["resource"], where.get("namespace", ""), labels=options.labelSelector, fields=options.fieldSelector
         )
         return _build_response(request, metrics_objects.metrics_list(where["resource"], items), items)
 

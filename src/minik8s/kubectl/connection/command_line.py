@@ -3,16 +3,14 @@
 click cannot be used: its flags take no value, and it reads `-n=x` as the value `=x`.
 """
 
-import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from keyword import iskeyword
 from typing import Any
 
 from minik8s.api.syntax.duration import parse_duration_s
+from minik8s.api.syntax.go_values import FALSE, TRUE, parse_integer
 from minik8s.kubectl.connection.errors import CommandError
-
-TRUE, FALSE = {"1", "t", "T", "true", "TRUE", "True"}, {"0", "f", "F", "false", "FALSE", "False"}
 
 
 class UnknownFlag(CommandError):
@@ -54,13 +52,9 @@ class FlagDefinition:
                 return text in TRUE
             case "bool":
                 problem = f'strconv.ParseBool: parsing "{text}": invalid syntax'
-            case "int" if re.fullmatch(r"[-+]?\d+", text):
-                return int(text)
-            case "int":
-                problem = f'strconv.ParseInt: parsing "{text}": invalid syntax'
-            case "duration":
+            case "int" | "duration":
                 try:
-                    return parse_duration_s(text)
+                    return parse_integer(text) if self.kind == "int" else parse_duration_s(text)
                 except ValueError as error:
                     problem = str(error)
             case "list":

@@ -4,6 +4,7 @@ import contextlib
 from collections.abc import Iterator
 
 from minik8s.api.documents import Document
+from minik8s.api.syntax.go_values import go_quote
 
 
 class CommandError(Exception):
@@ -72,12 +73,6 @@ class MultipleErrors(CommandError):
 
     def message(self) -> str:
         return "\n".join(error.message_in_error_list() for error in self.faults)
-
-
-def go_quote(text: str) -> str:
-    """Quotes text like Go's %q."""
-    escaped = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
-    return f'"{escaped}"'
 
 
 class ErrorCollector:

@@ -3,10 +3,15 @@
 import pytest
 
 from minik8s.api.errors import StatusError
+from minik8s.api.query import RequestQuery
 from minik8s.control.apiserver.reads import list_options
 from tests.control.apiserver.reads.clients import token
 
 MATCH = "resourceVersionMatch: Forbidden: resourceVersionMatch is forbidden"
+
+
+def parse(query):
+    return list_options.parse_list_options(RequestQuery(query.items()).options)
 
 
 @pytest.mark.parametrize(
@@ -30,14 +35,14 @@ MATCH = "resourceVersionMatch: Forbidden: resourceVersionMatch is forbidden"
 )
 def test_invalid_list_options_return_422(query, why):
     with pytest.raises(StatusError) as caught:
-        list_options.parse_list_options(query)
+        parse(query)
     assert caught.value.code == 422
     assert why in caught.value.message
 
 
 def test_every_invalid_option_is_listed_as_a_cause():
     with pytest.raises(StatusError) as caught:
-        list_options.parse_list_options({"resourceVersionMatch": "x", "sendInitialEvents": "1"})
+        parse({"resourceVersionMatch": "x", "sendInitialEvents": "1"})
     assert [cause.reason for cause in caught.value.causes] == [
         "FieldValueForbidden",
         "FieldValueNotSupported",
@@ -62,7 +67,7 @@ def test_every_invalid_option_is_listed_as_a_cause():
 )
 def test_invalid_continue_token_returns_400(text):
     with pytest.raises(StatusError, match="continue key is not valid") as caught:
-        list_options.parse_list_options({"continue": text})
+        parse({"continue": text})
     assert caught.value.code == 400
 
 
@@ -71,12 +76,5 @@ def test_invalid_continue_token_returns_400(text):
 )
 def test_invalid_numbers_return_400(query):
     with pytest.raises(StatusError) as caught:
-        list_options.parse_list_options(query)
+        parse(query)
     assert (caught.value.code, caught.value.reason) == (400, "BadRequest")
-
-
-@pytest.mark.parametrize(
-    ("text", "expected"), [("1", True), ("true", True), ("", True), ("0", False), ("False", False)]
-)
-def test_boolean_query_parameters_are_parsed_as_in_upstream(text, expected):
-    assert list_options.parse_boolean_parameter(text) is expected

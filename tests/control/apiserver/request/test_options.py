@@ -17,7 +17,6 @@ from tests.control.apiserver.writes.client import Client, refused
     [
         ("create", {"dryRun": "All", "fieldValidation": "Strict", "fieldManager": "me"}, ""),
         ("patch", {"fieldManager": "me", "force": "true"}, APPLY_PATCH),
-        ("delete", {"fieldManager": "x" * 200}, ""),
     ],
 )
 def test_valid_dry_run_field_manager_and_field_validation_options_are_accepted(verb, query, content_type):

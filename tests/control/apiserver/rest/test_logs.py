@@ -7,6 +7,7 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from minik8s.api.errors import StatusError
+from minik8s.api.query import QueryOptions, RequestQuery
 from minik8s.control.apiserver.rest.logs import check_log_options
 from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.serving import kubelet, pod_on_node
@@ -59,7 +60,7 @@ async def test_reader_of_a_log_can_do_without_the_verification_of_the_kubelet(wo
 
 
 def test_smallest_valid_log_options_are_accepted():
-    check_log_options("a", {"tailLines": "0", "limitBytes": "1", "sinceSeconds": "1"})
+    check_log_options("a", QueryOptions(tailLines=0, limitBytes=1, sinceSeconds=1))
 
 
 @pytest.mark.parametrize(
@@ -68,11 +69,15 @@ def test_smallest_valid_log_options_are_accepted():
         ({"tailLines": "x"}, 400, 'strconv.ParseInt: parsing "x": invalid syntax'),
         ({"tailLines": "-1"}, 422, "tailLines: Invalid value: -1: must be greater than or equal to 0"),
         ({"limitBytes": "0"}, 422, "limitBytes: Invalid value: 0: must be greater than 0"),
-        ({"sinceSeconds": "1", "sinceTime": "now"}, 422, "at most one of `sinceTime` or `sinceSeconds`"),
+        (
+            {"sinceSeconds": "1", "sinceTime": "2020-01-02T03:04:05Z"},
+            422,
+            "at most one of `sinceTime` or `sinceSeconds`",
+        ),
     ],
 )
 def test_invalid_log_options_are_rejected(query, code, text):
     with pytest.raises(StatusError) as refused:
-        check_log_options("a", query)
+        check_log_options("a", RequestQuery(query.items()).options)
     assert refused.value.code == code
     assert text in refused.value.message

@@ -1,9 +1,9 @@
 """What the query of a stream asks for."""
 
 import pytest
-from multidict import MultiDict
 
 from minik8s.api.errors import StatusError
+from minik8s.api.query import QueryOptions, RequestQuery
 from minik8s.control.apiserver.streams import stream_options
 
 
@@ -38,7 +38,7 @@ from minik8s.control.apiserver.streams import stream_options
     ],
 )
 def test_stream_options_are_parsed_from_the_query(subresource, query, document, for_kubelet):
-    wanted = stream_options.parse(subresource, MultiDict(query))
+    wanted = stream_options.parse(subresource, RequestQuery(query).options)
     assert wanted.admission_document() == {"apiVersion": "v1", **document}
     assert wanted.kubelet_query() == for_kubelet
 
@@ -46,5 +46,5 @@ def test_stream_options_are_parsed_from_the_query(subresource, query, document, 
 @pytest.mark.parametrize("port", [",".join(["80"] * 41), "0", "65536", "-1", "x", "1e3", "\u0661", "9" * 5000])
 def test_invalid_or_too_many_ports_return_400(port):
     with pytest.raises(StatusError) as caught:
-        stream_options.parse("portforward", MultiDict(ports=port))
+        stream_options.parse("portforward", QueryOptions(ports=[port]))
     assert caught.value.code == 400

@@ -18,6 +18,7 @@ import msgspec
 from yarl import URL
 
 from minik8s.api.documents import Document
+from minik8s.api.query import parse_query_string
 from minik8s.control.apiserver.aggregation.default_backends import DefaultBackend
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.request.users import User
@@ -200,7 +201,7 @@ class Aggregator:
             host, port, name = stand_in.host, stand_in.port, stand_in.server_name
             context = _default_backend_tls_context(stand_in, self.identity)
         # As upstream, the query is encoded again, so that the other server reads the parameters that were authorized.
-        query = urlencode(list(target.query.items()))
+        query = urlencode(parse_query_string(target.raw_query_string).pairs)
         url = URL.build(scheme="https", host=host, port=port, path=target.raw_path, query_string=query, encoded=True)
         return url, name, context
 

@@ -78,7 +78,7 @@ def _blame_server(error: errors.StatusError, remote: AggregatedApi) -> errors.St
 
 def _is_ambiguous(request: Request) -> bool:
     """Whether the other server would read another verb or resource from the path and the query of a request."""
-    if request.verb == "list" and (request.subresource or "watch" in request.query):
+    if request.verb == "list" and (request.subresource or request.options.watch):
         return True
     if request.namespace:
         return request.resource in ("status", "finalize")

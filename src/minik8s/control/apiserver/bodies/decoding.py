@@ -14,6 +14,7 @@ from minik8s.api import kinds
 from minik8s.api.documents import Document
 from minik8s.api.encoding import json_text
 from minik8s.api.errors import StatusError, bad_request, invalid
+from minik8s.api.request import media_type
 from minik8s.control.apiserver.bodies import null_handling, validation_causes
 from minik8s.control.apiserver.bodies.normalization import canonicalize
 from minik8s.control.apiserver.bodies.strict_decoding import (
@@ -105,9 +106,8 @@ class _ParsedBody(msgspec.Struct, frozen=True):
 
 
 def _parse_body(body: bytes, content_type: str, kind: str) -> _ParsedBody:
-    media_type = content_type.partition(";")[0].strip().lower()
-    is_json = media_type in JSON_TYPES
-    if not is_json and media_type not in YAML_TYPES:
+    is_json = media_type(content_type) in JSON_TYPES
+    if not is_json and media_type(content_type) not in YAML_TYPES:
         raise unsupported_media_type()
     errors: tuple[str, ...] = ()
     try:

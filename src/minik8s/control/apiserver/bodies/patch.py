@@ -20,7 +20,7 @@ from minik8s.api.encoding.go_format import format_go_value
 from minik8s.api.errors import Cause, StatusError
 from minik8s.api.patches import strategic_merge
 from minik8s.api.patches.json_patch import MEMBERS, OPERATIONS_MAX, PatchFailed, apply_json_patch
-from minik8s.api.request import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, Request
+from minik8s.api.request import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, Request, media_type
 from minik8s.control.apiserver.bodies.decoding import DEPTH_MAX, Refusal, exceeds_max_depth
 from minik8s.control.apiserver.bodies.strict_decoding import TypeMismatch
 from minik8s.control.apiserver.resource import Resource
@@ -49,11 +49,6 @@ class Patch(msgspec.Struct, frozen=True):
     kind: str  # media type
     tree: Any
     errors: tuple[str, ...] = ()  # unknown and duplicate fields
-
-
-def media_type(content_type: str) -> str:
-    """Returns a Content-Type without its parameters."""
-    return content_type.partition(";")[0].strip().lower()
 
 
 def parse(request: Request, resource: Resource) -> Patch:

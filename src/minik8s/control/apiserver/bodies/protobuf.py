@@ -22,13 +22,14 @@ from typing import Any
 import msgspec
 
 from minik8s.api.errors import StatusError, bad_request
+from minik8s.api.request import media_type
 from minik8s.api.syntax.duration import format_duration
+from minik8s.kit.data.varints import decode_varint
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"
 DEPTH_MAX = 100  # of nested messages, including the schemas of custom resources
 _VARINT, _FIXED64, _BYTES, _FIXED32 = 0, 1, 2, 5  # wire types
-_VARINT_BYTES_MAX = 10
 _EMPTY = memoryview(b"")
 _BETA = re.compile(r"\.v\d+beta\d+\.")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -37,7 +38,7 @@ _BY_VALUE = {"string": "", "bytes": "", "bool": False, "int32": 0, "int64": 0, "
 
 def is_protobuf(content_type: str) -> bool:
     """Whether a Content-Type is protobuf."""
-    return content_type.partition(";")[0].strip().lower() == PROTOBUF
+    return media_type(content_type) == PROTOBUF
 
 
 def to_json(body: bytes) -> bytes:
@@ -282,17 +283,17 @@ def _read_wire_fields(data: memoryview) -> Iterator[tuple[int, int, Any]]:
     """Returns (field number, wire type, value) of each field. The value is a number or bytes."""
     at, end = 0, len(data)
     while at < end:
-        tag, at = _read_varint(data, at)
+        tag, at = decode_varint(data, at)
         number, wire_type = tag >> 3, tag & 7
         if not number:
             raise ValueError("proto: illegal tag 0")
         if wire_type == _VARINT:
-            value, at = _read_varint(data, at)
+            value, at = decode_varint(data, at)
             yield number, wire_type, value
             continue
         size = {_FIXED64: 8, _FIXED32: 4}.get(wire_type)
         if wire_type == _BYTES:
-            size, at = _read_varint(data, at)
+            size, at = decode_varint(data, at)
         if size is None:
             raise ValueError(f"proto: illegal wireType {wire_type}")
         if size > end - at:
@@ -301,22 +302,10 @@ def _read_wire_fields(data: memoryview) -> Iterator[tuple[int, int, Any]]:
         at += size
 
 
-def _read_varint(data: memoryview, at: int) -> tuple[int, int]:
-    number = 0
-    for index in range(_VARINT_BYTES_MAX):
-        if at + index >= len(data):
-            raise ValueError("unexpected EOF")
-        byte = data[at + index]
-        number |= (byte & 0x7F) << (7 * index)
-        if byte < 0x80:
-            return number, at + index + 1
-    raise ValueError("proto: integer overflow")
-
-
 def _read_packed_varints(data: memoryview) -> Iterator[int]:
     at = 0
     while at < len(data):
-        number, at = _read_varint(data, at)
+        number, at = decode_varint(data, at)
         yield number
 
 

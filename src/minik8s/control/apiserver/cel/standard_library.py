@@ -5,6 +5,7 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
+from minik8s.api.syntax.go_values import FALSE, TRUE
 from minik8s.control.apiserver.cel import times
 from minik8s.control.apiserver.cel.errors import CelError, CostBudget
 from minik8s.control.apiserver.cel.functions import Overload, function_overload, method_overload
@@ -146,10 +147,8 @@ def _parse_number(text: str, kind: Callable[[str], Any], name: str) -> Any:
 
 
 def _to_bool(text: str) -> bool:
-    if text in ("1", "t", "T", "true", "TRUE", "True"):
-        return True
-    if text in ("0", "f", "F", "false", "FALSE", "False"):
-        return False
+    if text in TRUE | FALSE:
+        return text in TRUE
     raise CelError("type conversion error from 'string' to 'bool'")
 
 

@@ -4,10 +4,9 @@ As upstream, one seat stands for 100 kB of objects that are read at once, estima
 """
 
 import math
-from collections.abc import Mapping
 
+from minik8s.api.query import QueryOptions
 from minik8s.api.request import Request
-from minik8s.control.apiserver.request.options import is_true
 
 SEATS_MAX = 100
 _SEAT_BYTES = 100_000
@@ -16,11 +15,12 @@ _CACHED_BYTES_MAX = 1_000_000  # responses from the cache are sent in chunks
 
 def needs_seat_estimate(request: Request) -> bool:
     """Whether the number of seats of a request depends on the stored objects."""
-    if request.name or ("fieldSelector" in request.query and "metadata.name=" in request.query["fieldSelector"]):
+    options = request.options
+    if request.name or "metadata.name=" in options.fieldSelector:
         return False
     if request.verb != "watch":
         return request.verb == "list"
-    return is_true(request.query, "sendInitialEvents") or request.query.get("resourceVersion", "") in ("", "0")
+    return options.sendInitialEvents or options.resourceVersion in ("", "0")
 
 
 def estimate_seats(request: Request, *, objects: int, object_bytes: float, most: int) -> int:
@@ -28,11 +28,10 @@ def estimate_seats(request: Request, *, objects: int, object_bytes: float, most:
 
     `most` is the limit of the priority level.
     """
-    query = request.query
-    limit = query.get("limit", "")
-    read = min(objects, int(limit)) if limit.isdecimal() and int(limit) else objects
-    if _list_bypasses_watch_cache(request.verb, query):
-        if "labelSelector" in query or "fieldSelector" in query:
+    options = request.options
+    read = min(objects, options.limit) if options.limit > 0 else objects
+    if request.verb != "watch" and _list_bypasses_watch_cache(options):
+        if options.labelSelector or options.fieldSelector:
             read = max(read, objects // 2)
         size = read * object_bytes
     else:
@@ -40,11 +39,8 @@ def estimate_seats(request: Request, *, objects: int, object_bytes: float, most:
     return max(1, min(math.ceil(size / _SEAT_BYTES), most or SEATS_MAX, SEATS_MAX))
 
 
-def _list_bypasses_watch_cache(verb: str, query: Mapping[str, str]) -> bool:
+def _list_bypasses_watch_cache(options: QueryOptions) -> bool:
     """Whether the list must be read from the store, because the cache does not have its revision."""
-    if verb == "watch":
-        return False
-    if match := query.get("resourceVersionMatch"):
-        return match == "Exact"
-    is_old = "limit" in query and query.get("resourceVersion", "") not in ("", "0")
-    return bool(query.get("continue")) or is_old
+    if options.resourceVersionMatch:
+        return options.resourceVersionMatch == "Exact"
+    return bool(options.continue_) or (options.limit > 0 and options.resourceVersion not in ("", "0"))

@@ -44,7 +44,7 @@ class FaultInjectingHandler:
     async def call(self, request: Request) -> Response:
         """Handles one request, unless a fault prevents it. Raises StatusError, DropConnection."""
         hits = await self.inject_request_faults(request)
-        stale = None if "continue" in request.query else _stale_fault(hits)
+        stale = None if request.options.continue_ else _stale_fault(hits)
         response = await (
             stale_reads.serve_stale_read(self._handler, request, stale) if stale else self._handler.call(request)
         )

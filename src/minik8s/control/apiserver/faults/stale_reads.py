@@ -13,10 +13,6 @@ from minik8s.control.apiserver.handler import UserRequestHandler
 from minik8s.control.apiserver.reads.reader import INITIAL_EVENTS_END
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher, bookmark_event
-from minik8s.control.apiserver.request.options import is_true
-
-_NOT_FOR_LISTS = ("allowWatchBookmarks", "sendInitialEvents", "timeoutSeconds", "watch")
-_INITIAL = ("sendInitialEvents", "resourceVersionMatch")
 
 
 class _RawListItems(msgspec.Struct):
@@ -30,11 +26,9 @@ class _RawListItems(msgspec.Struct):
 async def serve_stale_read(handler: UserRequestHandler, request: Request, fault: Fault) -> Response:
     """Returns the response to a get or list at the revision of the fault. Raises StatusError."""
     if request.verb == "list":
-        return await handler.call(_request_at_fault_revision(request, fault))
+        return await handler.call(_list_request(request, fault))
     await handler.authorize_and_resolve(request)  # Raises StatusError if the user may not read the object.
-    listed = _decode_list_items(
-        (await handler.call(replace(_request_at_fault_revision(request, fault), verb="list"))).body
-    )
+    listed = await _list_items(handler, request, fault)
     if not listed.items:
         raise errors.not_found(request.resource, request.group, request.name)
     kind = {"kind": listed.kind.removesuffix("List"), "apiVersion": listed.apiVersion}
@@ -43,17 +37,13 @@ async def serve_stale_read(handler: UserRequestHandler, request: Request, fault:
 
 async def open_stale_watch(handler: UserRequestHandler, request: Request, fault: Fault) -> "StaleWatcher":
     """Opens a watch that begins with the objects at the revision of the fault. Raises StatusError."""
-    query = {name: value for name, value in request.query.items() if name not in _NOT_FOR_LISTS}
-    listed = _decode_list_items(
-        (await handler.call(replace(_request_at_fault_revision(request, fault, query), verb="list"))).body
-    )
+    listed = await _list_items(handler, request, fault)
     kind = listed.kind.removesuffix("List")
     initial = [WatchEvent("ADDED", bytes(item), fault.revision) for item in listed.items]
-    if is_true(request.query, "allowWatchBookmarks"):
+    if request.options.allowWatchBookmarks:
         initial.append(bookmark_event(kind, listed.apiVersion, fault.revision, INITIAL_EVENTS_END))
-    later = {name: value for name, value in request.query.items() if name not in _INITIAL}
-    later["resourceVersion"] = str(fault.revision)
-    return StaleWatcher(initial, await handler.watch(replace(request, query=later)))
+    later = request.with_parameters(resourceVersionMatch=None, sendInitialEvents=None)
+    return StaleWatcher(initial, await handler.watch(later.with_parameters(resourceVersion=str(fault.revision))))
 
 
 class StaleWatcher:
@@ -73,10 +63,10 @@ class StaleWatcher:
             yield events
 
 
-def _request_at_fault_revision(request: Request, fault: Fault, query: dict[str, str] | None = None) -> Request:
+def _list_request(request: Request, fault: Fault) -> Request:
     exact = {"resourceVersion": str(fault.revision), "resourceVersionMatch": "Exact"}
-    return replace(request, query={**(request.query if query is None else query), **exact})
+    return replace(request.with_parameters(**exact, sendInitialEvents=None, watch=None), verb="list")
 
 
-def _decode_list_items(body: bytes) -> _RawListItems:
-    return msgspec.json.decode(body, type=_RawListItems)
+async def _list_items(handler: UserRequestHandler, request: Request, fault: Fault) -> _RawListItems:
+    return msgspec.json.decode((await handler.call(_list_request(request, fault))).body, type=_RawListItems)

@@ -17,7 +17,7 @@ from minik8s.control.apiserver.fields import managed_fields, topology_builtin, t
 from minik8s.control.apiserver.fields.field_set import FieldSet
 from minik8s.control.apiserver.fields.managed_fields import Entry, FieldManager, FieldTrackingRules
 from minik8s.control.apiserver.fields.topology import ObjectTopology
-from minik8s.control.apiserver.request.options import MANAGER_LENGTH_MAX, is_true
+from minik8s.control.apiserver.request.options import MANAGER_LENGTH_MAX
 from minik8s.control.apiserver.resource import FieldPath, Resource
 
 
@@ -68,14 +68,14 @@ def run_server_side_apply(
         config,
         _field_manager(requested, request, managed_fields.APPLY),
         _build_field_tracking_rules(stored, requested, request.subresource, versions, is_new=False),
-        force=is_true(request.query, "force"),
+        force=bool(request.options.force),
         now=now,
         told_version="autoscaling/v1" if request.subresource == "scale" else "",
     )
 
 
 def _field_manager(requested: Resource, request: Request, operation: str = managed_fields.UPDATE) -> FieldManager:
-    manager = request.query.get("fieldManager") or request.user_agent.partition("/")[0][:MANAGER_LENGTH_MAX]
+    manager = request.options.fieldManager or request.user_agent.partition("/")[0][:MANAGER_LENGTH_MAX]
     return FieldManager(manager or "unknown", operation, requested.api_version, request.subresource)
 
 

@@ -1,18 +1,18 @@
-"""Parses the query parameters of a list or watch: resourceVersion, limit, continue, sendInitialEvents. Pure.
+"""Validates the options of a list or watch, and derives which revision and page it reads. Pure.
 
-Called by `reader`. As upstream's ListOptions: invalid combinations are rejected with upstream's messages, by 422 if
-validation finds them, and by 400 if a value cannot be parsed.
+Called by `reader`. The messages are upstream's.
 """
 
 import base64
 import binascii
-from collections.abc import Mapping
 
 import msgspec
 
 from minik8s.api import errors
-from minik8s.api.errors import Cause, StatusError
-from minik8s.control.apiserver.request.options import parse_boolean_parameter
+from minik8s.api.errors import StatusError
+from minik8s.api.query import QueryOptions
+from minik8s.api.syntax.go_values import parse_integer
+from minik8s.api.validation_causes import forbidden, not_supported
 
 NEWEST = -1
 """The revision in a token that replaces an expired one: the list continues at the newest revision."""
@@ -37,82 +37,71 @@ class ContinueToken(msgspec.Struct, frozen=True):
 
 
 class ListOptions(msgspec.Struct, frozen=True):
-    """The parsed query parameters of a list or watch request."""
+    """The revision and the page that a list reads."""
 
     revision: int | None  # None: newest; 0: any; otherwise at least this, or exactly this with `is_exact`
     is_exact: bool
     limit: int  # 0: none
     token: ContinueToken | None
-    initial_events: bool | None  # sendInitialEvents of a watch; None: not set
-    wants_bookmarks: bool
-    timeout_s: int  # of a watch; 0: not set
 
 
-def parse_list_options(query: Mapping[str, str]) -> ListOptions:
-    """Parses the options of a list. Raises StatusError Invalid, BadRequest."""
-    match, text = query.get("resourceVersionMatch", ""), query.get("resourceVersion", "")
-    causes = []
+def parse_list_options(options: QueryOptions) -> ListOptions:
+    """Returns what a list reads. Raises StatusError Invalid, BadRequest."""
+    options.require_well_formed("timeoutSeconds", "limit")
+    match, causes = options.resourceVersionMatch, []
     if match:
-        if not text:
-            causes.append(
-                _forbidden_cause(_MATCH, "resourceVersionMatch is forbidden unless resourceVersion is provided")
-            )
-        if query.get("continue"):
-            causes.append(_forbidden_cause(_MATCH, "resourceVersionMatch is forbidden when continue is provided"))
+        if not options.resourceVersion:
+            causes.append(forbidden(_MATCH, "resourceVersionMatch is forbidden unless resourceVersion is provided"))
+        if options.continue_:
+            causes.append(forbidden(_MATCH, "resourceVersionMatch is forbidden when continue is provided"))
         if match not in _MATCHES:
-            causes.append(_not_supported_cause(_MATCH, match, (*_MATCHES, "")))
-        if match == "Exact" and text == "0":
-            causes.append(_forbidden_cause(_MATCH, 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"'))
-    if "sendInitialEvents" in query:
-        causes.append(_forbidden_cause("sendInitialEvents", "sendInitialEvents is forbidden for list"))
-    _raise_if_invalid(causes)
-    revision, limit = parse_revision(query), _parse_integer_parameter(query, "limit")
-    _parse_integer_parameter(query, "timeoutSeconds")  # Validated, but without effect.
-    token = decode_continue_token(query["continue"]) if query.get("continue") else None
-    if token and revision:
+            causes.append(not_supported(_MATCH, match, (*_MATCHES, "")))
+        if match == "Exact" and options.resourceVersion == "0":
+            causes.append(forbidden(_MATCH, 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"'))
+    if options.sendInitialEvents is not None:
+        causes.append(forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"))
+    if causes:
+        raise errors.invalid("ListOptions", "meta.k8s.io", "", causes)
+    revision, limit = parse_revision(options), max(options.limit, 0)
+    token = decode_continue_token(options.continue_) if options.continue_ else None
+    if token and options.resourceVersion not in ("", "0"):
         raise errors.bad_request("specifying resource version is not allowed when using continue")
     # As upstream: the first page of a list is read at exactly this revision, like the following ones.
-    is_exact = match == "Exact" or (not match and limit > 0 and bool(revision))
-    return ListOptions(revision, is_exact, limit, token, None, False, 0)
+    is_exact = bool(revision) and (match == "Exact" or (not match and limit > 0))
+    # As upstream, `limit` is ignored for resourceVersion=0.
+    return ListOptions(revision, is_exact, 0 if options.resourceVersion == "0" and not token else limit, token)
 
 
-def parse_watch_options(query: Mapping[str, str]) -> ListOptions:
-    """Parses the options of a watch. Raises StatusError Invalid, BadRequest."""
-    match = query.get("resourceVersionMatch", "")
-    initial = parse_boolean_parameter(query["sendInitialEvents"]) if "sendInitialEvents" in query else None
-    causes = []
-    if initial is not None and match != "NotOlderThan":
-        causes.append(
-            _forbidden_cause(_MATCH, "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan")
-        )
+def parse_watch_options(options: QueryOptions) -> QueryOptions:
+    """Returns the options of a watch with their defaults. Raises StatusError Invalid, BadRequest."""
+    options.require_well_formed("timeoutSeconds", "limit")
+    is_plain = options.sendInitialEvents is None and not options.resourceVersionMatch
+    if options.watch and is_plain and options.resourceVersion in ("", "0"):
+        options = msgspec.structs.replace(options, sendInitialEvents=True, resourceVersionMatch="NotOlderThan")
+    match, causes = options.resourceVersionMatch, []
+    if options.sendInitialEvents is not None and match != "NotOlderThan":
+        causes.append(forbidden(_MATCH, "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"))
     if match:
-        if initial is None:
+        if options.sendInitialEvents is None:
             why = "resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided"
-            causes.append(_forbidden_cause(_MATCH, why))
+            causes.append(forbidden(_MATCH, why))
         if match != "NotOlderThan":
-            causes.append(_not_supported_cause(_MATCH, match, ("NotOlderThan",)))
-        if query.get("continue"):
-            causes.append(_forbidden_cause(_MATCH, "resourceVersionMatch is forbidden when continue is provided"))
-    _raise_if_invalid(causes)
-    bookmarks = "allowWatchBookmarks" in query and parse_boolean_parameter(query["allowWatchBookmarks"])
-    timeout_s, _ = _parse_integer_parameter(query, "timeoutSeconds"), _parse_integer_parameter(query, "limit")
-    return ListOptions(parse_revision(query, is_list=False), False, 0, None, initial, bookmarks, timeout_s)
+            causes.append(not_supported(_MATCH, match, ("NotOlderThan",)))
+        if options.continue_:
+            causes.append(forbidden(_MATCH, "resourceVersionMatch is forbidden when continue is provided"))
+    if causes:
+        raise errors.invalid("ListOptions", "meta.k8s.io", "", causes)
+    return options
 
 
-def parse_revision(query: Mapping[str, str], *, is_list: bool = True) -> int | None:
-    """Parses resourceVersion; returns None if it is not set.
-
-    Raises StatusError: BadRequest for a list, otherwise without a reason.
-    """
-    text = query.get("resourceVersion", "")
-    if not text:
-        return None
-    if not (text.isascii() and text.isdigit()):
-        why = f'Invalid value: "{text}": strconv.ParseUint: parsing "{text}": invalid syntax'
-        if not is_list:
-            raise StatusError("", f"resourceVersion: {why}", code=500)
-        raise errors.bad_request(f"invalid resource version: resourceVersion: {why}")
-    return int(text)
+def parse_revision(options: QueryOptions, *, is_list: bool = True) -> int | None:
+    """Returns resourceVersion, if it is set. Raises StatusError: BadRequest for a list, otherwise without a reason."""
+    text = options.resourceVersion
+    try:
+        return parse_integer(text, is_signed=False) if text else None
+    except ValueError as error:
+        why = f'resourceVersion: Invalid value: "{text}": {error}'
+    raise errors.bad_request(f"invalid resource version: {why}") if is_list else StatusError("", why, code=500)
 
 
 def decode_continue_token(text: str) -> ContinueToken:
@@ -146,27 +135,3 @@ class _TokenDocument(msgspec.Struct):
 
 def _bad_token_error(why: str) -> StatusError:
     return errors.bad_request(f"invalid continue token: continue key is not valid: {why}")
-
-
-def _parse_integer_parameter(query: Mapping[str, str], name: str) -> int:
-    text = query.get(name, "") or "0"
-    digits = text.removeprefix("-")
-    if not (digits.isascii() and digits.isdigit()):
-        raise errors.bad_request(f'strconv.ParseInt: parsing "{text}": invalid syntax')
-    if len(digits) > 18:
-        raise errors.bad_request(f'strconv.ParseInt: parsing "{text}": value out of range')
-    return max(int(text), 0)
-
-
-def _forbidden_cause(field: str, why: str) -> Cause:
-    return Cause("FieldValueForbidden", f"Forbidden: {why}", field)
-
-
-def _not_supported_cause(field: str, value: str, supported: tuple[str, ...]) -> Cause:
-    names = ", ".join(f'"{each}"' for each in supported)
-    return Cause("FieldValueNotSupported", f'Unsupported value: "{value}": supported values: {names}', field)
-
-
-def _raise_if_invalid(causes: list[Cause]) -> None:
-    if causes:
-        raise errors.invalid("ListOptions", "meta.k8s.io", "", causes)

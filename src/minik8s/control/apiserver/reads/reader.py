@@ -91,7 +91,7 @@ class Reader:
     async def get(self, resource: Resource, request: Request) -> Response:
         """Returns one object, as stored. Raises StatusError NotFound."""
         # Reading the store's revision (shared by concurrent requests) costs less than reading the object.
-        revision = parse_revision(request.query, is_list=False)
+        revision = parse_revision(request.options, is_list=False)
         if await (self._is_cache_fresh() if revision is None else self._wait_for_revision(revision)):
             entry = self._cache.kind_cache(resource).find(request.namespace, request.name)
             if entry is None:
@@ -110,7 +110,7 @@ class Reader:
     async def list(self, resource: Resource, request: Request) -> Response:
         """Returns the response to a list request."""
         selection = _parse_selection(resource, request)
-        options = parse_list_options(request.query)
+        options = parse_list_options(request.options)
         if token := options.token:
             if selection.namespace and not token.start.startswith(f"{selection.namespace}/"):
                 # Otherwise a forged token could read objects of other namespaces.
@@ -121,31 +121,29 @@ class Reader:
             return await self._list_at_revision(resource, selection, options.revision, options.limit)
         if not await self._wait_for_revision(options.revision):
             return await self._list_from_store(resource, selection, ContinueToken(0, ""), options.limit)
-        # As upstream, `limit` is ignored for resourceVersion=0.
-        return await self._list_from_cache(resource, selection, 0 if options.revision == 0 else options.limit)
+        return await self._list_from_cache(resource, selection, options.limit)
 
     async def watch(self, resource: Resource, request: Request) -> Watcher:
         """Opens a watch. Raises StatusError Expired if the history does not reach back to its revision."""
         selection = _parse_selection(resource, request)
-        options = parse_watch_options(request.query)
+        options = parse_watch_options(request.options)
+        revision = parse_revision(options, is_list=False)
         if not self.may_watch.is_set():
             await self._wait_until_watches_are_served()
-        replays = options.initial_events if options.initial_events is not None else not options.revision
-        if not await self._wait_for_revision(options.revision):
+        replays = options.sendInitialEvents if options.sendInitialEvents is not None else not revision
+        if not await self._wait_for_revision(revision):
             raise errors.service_unavailable("the apiserver has not caught up with the store")
-        is_resumed = bool(options.revision) and not replays
-        older, last_revision = (
-            await self._changes_older_than_cache(resource, options.revision or 0) if is_resumed else ([], 0)
-        )
+        is_resumed = bool(revision) and not replays
+        older, last_revision = await self._changes_older_than_cache(resource, revision or 0) if is_resumed else ([], 0)
         # No await from here until the watch is registered, so that no event is missed or repeated.
         kind = self._cache.kind_cache(resource)
         now = self._cache.revision
         if replays:
             after = now
-            end = INITIAL_EVENTS_END if options.initial_events and options.wants_bookmarks else ""
+            end = INITIAL_EVENTS_END if options.sendInitialEvents and options.allowWatchBookmarks else ""
             backlog = _initial_events(list(self._select_objects(kind, selection)), resource, now, end)
         else:
-            after = max(options.revision or 0, now)
+            after = max(revision or 0, now)
             changes = [*older, *kind.changes_since(last_revision, selection.exact)] if is_resumed else []
             backlog = iter([event for change in changes if (event := change.event_for_selection(selection))])
         watcher = Watcher(
@@ -153,14 +151,14 @@ class Reader:
             selection,
             after=after,
             backlog=backlog,
-            wants_bookmarks=options.wants_bookmarks,
+            wants_bookmarks=options.allowWatchBookmarks,
             kind=resource.kind,
             api_version=resource.api_version,
             newest=self,
         )
         # As upstream: 30 to 60 minutes, so that clients are distributed among API servers again.
-        timeout_s = options.timeout_s or self._rng.uniform(_WATCH_TIMEOUT_S, 2 * _WATCH_TIMEOUT_S)
-        watcher.end_after_timeout(min(timeout_s, _WATCH_TIMEOUT_S_MAX))
+        timeout_s = options.timeoutSeconds or self._rng.uniform(_WATCH_TIMEOUT_S, 2 * _WATCH_TIMEOUT_S)
+        watcher.end_after_timeout(min(max(timeout_s, 0), _WATCH_TIMEOUT_S_MAX))
         return watcher
 
     @property
@@ -368,11 +366,9 @@ async def _convert_and_select(resource: Resource, selection: WatchSelection, bod
 
 
 def _parse_selection(resource: Resource, request: Request) -> WatchSelection:
-    labels = parse_label_selector(request.query.get("labelSelector", ""))
+    labels = parse_label_selector(request.options.labelSelector)
     allowed = resource.selectable or resource.field_names
-    fields = parse_field_selector(
-        request.query.get("fieldSelector", ""), allowed, is_custom=resource.custom is not None
-    )
+    fields = parse_field_selector(request.options.fieldSelector, allowed, is_custom=resource.custom is not None)
     if resource.selectable:
         fields = fields.with_renamed_fields(resource.selectable)
     if request.name:  # As upstream: only this object was authorized, so no other may be selected.

@@ -10,6 +10,7 @@ import msgspec
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause, StatusError, forbidden
 from minik8s.api.request import Request
+from minik8s.control.apiserver.request.delete_options import DeleteOptions
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.request.warnings import Warnings
@@ -74,6 +75,7 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     uid: str = ""  # of the user, with `extra`
     extra: Mapping[str, Sequence[str]] = msgspec.field(default_factory=dict)
     request: Request | None = None  # the original request
+    delete_options: DeleteOptions | None = None
     asked: Resource | None = None  # the requested version; None: `resource`, the storage version
     view: SubresourceView = OBJECT  # the object as this version or subresource shows it
     size_bytes: int = 0  # approximate size of the document; large ones are not for the event loop

@@ -5,7 +5,6 @@ impersonation, admission and access reviews. `authz/chain` calls authorizers in 
 """
 
 import enum
-import json
 from typing import NamedTuple, Protocol
 
 import msgspec
@@ -14,7 +13,9 @@ from msgspec.structs import replace
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
+from minik8s.api.syntax.go_values import go_quote
 from minik8s.api.syntax.names import path_segment_name_error
+from minik8s.api.syntax.selectors import ParsedFieldSelector, field_selector_terms
 from minik8s.control.apiserver.request.users import User
 
 
@@ -64,13 +65,10 @@ class Attributes(msgspec.Struct, frozen=True):
 
     def field_selector_value(self, field: str) -> str:
         """Returns the value that the field selector requires for a field, or ""."""
-        if "\\" in self.field_selector:  # Escaped selectors are not supported here.
+        try:
+            return ParsedFieldSelector(tuple(field_selector_terms(self.field_selector))).required_value(field) or ""
+        except StatusError:
             return ""
-        for requirement in self.field_selector.split(",") if self.field_selector else ():
-            name, _, value = requirement.partition("=")
-            if name == field:
-                return value.removeprefix("=")
-        return ""
 
     @property
     def is_resource_request(self) -> bool:
@@ -107,34 +105,28 @@ def attributes_from_request(user: User, request: Request) -> Attributes:
         request.namespace or (request.name if request.resource == "namespaces" else ""),
         request.name,
     )
-    if request.query and request.verb in _OF_COLLECTIONS:
-        fields, labels = (request.query.get(name, "") for name in ("fieldSelector", "labelSelector"))
-        if fields or labels:
-            intent = replace(intent, field_selector=fields, label_selector=labels)
-            name = intent.field_selector_value("metadata.name")
-            # As upstream: for lists and watches, metadata.name in the field selector counts as the name.
-            if name and not request.name and request.verb != "deletecollection" and not path_segment_name_error(name):
-                intent = replace(intent, name=name)
+    if request.verb in _OF_COLLECTIONS:
+        options = request.options
+        intent = replace(intent, field_selector=options.fieldSelector, label_selector=options.labelSelector)
+        name = intent.field_selector_value("metadata.name")
+        # As upstream: for lists and watches, metadata.name in the field selector counts as the name.
+        if name and not request.name and request.verb != "deletecollection" and not path_segment_name_error(name):
+            intent = replace(intent, name=name)
     return intent
 
 
 def forbidden_error(intent: Attributes, reason: str = "") -> StatusError:
     """Returns the 403 Forbidden error with upstream's message."""
-    user, verb = _go_quote(intent.user.name), intent.verb
+    user, verb = go_quote(intent.user.name), intent.verb
     if not intent.is_resource_request:
-        message = f"forbidden: User {user} cannot {verb} path {_go_quote(intent.path)}"
+        message = f"forbidden: User {user} cannot {verb} path {go_quote(intent.path)}"
         return StatusError("Forbidden", f"{message}: {reason}" if reason else message)
-    scope = f"in the namespace {_go_quote(intent.namespace)}" if intent.namespace else "at the cluster scope"
-    what = f"resource {_go_quote(intent.full_resource)} in API group {_go_quote(intent.group)}"
+    scope = f"in the namespace {go_quote(intent.namespace)}" if intent.namespace else "at the cluster scope"
+    what = f"resource {go_quote(intent.full_resource)} in API group {go_quote(intent.group)}"
     why = f"User {user} cannot {verb} {what} {scope}"
     if reason:
         why += f": {reason}"
     return errors.forbidden(intent.resource, intent.group, intent.name, why)
-
-
-def _go_quote(text: str) -> str:
-    """Quotes a string as Go's %q does."""
-    return json.dumps(text, ensure_ascii=False)
 
 
 async def require_authorized(

@@ -1,59 +1,66 @@
 """Parses and validates DeleteOptions, with upstream's messages.
 
-Used by the write pipeline, and shown to webhooks and policies. `writes/deletion` applies them.
+Called by `handler`. The options are shown to webhooks and policies, and `writes/deletion` applies them.
 """
 
-import json
-from typing import Any
+from collections.abc import Sequence
+from typing import Annotated
 
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.query import QueryOptions
 from minik8s.api.request import Request
+from minik8s.api.syntax.go_values import INT64
 from minik8s.control.apiserver.bodies import decoding
-from minik8s.control.apiserver.request.options import parse_boolean_parameter
+from minik8s.control.apiserver.bodies.validation_causes import invalid, not_supported
+from minik8s.control.apiserver.request.options import validate_dry_run
 
 ORPHAN = "orphan"
 FOREGROUND = "foregroundDeletion"
-POLICIES = {"Orphan": ORPHAN, "Foreground": FOREGROUND, "Background": ""}
+UNSAFE_DELETION = "ignoreStoreReadErrorWithClusterBreakingPotential"
+POLICIES = {"Foreground": FOREGROUND, "Background": "", "Orphan": ORPHAN}
 
 
-class Preconditions(msgspec.Struct):
+class Preconditions(msgspec.Struct, omit_defaults=True):
     """The uid and resourceVersion that an object must have, or else it is not deleted."""
 
     uid: str | None = None
     resourceVersion: str | None = None
 
 
-class DeleteOptions(msgspec.Struct):
+class DeleteOptions(msgspec.Struct, omit_defaults=True):
     """The metav1.DeleteOptions of a delete request."""
 
-    kind: str = ""
-    apiVersion: str = ""
-    gracePeriodSeconds: int | None = None
+    gracePeriodSeconds: Annotated[int, msgspec.Meta(ge=INT64[0], le=INT64[-1])] | None = None
     preconditions: Preconditions | None = None
     propagationPolicy: str | None = None
     orphanDependents: bool | None = None
-    dryRun: list[str] | None = None
+    dryRun: Sequence[str | None] | None = None
 
 
 def parse(request: Request) -> DeleteOptions:
-    """Returns the options in the body of a request, or else in its query. Raises StatusError BadRequest, Invalid."""
-    if request.body:
-        options = _read_options(request)
-    else:
-        options = _options_of_query(request)
-    if options.propagationPolicy is not None and options.orphanDependents is not None:
-        value = json.dumps(options.propagationPolicy)
-        raise _invalid_option_error(
-            "propagationPolicy", f"{value}: orphanDependents and deletionPropagation cannot be both set"
-        )
-    if options.propagationPolicy not in (None, *POLICIES):
-        supported = '"Foreground", "Background", "Orphan", "nil"'
-        raise _unsupported_value_error("propagationPolicy", options.propagationPolicy or "", supported)
-    if set(options.dryRun or ()) - {"All"}:
-        raise _unsupported_value_error("dryRun", options.dryRun, '"All"')
+    """Returns the options of a request. Raises StatusError BadRequest, Invalid.
+
+    As upstream, the query counts only if there is no body, even for dryRun.
+    """
+    options = _read_options(request) if request.body else _options_of_query(request.options)
+    validate(options)
     return options
+
+
+def validate(options: DeleteOptions) -> None:
+    """Raises StatusError Invalid for invalid options."""
+    policy = options.propagationPolicy
+    causes = []
+    if policy is not None and options.orphanDependents is not None:
+        why = "orphanDependents and deletionPropagation cannot be both set"
+        causes.append(invalid("propagationPolicy", policy, why))
+    if policy not in (None, *POLICIES):
+        causes.append(not_supported("propagationPolicy", policy, [*POLICIES, "nil"]))
+    causes += validate_dry_run(options.dryRun or [])
+    if causes:
+        raise errors.invalid("DeleteOptions", "meta.k8s.io", "", causes)
 
 
 def _read_options(request: Request) -> DeleteOptions:
@@ -63,6 +70,7 @@ def _read_options(request: Request) -> DeleteOptions:
         scheme = '"k8s.io/apimachinery/pkg/apis/meta/internalversion/scheme/register.go:27"'
         raise errors.bad_request(f'no kind "{kind}" is registered for version "{api_version}" in scheme {scheme}')
     try:
+        msgspec.convert(tree.get(UNSAFE_DELETION), bool | None)  # As upstream by default, it has no effect.
         return msgspec.convert(tree, DeleteOptions)
     except msgspec.ValidationError as error:
         raise errors.bad_request(
@@ -70,24 +78,13 @@ def _read_options(request: Request) -> DeleteOptions:
         ) from None
 
 
-def _options_of_query(request: Request) -> DeleteOptions:
-    query = request.query
-    grace = query.get("gracePeriodSeconds")
-    if grace is not None and not grace.removeprefix("-").isdigit():
-        raise errors.bad_request(f'strconv.ParseInt: parsing "{grace}": invalid syntax')
-    orphan = query.get("orphanDependents")
+def _options_of_query(options: QueryOptions) -> DeleteOptions:
+    options.require_well_formed("gracePeriodSeconds")
+    preconditions = Preconditions(options.uid or None, options.resourceVersion or None)
     return DeleteOptions(
-        gracePeriodSeconds=int(grace) if grace is not None else None,
-        propagationPolicy=query.get("propagationPolicy"),
-        orphanDependents=None if orphan is None else parse_boolean_parameter(orphan),
+        gracePeriodSeconds=options.gracePeriodSeconds,
+        preconditions=None if preconditions == Preconditions() else preconditions,
+        propagationPolicy=options.propagationPolicy,
+        orphanDependents=options.orphanDependents,
+        dryRun=options.dryRun or None,
     )
-
-
-def _invalid_option_error(field: str, why: str) -> Exception:
-    cause = errors.Cause("FieldValueInvalid", f"Invalid value: {why}", field)
-    return errors.invalid("DeleteOptions", "meta.k8s.io", "", [cause])
-
-
-def _unsupported_value_error(field: str, value: Any, supported: str) -> Exception:
-    message = f"Unsupported value: {json.dumps(value)}: supported values: {supported}"
-    return errors.invalid("DeleteOptions", "meta.k8s.io", "", [errors.Cause("FieldValueNotSupported", message, field)])

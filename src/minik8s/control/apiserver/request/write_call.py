@@ -6,6 +6,7 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.request import Request
+from minik8s.control.apiserver.request.delete_options import DeleteOptions
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource import Resource
 
@@ -26,6 +27,7 @@ class WriteCall(msgspec.Struct, frozen=True):
     versions: Sequence[Resource] = ()  # the served versions of the kind
     is_admitted: bool = False  # The plugins have seen another object for this write, such as a Binding.
     is_in_collection: bool = False  # one of the deletions of a deletecollection
+    delete_options: DeleteOptions | None = None  # of a deletion or an eviction
 
     @property
     def requested_resource(self) -> Resource:
@@ -35,12 +37,12 @@ class WriteCall(msgspec.Struct, frozen=True):
     @property
     def is_dry_run(self) -> bool:
         """Whether this is a dry run: everything is done except the commit."""
-        return self.request.query.get("dryRun", "") == "All"
+        return bool((self.delete_options or self.request.options).dryRun)
 
     @property
     def field_validation(self) -> str:
         """How to handle unknown fields: Ignore, Warn (the default) or Strict."""
-        return self.request.query.get("fieldValidation") or "Warn"
+        return self.request.options.fieldValidation or "Warn"
 
     def not_found_error(self) -> errors.StatusError:
         """Returns the 404 error for the object of this request."""

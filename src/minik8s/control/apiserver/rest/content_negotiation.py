@@ -105,7 +105,7 @@ def negotiate(
 
 def check_include_object_parameter(shape: ResponseFormat, request: Request) -> None:
     """Raises StatusError BadRequest for a table request with an invalid `includeObject` parameter."""
-    include = request.query.get("includeObject", "")
+    include = request.options.includeObject
     if shape.form == TABLE and include not in ("", "Metadata", "Object", "None"):
         why = f"includeObject: Invalid value: \"{include}\": must be 'Metadata', 'Object', 'None', or empty"
         raise errors.bad_request(f"Unable to convert to Table as requested: {why}")
@@ -189,7 +189,7 @@ def event_renderer(
     """
     has_columns = True
     lines = lines or WatchEventCache()
-    include = request.query.get("includeObject", "")
+    include = request.options.includeObject
 
     def line(event: WatchEvent) -> bytes:
         nonlocal has_columns
@@ -254,7 +254,7 @@ def _build_table(
     *,
     columns: bool = True,
 ) -> Document:
-    include = request.query.get("includeObject") or "Metadata"
+    include = request.options.includeObject or "Metadata"
     return printers.build_table(
         resource,
         documents,

@@ -10,18 +10,19 @@ Requests of a flood are rejected here, and never reach the HTTP server (`flood_r
 
 import asyncio
 from typing import NamedTuple, cast
-from urllib.parse import parse_qsl, unquote
+from urllib.parse import unquote
 
 from aiohttp import web
 from msgspec.structs import replace
 
+from minik8s.api.query import parse_query_string
 from minik8s.api.request import Request
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
 from minik8s.control.apiserver.fairness.priority_level import QueuedRequest
 from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.apiserver.request_lifecycle import is_long_running, requested_timeout_s
+from minik8s.control.apiserver.request_lifecycle import is_long_running
 from minik8s.control.apiserver.rest import flood_rejection, routes
 
 _HELD_BYTES_MAX = 64 * 1024  # buffered for a queued request; then reading from the socket pauses
@@ -163,7 +164,7 @@ class DeferredParsingProtocol(asyncio.Protocol):
         self._buffer_data(data)
         flow = self._gate.flow_for_request(intent)
         self._ticket = self._gate.enqueue_unparsed_request(flow, intent, request, self._forward_buffered_data)
-        wait_s = self._gate.wait_limit_s(flow, requested_timeout_s(request))
+        wait_s = self._gate.wait_limit_s(flow, request.options.timeout if request else 0.0)
         self._timer = asyncio.get_running_loop().call_later(wait_s, self._on_queue_timeout)
         return True
 
@@ -234,9 +235,5 @@ def _parse_request_attributes(user: User, data: bytes) -> tuple[Attributes, Requ
     if len(words) != 3 or b"\r\n\r\n" not in rest:
         return None
     method, (path, _, query) = words[0], words[1].partition("?")
-    try:
-        parameters = dict(parse_qsl(query, keep_blank_values=True)) if query else {}
-    except ValueError:
-        return None
-    info = routes.request_info(method, unquote(path), parameters)
+    info = routes.request_info(method, unquote(path), parse_query_string(query))
     return replace(info.attributes, user=user), info.request

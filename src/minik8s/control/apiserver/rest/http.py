@@ -42,6 +42,7 @@ from minik8s.control.apiserver.faults.monitor import FaultMonitor
 from minik8s.control.apiserver.faults.watcher import FaultInjectingWatcher
 from minik8s.control.apiserver.handler import KubernetesApi, UserRequestHandler
 from minik8s.control.apiserver.metrics import Metrics
+from minik8s.control.apiserver.reads.list_options import parse_list_options
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
 from minik8s.control.apiserver.request.authorization import Attributes
@@ -174,8 +175,7 @@ class _RestHandlers:
         """Handles a request for any path."""
         lifecycle = self._dependencies.calls
         origin = _request_origin(http) if lifecycle.is_audited else _UNAUDITED_ORIGIN
-        # As in Go, the first value of a repeated parameter counts.
-        query = {name: http.query[name] for name in http.query} if http.query_string else {}
+        query = responses.query_of(http)
         info = routes.request_info(http.method, http.path, query)
         attributes = await self._authenticate(http, info.attributes, origin)
         user, request = attributes.user, info.request
@@ -195,7 +195,7 @@ class _RestHandlers:
             flow=flow,
             ticket=ticket,
             is_stream=is_stream,
-            timeout=query.get("timeout", ""),
+            options=query.options,
         ) as context:
             http[_CONTEXT] = context
             if warning := (user.impersonator or user).warning:
@@ -217,7 +217,7 @@ class _RestHandlers:
     async def _serve_non_resource(self, http: web.Request) -> web.Response:
         """Serves non-resource paths: discovery, OpenAPI, /version, health checks and metrics."""
         for name, probe in self._dependencies.probes.items():
-            if health.runs_check(http.path, http.query.getall("exclude", ()), name):
+            if health.runs_check(http.path, responses.query_of(http).options.exclude, name):
                 await probe()
         response = self._non_resource_handler.serve(http)
         if http.path == "/livez" and self._dependencies.is_store_unreachable():
@@ -364,6 +364,9 @@ class _RestHandlers:
     ) -> web.StreamResponse:
         handler = self._handler_for_user(user)
         resource = await handler.authorize_and_resolve(request)
+        if not request.options.watch:  # As upstream, the paths below /watch take the options of a list.
+            parse_list_options(request.options)
+            request = request.with_parameters(resourceVersionMatch=None)
         render_event = content_negotiation.event_renderer(
             response_format, resource, request, self._clock.now_s, self._event_cache
         )
@@ -392,7 +395,7 @@ class _RestHandlers:
             await watcher.close()
 
     async def _serve_pod_log(self, http: web.Request, request: Request, context: RequestContext) -> web.StreamResponse:
-        check_log_options(request.name, request.query)
+        check_log_options(request.name, request.options)
         async with open_log(self._dependencies.kubelets, self._dependencies.api.as_user(SERVER), request) as chunks:
             if chunks is None:
                 return web.Response(status=204)

@@ -4,17 +4,17 @@ Called by `http`.
 """
 
 import contextlib
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 
 import aiohttp
 from yarl import URL
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
+from minik8s.api.query import QueryOptions
 from minik8s.api.request import Request
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.handler import UserRequestHandler
-from minik8s.control.apiserver.request.options import parse_boolean_parameter
 from minik8s.control.apiserver.streams.kubelet_lookup import (
     CONNECT_TIMEOUT_S,
     KubeletTls,
@@ -25,7 +25,7 @@ from minik8s.control.apiserver.streams.kubelet_lookup import (
 from minik8s.kit.net.connection_errors import go_error_message
 from minik8s.kit.net.http_client import open_session
 
-_PASSED_ON = ("follow", "previous", "sinceSeconds", "sinceTime", "timestamps", "tailLines", "limitBytes")
+_FLAGS = ("follow", "previous", "timestamps")
 _NUMBERS = {  # option → (least value, error message)
     "tailLines": (0, "must be greater than or equal to 0"),
     "limitBytes": (1, "must be greater than 0"),
@@ -33,19 +33,18 @@ _NUMBERS = {  # option → (least value, error message)
 }
 
 
-def check_log_options(name: str, query: Mapping[str, str]) -> None:
-    """Validates the query parameters of a log request for pod `name`. Raises StatusError BadRequest, Invalid."""
+def check_log_options(name: str, options: QueryOptions) -> None:
+    """Validates the options of a log request for pod `name`. Raises StatusError BadRequest, Invalid."""
+    options.require_well_formed(*_NUMBERS, "sinceTime")
     causes = []
     for option, (least, why) in _NUMBERS.items():
-        if option not in query:
-            continue
-        text = query[option]
-        if not (text.isascii() and text.removeprefix("-").isdigit()):
-            raise errors.bad_request(f'strconv.ParseInt: parsing "{text}": invalid syntax')
-        if int(text) < least:
-            causes.append(invalid(option, int(text), why))
-    if "sinceSeconds" in query and "sinceTime" in query:
-        causes.append(forbidden("[]", "at most one of `sinceTime` or `sinceSeconds` may be specified"))
+        number = getattr(options, option)
+        if option == "sinceSeconds" and number is not None and options.sinceTime:
+            causes.append(forbidden("[]", "at most one of `sinceTime` or `sinceSeconds` may be specified"))
+        elif number is not None and number < least:
+            causes.append(invalid(option, number, why))
+    if options.stream is not None:
+        causes.append(forbidden("stream", "may not be specified"))
     if causes:
         raise errors.invalid("PodLogOptions", "", name, causes)
 
@@ -60,16 +59,19 @@ async def open_log(
     permissions of the API server itself.
     """
     pod = await get_core_object(handler, "pods", request.name, request.namespace)
-    container = choose_container(pod, request.query.get("container", ""))
+    options = request.options
+    container = choose_container(pod, options.container)
     place = await pod_kubelet_address(handler, pod)
     if place is None:
         yield None
         return
     path = f"/containerLogs/{request.namespace}/{request.name}/{container}"
-    query = {name: request.query[name] for name in _PASSED_ON if name in request.query}
+    query = {name: "true" for name in _FLAGS if getattr(options, name)}
+    query |= {name: str(getattr(options, name)) for name in _NUMBERS if getattr(options, name) is not None}
+    if options.sinceTime:
+        query["sinceTime"] = options.sinceTime.isoformat(timespec="seconds").replace("+00:00", "Z")
     url = URL.build(scheme="https", host=place[0], port=place[1], path=path, query=query)
-    skips_verification = parse_boolean_parameter(request.query.get("insecureSkipTLSVerifyBackend", "false"))
-    context = kubelets.unverifying_tls_context() if skips_verification else kubelets.tls_context()
+    context = kubelets.unverifying_tls_context() if options.insecureSkipTLSVerifyBackend else kubelets.tls_context()
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_S)
     async with open_session(timeout=timeout, auto_decompress=False) as session:
         try:

@@ -12,6 +12,7 @@ import msgspec
 from aiohttp import web
 
 from minik8s.api.errors import StatusError
+from minik8s.api.query import RequestQuery, parse_query_string
 from minik8s.api.request import WatchEvent
 from minik8s.control.apiserver.bodies import protobuf_responses
 from minik8s.control.apiserver.request.warnings import warning_header_value
@@ -20,6 +21,7 @@ from minik8s.control.apiserver.rest import content_negotiation, long_lists
 _GZIP_BYTES_MIN = 128 * 1024
 _WHOLE_BYTES_MAX = 4 * 1024 * 1024
 _PART_BYTES = 512 * 1024
+_QUERY = web.RequestKey("query", RequestQuery)
 _BROWSERS = ("curl/", "Wget/", "Mozilla/")
 
 _encode = msgspec.json.Encoder().encode
@@ -108,7 +110,12 @@ def indent_json(body: bytes) -> bytes:
 
 def wants_pretty(http: web.Request) -> bool:
     """Whether the client is a person: a browser or curl, or one that set the `pretty` parameter."""
-    parameter = http.query.get("pretty") if http.query_string else None
-    if parameter is not None:
-        return parameter in ("1", "true")
-    return http.headers.get("User-Agent", "").startswith(_BROWSERS)
+    pretty = query_of(http).options.pretty
+    return http.headers.get("User-Agent", "").startswith(_BROWSERS) if pretty is None else pretty
+
+
+def query_of(http: web.Request) -> RequestQuery:
+    """Returns the query of a request, which is parsed at the first call."""
+    if _QUERY not in http:
+        http[_QUERY] = parse_query_string(http.rel_url.raw_query_string)
+    return http[_QUERY]

@@ -17,7 +17,6 @@ from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, Request
 from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
-from minik8s.control.apiserver.request.options import parse_boolean_parameter
 from minik8s.control.apiserver.request.users import ANONYMOUS
 from minik8s.control.apiserver.resources import is_builtin_group
 
@@ -49,8 +48,12 @@ def request_info(method: str, path: str, query: Mapping[str, str]) -> RequestInf
     resource, name, subresource = (*segments, "", "", "")[:3]
     if path_verb == "proxy":
         subresource = ""
-    verb = path_verb or _request_verb(method, name, query)
+    verb = path_verb or _VERBS.get(method, "")  # As upstream: other methods need a rule for all verbs.
     request = Request(verb, group, version, resource, namespace, name, subresource, query, b"", JSON)
+    if verb == "get" and not name:
+        request = replace(request, verb="watch" if request.options.watch else "list")
+    elif verb == "delete" and not name:
+        request = replace(request, verb="deletecollection")
     # As upstream, selectors do not count for authorization if the verb is in the path.
     attributes = attributes_from_request(ANONYMOUS, replace(request, query={}) if path_verb else request)
     return RequestInfo(attributes, request, _unserved_error(method, path_verb, segments))
@@ -73,13 +76,6 @@ def is_builtin_group_path(path: str) -> bool:
     """Whether a path is in a built-in API group, for which a 404 response is a Status document."""
     segments = path.strip("/").split("/")
     return len(segments) > 1 and (segments[0] == "api" or (segments[0] == "apis" and is_builtin_group(segments[1])))
-
-
-def _request_verb(method: str, name: str, query: Mapping[str, str]) -> str:
-    verb = _VERBS.get(method, "")  # As upstream: other methods have no verb, so they need a rule for all verbs.
-    if verb == "get" and not name:
-        return "watch" if "watch" in query and parse_boolean_parameter(query["watch"]) else "list"
-    return "deletecollection" if verb == "delete" and not name else verb
 
 
 def _unserved_error(method: str, path_verb: str, segments: list[str]) -> Callable[[], StatusError] | None:

@@ -6,9 +6,9 @@ Such an account lists them in `secrets` and `imagePullSecrets`. Called by the ad
 from collections.abc import Iterator
 
 from minik8s.api.documents import Document
+from minik8s.api.syntax.go_values import TRUE
 
 ANNOTATION = "kubernetes.io/enforce-mountable-secrets"
-_TRUE = frozenset(("1", "t", "T", "true", "TRUE", "True"))  # as Go's strconv.ParseBool
 _LISTS = {"initContainers": "init container", "containers": "container", "ephemeralContainers": "ephemeral container"}
 
 
@@ -17,7 +17,7 @@ def unmountable_secret_error(spec: Document, account: Document, *, only_ephemera
 
     With `only_ephemeral`, only the ephemeral containers are checked: the others were admitted earlier.
     """
-    if (account["metadata"].get("annotations") or {}).get(ANNOTATION) not in _TRUE:
+    if (account["metadata"].get("annotations") or {}).get(ANNOTATION) not in TRUE:
         return ""
     name, allowed = account["metadata"]["name"], _reference_names(account.get("secrets"))
     unlisted = f"is not allowed because service account {name} does not reference that"

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
+from minik8s.api.syntax.go_values import go_quote
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
     invalid,
@@ -176,13 +177,14 @@ def _validate_type(value: Any, kinds: tuple[str, ...], form: str, path: str, ver
 
 
 def _add_type_error(path: str, expected: str, actual: str, verdict: ValidationResult) -> None:
-    why = f"{path} in body must be of type {expected}: {_quote(actual)}"
-    cause = Cause("FieldValueTypeInvalid", f"Invalid value: {_quote(actual)}: {why}", path.removeprefix(".") or "<nil>")
+    quoted = go_quote(actual)
+    why = f"{path} in body must be of type {expected}: {quoted}"
+    cause = Cause("FieldValueTypeInvalid", f"Invalid value: {quoted}: {why}", path.removeprefix(".") or "<nil>")
     verdict.add(why, cause)
 
 
 def _validate_junctors(value: Any, schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
-    name = _quote(path)
+    name = go_quote(path)
 
     def tried(choice: Document) -> ValidationResult:
         result = ValidationResult()
@@ -296,7 +298,3 @@ def _equals_enum_value(value: Any, choice: Any) -> bool:
 
 def _join_path(path: str, name: str) -> str:
     return f"{path}.{name}" if path else name
-
-
-def _quote(text: str) -> str:
-    return json.dumps(text, ensure_ascii=False)

@@ -49,7 +49,7 @@ class KubeletStreamProxy:
         self, http: web.Request, user: User, request: Request, exchange: RequestContext
     ) -> web.StreamResponse:
         """Handles one authorized stream from admission to its end. Raises StatusError if it cannot start."""
-        options = stream_options.parse(request.subresource, http.query)
+        options = stream_options.parse(request.subresource, request.options)
         document = options.admission_document()
         warnings = await self._api.as_authorized_user(user).admit_connect(request, document)
         exchange.warnings = (*exchange.warnings, *warnings)

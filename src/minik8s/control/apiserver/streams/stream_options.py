@@ -6,11 +6,10 @@ Pure.
 from collections.abc import Sequence
 
 import msgspec
-from multidict import MultiMapping
 
 from minik8s.api import errors
 from minik8s.api.documents import Document
-from minik8s.control.apiserver.request.options import parse_boolean_parameter
+from minik8s.api.query import QueryOptions
 
 PORTS_MAX = 40  # Each port needs two channels, whose numbers must fit in one character.
 _KINDS = {"attach": "PodAttachOptions", "exec": "PodExecOptions", "portforward": "PodPortForwardOptions"}
@@ -56,16 +55,16 @@ class StreamCallOptions(msgspec.Struct, frozen=True):
         return [*parameters, *(("port", str(port)) for port in self.ports)]
 
 
-def parse(subresource: str, query: MultiMapping[str]) -> StreamCallOptions:
-    """Parses the query parameters. Raises StatusError BadRequest for invalid ports."""
+def parse(subresource: str, options: QueryOptions) -> StreamCallOptions:
+    """Returns the options of one subresource. Raises StatusError BadRequest for invalid ports."""
     if subresource == "portforward":
-        ports = [port for value in query.getall("ports", ()) for port in value.split(",") if port]
+        ports = [port for value in options.ports for port in value.split(",")]
         if len(ports) > PORTS_MAX:
             raise errors.bad_request(f"at most {PORTS_MAX} ports can be forwarded at once")
         return StreamCallOptions(subresource, ports=tuple(map(_parse_port, ports)))
-    command = tuple(query.getall("command", ())) if subresource == "exec" else ()
-    stdin, stdout, stderr, tty = (name in query and parse_boolean_parameter(query[name]) for name in _KUBELET_NAMES)
-    return StreamCallOptions(subresource, query.get("container", ""), command, stdin, stdout, stderr, tty)
+    command = tuple(options.command) if subresource == "exec" else ()
+    streams = {name: getattr(options, name) for name in _KUBELET_NAMES}
+    return StreamCallOptions(subresource, options.container, command, **streams)
 
 
 def _parse_port(text: str) -> int:

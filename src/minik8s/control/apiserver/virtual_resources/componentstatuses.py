@@ -5,7 +5,6 @@ the Lease that the leader renews. (Upstream checks health ports on its own machi
 the local clock, so clocks must agree to a second.
 """
 
-from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
@@ -13,6 +12,7 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.documents import Document
+from minik8s.api.query import QueryOptions
 from minik8s.api.request import Response
 from minik8s.api.syntax.selectors import parse_field_selector, parse_label_selector
 from minik8s.control.apiserver.request.admission import AdmissionReader
@@ -36,7 +36,7 @@ class ComponentStatusHandler(msgspec.Struct, frozen=True):
         statuses = [_component_status(name, await self._lease_holder_error(lease)) for name, lease in _LEASES.items()]
         statuses.append(_component_status("etcd-0", await self._store_health_error()))
         if call.request.verb == "list":
-            statuses = _selected(statuses, call.request.query)
+            statuses = _selected(statuses, call.request.options)
             if call.request.has_bare_items:
                 statuses = [{name: each[name] for name in ("metadata", "conditions")} for each in statuses]
             return _json_response(
@@ -70,10 +70,10 @@ def lease_health_error(name: str, lease: Document | None, now_s: float) -> str:
     return ""
 
 
-def _selected(statuses: list[Document], query: Mapping[str, str]) -> list[Document]:
+def _selected(statuses: list[Document], options: QueryOptions) -> list[Document]:
     """Returns the statuses that the selectors of a list choose. They have no labels. Raises StatusError BadRequest."""
-    labels = parse_label_selector(query.get("labelSelector", ""))
-    fields = parse_field_selector(query.get("fieldSelector", ""))
+    labels = parse_label_selector(options.labelSelector)
+    fields = parse_field_selector(options.fieldSelector)
     if not labels.matches({}):
         return []
     return [status for status in statuses if fields.matches({"metadata.name": status["metadata"]["name"]})]

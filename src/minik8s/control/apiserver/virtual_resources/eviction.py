@@ -12,7 +12,6 @@ Two API servers cannot use the same allowance: the second one finds that the bud
 
 import copy
 from asyncio import sleep
-from typing import Any
 
 import msgspec
 from lightkube.models.policy_v1 import Eviction as EvictionModel
@@ -24,9 +23,11 @@ from minik8s.api.errors import Cause, StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.request import Response
 from minik8s.api.syntax.selectors import label_selector_matches
+from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.admission.node_restriction import check_eviction
 from minik8s.control.apiserver.bodies import decoding
-from minik8s.control.apiserver.request.delete_options import DeleteOptions, Preconditions
+from minik8s.control.apiserver.request import delete_options
+from minik8s.control.apiserver.request.delete_options import UNSAFE_DELETION, DeleteOptions, Preconditions
 from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.poddisruptionbudget import PODDISRUPTIONBUDGETS
@@ -71,17 +72,20 @@ class EvictionHandler:
     async def evict_pod(self, call: WriteCall) -> Response:
         """Evicts a pod. Raises StatusError TooManyRequests, NotFound, Conflict, BadRequest."""
         eviction, problems = _decode_eviction(call)
-        call = _with_dry_run(call, _delete_options(eviction))
+        call = replace(call, delete_options=_delete_options(call, eviction))
         async with self._gate.admit_virtual(call, eviction, problems, _EVICTIONS) as warnings:
             if eviction["metadata"].get("name") != call.request.name:
                 raise errors.bad_request("name in URL does not match name in Eviction object")
-        options = _merge_dry_run(call, _delete_options(eviction))
-        call = _with_dry_run(call, options)
+        options = _delete_options(call, eviction)  # Admission may have changed them.
+        delete_options.validate(options)
+        call = replace(call, delete_options=options)
         is_guarded = bool(options.preconditions and options.preconditions.resourceVersion)
         for _ in range(_ATTEMPTS):
             pod = await self._get_pod(call)
             check_eviction(call.user, pod.document())
             guard = await self._approve_eviction(call, pod, is_guarded=is_guarded)
+            if guard and options.preconditions and not is_guarded:
+                options.preconditions.resourceVersion = None  # An empty one gives way to the guard.
             deletion.check_preconditions(call.resource, pod.document(), options)
             try:
                 await self._delete_pod(call, pod, options, guard)
@@ -153,9 +157,9 @@ class EvictionHandler:
             revision = revision and str(stored.revision)
         if revision:
             preconditions = Preconditions(preconditions.uid, revision)
-        body = msgspec.json.encode(msgspec.structs.replace(options, preconditions=preconditions))
-        request = replace(call.request, verb="delete", subresource="", body=body, query={})
-        await self._pipeline.delete(replace(call, request=request), is_admitted=True)
+        request = replace(call.request, verb="delete", subresource="")
+        options = replace(options, preconditions=preconditions)
+        await self._pipeline.delete(replace(call, request=request, delete_options=options), is_admitted=True)
 
     async def _mark_disruption_target(self, call: WriteCall, stored: StoredObject, *, is_guarded: bool) -> StoredObject:
         """Adds the condition DisruptionTarget to the pod, and returns it.
@@ -248,20 +252,15 @@ def _decode_eviction(call: WriteCall) -> tuple[Document, list[str]]:
     return eviction, warnings
 
 
-def _delete_options(eviction: Document) -> DeleteOptions:
-    return msgspec.convert(eviction.get("deleteOptions", {}), DeleteOptions)
-
-
-def _with_dry_run(call: WriteCall, options: DeleteOptions) -> WriteCall:
-    """Returns the call as a dry run if the options ask for one."""
-    if not options.dryRun:
-        return call
-    return replace(call, request=replace(call.request, query={**call.request.query, "dryRun": "All"}))
-
-
-def _merge_dry_run(call: WriteCall, options: DeleteOptions) -> DeleteOptions:
-    """Returns the options with the dry run setting of the request. Raises StatusError BadRequest if they differ."""
-    dry_run: list[Any] = ["All"] if call.is_dry_run else []
+def _delete_options(call: WriteCall, eviction: Document) -> DeleteOptions:
+    """Returns the options in an Eviction, with the dryRun of the query. Raises StatusError if both differ in it."""
+    options = msgspec.convert(eviction.get("deleteOptions", {}), DeleteOptions)
+    if eviction.get("deleteOptions", {}).get(UNSAFE_DELETION):
+        why = "can not be set for pod eviction, try after removing the option"
+        cause = invalid(f"deleteOptions.{UNSAFE_DELETION}", True, why)
+        raise errors.invalid("Eviction", "policy", call.request.name, [cause])
+    dry_run = call.request.options.dryRun
     if options.dryRun and dry_run and options.dryRun != dry_run:
-        raise errors.bad_request(f"Non-matching dry-run options in request and content: {dry_run} and {options.dryRun}")
-    return msgspec.structs.replace(options, dryRun=options.dryRun or dry_run or None)
+        why = f"Non-matching dry-run options in request and content: {dry_run} and {options.dryRun}"
+        raise StatusError("", why, code=500)
+    return replace(options, dryRun=options.dryRun or dry_run or None)

@@ -307,6 +307,7 @@ class AdmissionPipeline:
             dry_run=call.is_dry_run,
             reader=self._reader,
             request=request,
+            delete_options=call.delete_options,
             asked=call.asked,
             view=view,
             size_bytes=size_bytes,

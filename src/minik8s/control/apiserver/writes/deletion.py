@@ -6,13 +6,11 @@ deletes it with a grace period of 0) and it has no finalizers. As BeforeDelete i
 and the deletion rules of its store.
 """
 
-from datetime import datetime
-from typing import Any
-
 import msgspec
 
 from minik8s.api import errors
 from minik8s.api.documents import Document
+from minik8s.api.syntax.duration import timestamp_to_epoch_s
 from minik8s.control.apiserver.request.delete_options import FOREGROUND, ORPHAN, POLICIES, DeleteOptions
 from minik8s.control.apiserver.resource import Resource
 from minik8s.kit.data.json_tree import deep_copy
@@ -118,7 +116,7 @@ def _mark_for_deletion(document: Document, now_s: float, grace_s: int) -> None:
 
 def _shorten_grace_period(metadata: Document, grace_s: int, now_s: float) -> None:
     """Shortens the grace period of an object that is being deleted. As upstream, it does not end in the past."""
-    marked_s = _parse_timestamp_s(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)
+    marked_s = timestamp_to_epoch_s(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)
     is_over = marked_s + grace_s < now_s
     metadata["deletionTimestamp"] = rfc3339(now_s if is_over else marked_s + grace_s)
     metadata["deletionGracePeriodSeconds"] = min(grace_s, 1) if is_over else grace_s
@@ -150,7 +148,3 @@ def _finalizers_for_policy(resource: Resource, finalizers: list[str], options: D
     finalizer = POLICIES[policy]
     kept = [name for name in finalizers if name not in (ORPHAN, FOREGROUND) or name == finalizer]
     return [*kept, finalizer] if finalizer and finalizer not in kept else kept
-
-
-def _parse_timestamp_s(text: Any) -> float:
-    return datetime.fromisoformat(text).timestamp()

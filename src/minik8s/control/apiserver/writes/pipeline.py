@@ -24,7 +24,7 @@ from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.fields import managed_fields, ownership
 from minik8s.control.apiserver.fields.managed_fields import Entry
-from minik8s.control.apiserver.request import delete_options, options
+from minik8s.control.apiserver.request import options
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.request.write_call import WriteCall
@@ -255,9 +255,8 @@ class WritePipeline:
 
         `is_admitted`: admission has already run.
         """
-        delete_request = delete_options.parse(call.request)
-        if delete_request.dryRun:
-            call = replace(call, request=replace(call.request, query={**call.request.query, "dryRun": "All"}))
+        delete_request = call.delete_options
+        assert delete_request
 
         async def attempt(stored: StoredObject) -> Response:
             old = stored.document()

@@ -5,7 +5,6 @@ MetricUnavailable with upstream's messages.
 """
 
 from collections.abc import Mapping
-from datetime import datetime
 from typing import Any
 
 import msgspec
@@ -14,7 +13,7 @@ from minik8s.api.autoscaling_v2 import MetricIdentifier
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.api.syntax.duration import parse_duration_s
+from minik8s.api.syntax.duration import parse_duration_s, timestamp_to_epoch_s
 from minik8s.api.syntax.quantity import milli_value
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.client.client import Client
@@ -52,7 +51,7 @@ class MetricsClient:
             if amounts and None not in amounts:
                 value = sum(milli_value(amount) for amount in amounts)
                 measured[item["metadata"]["name"]] = PodMetric(
-                    value, _timestamp_s(item), parse_duration_s(item["window"])
+                    value, timestamp_to_epoch_s(item["timestamp"]), parse_duration_s(item["window"])
                 )
         return measured
 
@@ -61,7 +60,9 @@ class MetricsClient:
         items = await self._read_custom_metrics(metric, namespace, "pods", "*", {"labelSelector": selector})
         return {
             item["describedObject"]["name"]: PodMetric(
-                milli_value(item["value"]), _timestamp_s(item), float(item.get("windowSeconds") or 60)
+                milli_value(item["value"]),
+                timestamp_to_epoch_s(item["timestamp"]),
+                float(item.get("windowSeconds") or 60),
             )
             for item in items
         }
@@ -142,7 +143,3 @@ def _is_api_unserved(error: StatusError) -> bool:
 def _client_go_message(error: StatusError, resource: str) -> str:
     """Returns the error message in the form of client-go."""
     return f"{error.message} (get {resource})" if _is_api_unserved(error) else error.message
-
-
-def _timestamp_s(item: Document) -> float:
-    return datetime.fromisoformat(item["timestamp"]).timestamp()

@@ -6,13 +6,13 @@ Reasons and messages are upstream's, because `kubectl rollout status` and users'
 """
 
 from collections.abc import Sequence
-from datetime import datetime
 from typing import Any
 
 import msgspec
 
 from minik8s.api.apps_v1 import Deployment, DeploymentStatus, ReplicaSet
 from minik8s.api.conditions import conditions_of, transition_time
+from minik8s.api.syntax.duration import timestamp_to_epoch_s
 from minik8s.control.controllers.workloads.rollout import RolloutBounds, desired_replicas
 from minik8s.kit.time.clock import rfc3339
 
@@ -143,7 +143,8 @@ def _set_progressing_condition(
         return float(deadline_s)
     if current["reason"] in (NEW_AVAILABLE, DEADLINE_EXCEEDED):
         return None
-    left_s = _parse_timestamp_s(current.get("lastUpdateTime")) + deadline_s - now_s
+    updated = current.get("lastUpdateTime")
+    left_s = (timestamp_to_epoch_s(updated) if updated else 0.0) + deadline_s - now_s
     if left_s > 0:
         return left_s + 1
     _set_condition(
@@ -196,7 +197,3 @@ def _set_condition(
         "lastUpdateTime": now,
         "lastTransitionTime": transition_time(before, status, now),
     }
-
-
-def _parse_timestamp_s(text: str | None) -> float:
-    return datetime.fromisoformat(text).timestamp() if text else 0.0

@@ -7,7 +7,6 @@ import os
 import ssl
 from collections.abc import AsyncIterator, Callable, Container, Mapping, Sequence
 from contextlib import aclosing
-from datetime import datetime
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
@@ -20,6 +19,7 @@ from msgspec.structs import replace
 from minik8s.api.core_v1 import Pod
 from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import document_of
+from minik8s.api.query import QueryOptions, RequestQuery
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
@@ -131,10 +131,8 @@ class KubeletHttpServer:
             raise web.HTTPNotFound(text=f'pod "{name}" not found on this node\n')
         if find_container(pod, container_name) is None:
             raise web.HTTPNotFound(text=f'container "{container_name}" not found in pod "{name}"\n')
-        try:
-            selection = _parse_log_options(request, self._clock)
-        except ValueError as error:
-            raise web.HTTPBadRequest(text=f"{error}\n") from error
+        options = RequestQuery(request.query.items()).options
+        selection = _log_selection(options, self._clock)
         uid = pod.metadata.uid or ""
         if component_log := self._component_logs.get(uid):  # With the output of previous processes, too.
 
@@ -144,7 +142,7 @@ class KubeletHttpServer:
             return await _send_log(request, stream_log(component_log, replace(selection, is_plain=True), exists))
         if uid in self._copied_pods:
             raise web.HTTPBadRequest(text=f'pod "{name}" is copied from another cluster, without its logs\n')
-        view = await self._find_container_attempt(pod, container_name, previous=_query_flag(request, "previous"))
+        view = await self._find_container_attempt(pod, container_name, previous=options.previous)
 
         async def is_running() -> bool:
             try:
@@ -249,29 +247,18 @@ async def _serve_not_implemented(request: web.Request) -> web.Response:
     return web.Response(status=501, text=f"{verb} is not supported yet by minik8s's kubelet\n")
 
 
-def _parse_log_options(request: web.Request, clock: Clock) -> LogOptions:
-    """Returns the options of a log request. Raises ValueError."""
-    query = request.query
-    since_s = None
-    if text := query.get("sinceSeconds"):
-        since_s = clock.now_s() - _parse_count("sinceSeconds", text)
-    elif text := query.get("sinceTime"):
-        since_s = datetime.fromisoformat(text).timestamp()
-    tail, limit = query.get("tailLines"), query.get("limitBytes")
+def _log_selection(options: QueryOptions, clock: Clock) -> LogOptions:
+    """Returns what a log request selects. Raises HTTPBadRequest."""
+    for name in ("sinceSeconds", "tailLines", "limitBytes"):
+        if name in options.malformed or (getattr(options, name) or 0) < 0:
+            raise web.HTTPBadRequest(text=f"{name} must be a whole number that is not negative\n")
+    if why := options.malformed.get("sinceTime"):
+        raise web.HTTPBadRequest(text=f"{why}\n")
+    since_s = options.sinceTime.timestamp() if options.sinceTime else None
     return LogOptions(
-        follow=_query_flag(request, "follow"),
-        tail_lines=_parse_count("tailLines", tail) if tail else None,
-        since_s=since_s,
-        timestamps=_query_flag(request, "timestamps"),
-        limit_bytes=_parse_count("limitBytes", limit) if limit else None,
+        follow=options.follow,
+        tail_lines=options.tailLines,
+        since_s=since_s if options.sinceSeconds is None else clock.now_s() - options.sinceSeconds,
+        timestamps=options.timestamps,
+        limit_bytes=options.limitBytes,
     )
-
-
-def _query_flag(request: web.Request, name: str) -> bool:
-    return request.query.get(name, "") in ("true", "True", "1")
-
-
-def _parse_count(name: str, text: str) -> int:
-    if not text.isdigit():
-        raise ValueError(f"{name} must be a whole number that is not negative, not {text!r}")
-    return int(text)

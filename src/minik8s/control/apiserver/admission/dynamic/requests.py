@@ -2,15 +2,14 @@
 
 import copy
 from dataclasses import dataclass
-from typing import Any
 
 import msgspec
 
 from minik8s.api.documents import Document
 from minik8s.api.request import Request
 from minik8s.control.apiserver import version_conversion
-from minik8s.control.apiserver.request import delete_options
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
+from minik8s.control.apiserver.request.delete_options import DeleteOptions
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.resource import Resource
 
@@ -69,7 +68,7 @@ async def build_admission_request(
     elif attributes.is_for_namespace_object and attributes.name:
         request["namespace"] = attributes.name
     if attributes.request is not None and attributes.operation != "CONNECT":
-        request["options"] = _operation_options(attributes.request)
+        request["options"] = _operation_options(attributes.request, attributes.delete_options)
     shown = None if attributes.operation == "DELETE" else await _convert_document(version, view, document, attributes)
     old = None if attributes.old is None else await _convert_document(version, view, attributes.old, attributes)
     return VersionedAdmissionRequest(version, view, request, shown, old)
@@ -110,18 +109,12 @@ def _group_version_resource(version: Resource) -> Document:
     return {"group": version.group, "version": version.version, "resource": version.plural}
 
 
-def _operation_options(request: Request) -> Document:
+def _operation_options(request: Request, delete_options: DeleteOptions | None) -> Document:
     """Returns CreateOptions, UpdateOptions or DeleteOptions. As upstream, a patch has those of its operation."""
-    if request.verb in ("delete", "deletecollection"):
-        values: Any = msgspec.to_builtins(delete_options.parse(request))
-        fields = {name: value for name, value in values.items() if value is not None and value != ""}
-        if request.query.get("dryRun"):
-            fields["dryRun"] = [request.query["dryRun"]]
-        return fields | {"kind": "DeleteOptions", "apiVersion": _META}
+    if request.verb == "delete":
+        return {**msgspec.to_builtins(delete_options or {}), "kind": "DeleteOptions", "apiVersion": _META}
     options: Document = {"kind": "CreateOptions" if request.verb == "create" else "UpdateOptions", "apiVersion": _META}
-    for name in ("fieldManager", "fieldValidation"):
-        if value := request.query.get(name):
+    for name in ("fieldManager", "fieldValidation", "dryRun"):
+        if value := getattr(request.options, name):
             options[name] = value
-    if request.query.get("dryRun"):
-        options["dryRun"] = [request.query["dryRun"]]
     return options
