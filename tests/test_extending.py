@@ -17,8 +17,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.thorough import IS_THOROUGH
+
 ROOT = Path(__file__).resolve().parent.parent
-_STEP = re.compile(r"`(src/[^`]+\.py|proto/[^`]+\.proto)`|^```(?:python|diff)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+_STEP = re.compile(
+    r"`((?:src|tests|proto)/[^`]+\.(?:py|md|proto))`|^```(?:python|diff)\n(.*?)^```$", re.MULTILINE | re.DOTALL
+)
 
 
 def steps() -> Iterator[tuple[str, str]]:
@@ -54,12 +58,13 @@ def changed(lines: list[str], change: str) -> list[str]:
     return after
 
 
-@pytest.mark.slow
-def test_every_recipe_in_the_extending_guide_works_as_written(tmp_path: Path) -> None:
-    shutil.copytree(ROOT / "src", tmp_path / "src", ignore=shutil.ignore_patterns("*.egg-info"))
-    shutil.copytree(ROOT / "proto", tmp_path / "proto")
-    (tmp_path / "scripts").mkdir()
-    shutil.copy(ROOT / "scripts/gen", tmp_path / "scripts")
+@pytest.fixture
+def clone(tmp_path: Path) -> Path:
+    """A copy of the repository after all recipes."""
+    for folder in ("src", "proto", "scripts", "tests", "docs", "stubs", ".ci", ".github"):
+        shutil.copytree(ROOT / folder, tmp_path / folder, ignore=shutil.ignore_patterns("*.egg-info"))
+    for file in filter(Path.is_file, ROOT.glob("[!.]*")):
+        shutil.copy(file, tmp_path)
     for path, block in steps():
         place = tmp_path / path
         if block.startswith('"""'):
@@ -68,11 +73,31 @@ def test_every_recipe_in_the_extending_guide_works_as_written(tmp_path: Path) ->
         else:
             place.write_text("\n".join(changed(place.read_text().splitlines(), block)) + "\n")
     subprocess.run([sys.executable, tmp_path / "scripts/gen"], check=True, timeout=600)
-    environment = os.environ | {"PYTHONPATH": f"{tmp_path / 'src'}:{ROOT}", "PYTHONDONTWRITEBYTECODE": "1"}
-    done = subprocess.run(
-        [sys.executable, __file__, str(tmp_path)], env=environment, capture_output=True, text=True, timeout=600
-    )
-    assert done.returncode == 0, done.stderr
+    return tmp_path
+
+
+def run_python(clone: Path, *arguments: str) -> None:
+    environment = os.environ | {"PYTHONPATH": f"{clone / 'src'}:{clone}", "PYTHONDONTWRITEBYTECODE": "1"}
+    line = [sys.executable, *arguments]
+    done = subprocess.run(line, cwd=clone, env=environment, capture_output=True, text=True, timeout=900)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.slow
+def test_every_recipe_in_the_extending_guide_works_as_written(clone: Path) -> None:
+    run_python(clone, __file__, str(clone))
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1200)
+def test_recipes_pass_the_checks_of_the_source(clone: Path) -> None:
+    files = sorted({path for path, _ in steps() if path.endswith(".py")})
+    run_python(clone, "-m", "ruff", "check", *files)
+    run_python(clone, "-m", "ruff", "format", "--diff", *files)
+    scenes = ["tests/control/controllers/test_old_news.py", "-k", "test_tidy or ExpiredConfigMap or has_a_scene"]
+    run_python(clone, "-m", "pytest", "-q", "-p", "no:cacheprovider", "tests/test_tidy.py", *scenes)
+    if IS_THOROUGH:
+        run_python(clone, "-m", "mypy")
 
 
 async def try_the_api() -> None:
@@ -83,7 +108,8 @@ async def try_the_api() -> None:
     from minik8s.api.request import Request
     from minik8s.client.client import Client
     from minik8s.control.apiserver.request.users import User
-    from minik8s.control.controllers import ALL, expiry
+    from minik8s.control.controllers import ALL
+    from minik8s.control.controllers.garbage_collection import expiry
     from minik8s.control.controllers.shared import builtin_kinds
     from tests.control.apiserver.harness import ADMIN, local_api, running
     from tests.control.controllers.running import manager_of
