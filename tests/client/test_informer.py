@@ -377,7 +377,7 @@ def test_object_that_does_not_fit_the_model_keeps_its_last_state_and_affects_no_
             informer = Informer(client, kind, namespace="default", clock=LoopClock(), rng=random.Random(1))
             await put("listed", "bad")
             await put("spoiled", "good")
-            async with running(informer.run()):
+            async with running(informer.run()), asyncio.timeout(60):
                 await informer.synced.wait()
                 await put("spoiled", "bad")
                 await put("fine", "better")

@@ -132,6 +132,19 @@ async def test_child_is_repaired(metadata):
 
 
 @in_virtual_time
+async def test_child_that_is_orphaned_during_a_reconcile_is_not_taken_back():
+    async def reconcile(website, cluster):
+        if website.status:
+            await scene.client.delete(WEBSITES, "home", propagation="Orphan", **HERE)
+            await scene.client.patch(CONFIGMAPS, "home-page", {"metadata": {"ownerReferences": None}}, **HERE)
+        await publish(website, cluster)
+
+    async with scene_with("home") as scene, scene.run(reconcile):
+        await settle()
+        assert (await scene.client.get(CONFIGMAPS, "home-page", **HERE)).metadata.ownerReferences is None
+
+
+@in_virtual_time
 async def test_object_of_somebody_else_is_neither_taken_over_nor_deleted(caplog):
     async def reconcile(website, cluster):
         await cluster.delete(CONFIGMAPS, "home-page")

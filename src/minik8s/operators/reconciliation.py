@@ -73,6 +73,8 @@ class Reconciliation:
         last = self._applied.get((kind, namespace, name))
         if live and not self._is_child(live, last):
             raise ReconcileError(f"the {kind.name} {name} exists, and does not belong to this {self._owner.kind.name}")
+        if live and not controller_of(live):
+            await self._confirm_that_owner_stays()
         if live and last and last.document == document and last.content == live.content:
             return live.decode()
         precondition = {"uid": live.metadata.uid} if live else {}
@@ -137,6 +139,13 @@ class Reconciliation:
 
     async def _read(self, kind: Kind[T], name: str, namespace: str) -> LiveObject[T] | None:
         return await read_object(self.client, kind, name, namespace or self._owner.metadata.namespace or "")
+
+    async def _confirm_that_owner_stays(self) -> None:
+        """A child that a deletion with `orphan` has released would be deleted if it got its reference back."""
+        meta = self._owner.metadata
+        owner = await self._read(self._owner.kind, meta.name, "")
+        if owner is None or owner.metadata.uid != meta.uid or owner.metadata.deletionTimestamp:
+            raise ReconcileError(f"{meta.name} is being deleted, and has released its children")
 
     def _informer_of(self, kind: Kind[Any]) -> Informer[PartialObject]:
         if kind not in self._children:
