@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 PUBLIC_MODULES = re.compile(
     r"testing(\.cluster|\.plugin|\.store_cluster)?|api\.(errors|kind|\w+_v\d)|store\.(client(\.\w+)?|embedded)"
-    r"|client\.(client|transport_rest|transport_grpc|informer|controller|workqueue|leader)"
+    r"|client\.(client|transport_rest|transport_grpc|informer|controller|workqueue|leader)|operators"
     r"|control\.scheduler\.extension|control\.cloud\.provider|node\.disks\.server|kubectl\.api_client|kit\.time\.clock"
 )
 _OLD_METHODS = {"minik8s.store.services.service": "minik8s._released.store_service"}

@@ -30,6 +30,10 @@ minik8s refused a connection to {address}, which is {server}.
 A test with the fixtures of minik8s must stay in its own cluster or store. Probably a client was configured at import, \
 or in a fixture that runs earlier. Configure it in the test, or in a fixture that takes `minik8s` or `minik8s_store`.
 To reach that server on purpose, set the pytest option minik8s_allow_servers={address}"""
+_HIDDEN_ACCOUNT = (
+    "minik8s hides the pod's ServiceAccount from a test with its fixtures. Configure the client in the test, or in a "
+    "fixture that takes `minik8s`"
+)
 
 _guards: "list[ConnectionGuard]" = []  # those that are active
 
@@ -87,7 +91,7 @@ class ConnectionGuard:
             self.check(*arguments[:2])
         elif event == "open" and self._hides_service_account and str(arguments[0]).startswith(_ACCOUNT_FILES):
             # Some clients take the token as proof that they run in a pod.
-            raise FileNotFoundError(errno.ENOENT, "minik8s hides the pod's ServiceAccount from tests", arguments[0])
+            raise FileNotFoundError(errno.ENOENT, _HIDDEN_ACCOUNT, arguments[0])
 
     def _check_address(self, address: object) -> None:
         if isinstance(address, tuple) and len(address) > 1:
