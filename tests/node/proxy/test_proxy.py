@@ -7,7 +7,7 @@ import random
 import pytest
 
 from minik8s.api.core_v1 import SERVICES
-from minik8s.api.discovery_v1 import ENDPOINTSLICES
+from minik8s.api.discovery_v1 import APISERVER_COPY_MANAGER, ENDPOINTSLICES
 from minik8s.client.client import Client
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.users import User
@@ -80,6 +80,29 @@ def test_service_labeled_for_another_proxy_is_not_proxied(label):
                 with pytest.raises(ConnectionError):
                     while True:
                         await ask(port)
+
+    asyncio.run(main())
+
+
+def test_stale_copy_of_the_slices_of_api_servers_gets_no_connections():
+    async def main():
+        async with (
+            asyncio.timeout(120),
+            local_api(config=CoreConfig(service_cidr="127.78.0.0/24")) as api,
+            backend(b"present") as present,
+            backend(b"gone", "127.78.1.2") as gone,
+        ):
+            client = Client(api.as_user(ADMIN), field_manager="test")
+            port = free_port(IP)
+            copy = slice_of(gone)
+            copy["metadata"]["name"] = "copy"
+            copy["metadata"]["labels"]["endpointslice.kubernetes.io/managed-by"] = APISERVER_COPY_MANAGER
+            await client.create(SERVICES, service(port), namespace="default")
+            for document in (copy, slice_of(present)):
+                await client.create(ENDPOINTSLICES, document, namespace="default")
+            async with running(ServiceProxy(Config(), client, clock=SystemClock(), rng=random.Random(1)).run()):
+                await answers(port, b"present")
+                assert {await ask(port) for _ in range(20)} == {b"present"}
 
     asyncio.run(main())
 

@@ -16,7 +16,7 @@ import msgspec
 from prometheus_client import CollectorRegistry, Counter
 
 from minik8s.api.core_v1 import SECRETS, SERVICES
-from minik8s.api.discovery_v1 import ENDPOINTSLICES
+from minik8s.api.discovery_v1 import ENDPOINTSLICES, WITHOUT_APISERVER_COPY
 from minik8s.api.networking_v1 import INGRESSCLASSES, INGRESSES, IngressLoadBalancerIngress, IngressPortStatus
 from minik8s.client.client import Client
 from minik8s.client.events import EventRecorder
@@ -81,7 +81,7 @@ class IngressController:
         self._ingresses = Informer(client, INGRESSES, clock=clock, rng=rng)
         self._classes = Informer(client, INGRESSCLASSES, clock=clock, rng=rng)
         self._services = Informer(client, SERVICES, clock=clock, rng=rng)
-        self._slices = Informer(client, ENDPOINTSLICES, clock=clock, rng=rng)
+        self._slices = Informer(client, ENDPOINTSLICES, label_selector=WITHOUT_APISERVER_COPY, clock=clock, rng=rng)
         self._secrets = Informer(client, SECRETS, clock=clock, rng=rng, field_selector="type=kubernetes.io/tls")
         self._informers: list[Informer[Any]] = [
             self._ingresses,

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from prometheus_client import CollectorRegistry, Histogram
 
 from minik8s.api.core_v1 import SERVICES, Node, Service
-from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
+from minik8s.api.discovery_v1 import ENDPOINTSLICES, WITHOUT_APISERVER_COPY, EndpointSlice
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
@@ -90,7 +90,9 @@ class ServiceProxy:
         self._config = config
         self._clock = clock
         self._services = Informer(client, SERVICES, label_selector=_OURS, clock=clock, rng=rng)
-        self._slices = Informer(client, ENDPOINTSLICES, label_selector=_OURS, clock=clock, rng=rng)
+        self._slices = Informer(
+            client, ENDPOINTSLICES, label_selector=f"{_OURS},{WITHOUT_APISERVER_COPY}", clock=clock, rng=rng
+        )
         self._nodes = Informer(client, COMPACT_NODES, clock=clock, rng=rng)
         self._informers = (self._services, self._slices, self._nodes)
         self._events = EventRecorder(client, "kube-proxy", clock=clock)

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from minik8s.api.core_v1 import ENDPOINTS, SERVICES
-from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
+from minik8s.api.discovery_v1 import APISERVER_COPY_MANAGER, ENDPOINTSLICES, EndpointSlice
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import ObjectWithMetadata, document_of, key_of
@@ -19,7 +19,6 @@ from minik8s.control.controllers.shared.context import Context, Watch
 SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror"
 _NAMESPACE, _NAME = "default", "kubernetes"
 _KEY = f"{_NAMESPACE}/{_NAME}"
-_MANAGER = "apiserver-endpoints.minik8s.io"
 
 
 def subsets_of(slices: Sequence[EndpointSlice]) -> list[Document]:
@@ -101,7 +100,8 @@ class ApiServerEndpointsController:
         """A slice of this name that kube-apiserver or a user has created is left as it is."""
         common = self._slices.get(_KEY)
         if common is None:
-            metadata = {"name": _NAME, "namespace": _NAMESPACE, "labels": {SERVICE_NAME: _NAME, MANAGED_BY: _MANAGER}}
+            labels = {SERVICE_NAME: _NAME, MANAGED_BY: APISERVER_COPY_MANAGER}
+            metadata = {"name": _NAME, "namespace": _NAMESPACE, "labels": labels}
             await writes.create(ENDPOINTSLICES, {"metadata": metadata} | fields)
             return
         can_change = _is_copy(common) and common.addressType == fields["addressType"]  # That field is immutable.
@@ -111,7 +111,7 @@ class ApiServerEndpointsController:
 
 
 def _is_copy(slice_: EndpointSlice) -> bool:
-    return (slice_.metadata.labels or {}).get(MANAGED_BY) == _MANAGER
+    return (slice_.metadata.labels or {}).get(MANAGED_BY) == APISERVER_COPY_MANAGER
 
 
 def _kubernetes_service_keys(obj: ObjectWithMetadata) -> list[str]:
