@@ -503,7 +503,9 @@ POD_WEBHOOK = Sample(
     WEBHOOK.kind, ["pods"], lambda rng, name: {"webhooks": [webhook(name, ["CREATE", "DELETE"], "pods", "Fail")]}
 )
 BACKEND_OF_APIS = Sample(
-    core_v1.SERVICES, ["apis"], lambda rng, name: {"spec": {"type": "ExternalName", "externalName": "apis.invalid"}}
+    core_v1.SERVICES,
+    ["apis"],
+    lambda rng, name: {"spec": {"type": "ExternalName", "externalName": "apis.invalid", "ports": [{"port": 443}]}},
 )
 METRICS_API = Sample(APISERVICES, [f"v1beta2.{CUSTOM_METRICS}", f"v1beta1.{EXTERNAL_METRICS}"], _api_service)
 STORAGE_CLASS = Sample(STORAGECLASSES, ["disks", "late", "local"], _storage_class)
