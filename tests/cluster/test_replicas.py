@@ -84,6 +84,10 @@ def test_next_command_finishes_an_interrupted_membership_change(cluster: Cluster
     cluster.up()
     assert [member.name for member in store.list_members()] == ["store-0"]
 
+    # Both have the learner, but the supervisor has not started it.
+    reserved, name = reserve_new_store_member(load_cluster(cluster.directory), cluster.directory)
+    store.add_learner(name, reserved.linked_url(f"{name}/peer"))
+    save_cluster(msgspec.structs.replace(reserved, members=["store-0", name]), cluster.directory)
     cluster.up("--stores", "2")
     grown = load_cluster(cluster.directory)
     assert grown
@@ -94,6 +98,12 @@ def test_next_command_finishes_an_interrupted_membership_change(cluster: Cluster
     print(cluster.up().stdout)
     assert stores(cluster) == ["store-0"]
     assert load_cluster(cluster.directory) == msgspec.structs.replace(grown, members=["store-0"])
+
+    # Neither has the member any more, but its data is left.
+    save_cluster(msgspec.structs.replace(grown, members=["store-0"], changing="store-1"), cluster.directory)
+    (cluster.directory / "store-1/wal").mkdir(parents=True)
+    change(cluster, "remove", "store-1")
+    assert not (cluster.directory / "store-1").exists()
 
 
 def test_adding_a_store_member_is_refused_under_a_supervisor_of_an_older_release(tmp_path: Path) -> None:

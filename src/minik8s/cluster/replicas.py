@@ -19,6 +19,7 @@ import msgspec
 from minik8s.cluster import supervisor_plan
 from minik8s.cluster.clients.membership import StoreMembership
 from minik8s.cluster.clients.store_members import StoreCallError
+from minik8s.cluster.directory import ownership
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import (
     STORES_MAX,
@@ -80,7 +81,10 @@ class StoreReplicas:
     def remove(self, name: str) -> None:
         """Remove a member. Refused if the others would have no majority."""
         with self._lock_membership_change(except_for=name):
-            self._remove_member(name)
+            if name == self.cluster.changing and name not in self.cluster.store_names:
+                self._finish_interrupted_change()
+            else:
+                self._remove_member(name)
 
     def repair(self, name: str) -> None:
         """Replace the data of a member by that of the others. Refused unless they are a healthy majority."""
@@ -220,6 +224,8 @@ class StoreReplicas:
             if name not in self.cluster.store_names:
                 if member:
                     self._membership_client().remove(member.ID)
+                if (self._directory / name).exists() and ownership.claim_of(self._directory).covers(name):
+                    self._stop_and_delete_member(name)
             elif member is None and self.cluster.store_names == [name]:
                 raise ClusterError(describe_removal(self.cluster))
             elif member is None:
@@ -233,7 +239,7 @@ class StoreReplicas:
         self._save_cluster_record(changing="")
 
     def _promote_learner(self, name: str, id: int) -> None:
-        """Wait until a learner has caught up, and make it a voter. If it does not catch up, remove it."""
+        """Start a learner unless it runs, and make it a voter when it has caught up. If it does not, remove it."""
 
         def has_vote() -> bool:
             with suppress(StoreCallError):
@@ -244,6 +250,8 @@ class StoreReplicas:
             return False
 
         state = read_state(self._directory)
+        if state and all(task.name != name for task in state.tasks):
+            supervisor_plan.apply_plan(self.cluster, self._directory)
         alive = state.supervisor.is_alive if state else lambda: False
         try:
             wait_for(

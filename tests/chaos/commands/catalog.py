@@ -31,7 +31,11 @@ def _has_backup(home: Home) -> bool:
 
 
 def _has_stores(count: int) -> Callable[[Home], bool]:
-    return lambda home: home.serves() and len(load_cluster(home.shop).store_names) == count
+    def is_done(home: Home) -> bool:
+        cluster, directories = load_cluster(home.shop), list(home.shop.glob("store-?"))
+        return home.serves() and not cluster.changing and len(cluster.store_names) == len(directories) == count
+
+    return is_done
 
 
 def _prints(line: str, word: str, *, is_there: bool = True) -> Callable[[Home], bool]:
