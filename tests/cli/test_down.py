@@ -103,3 +103,9 @@ def test_deletion_of_a_copied_directory_leaves_the_original_cluster_running(home
         assert delete(home, "copy").exit_code == 0
         assert read_state(home / "a").supervisor.is_alive()
     assert "minik8s-a" in (home / "config").read_text()
+
+
+def test_leave_finishes_its_interrupted_deletion(home: Path) -> None:
+    (home / "a/cluster.json").rename(home / "a/deleted.json")
+    assert CliRunner().invoke(main, ["leave", "--name", "a", "--data-dir", str(home)]).exit_code == 0
+    assert not (home / "a").exists()

@@ -4,11 +4,12 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.cluster_selection import cluster_flags_of_deletion, select_cluster_to_delete
+from minik8s.cli.options.cluster_selection import DEFAULT, cluster_flags_of_deletion, select_cluster_to_delete
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory import deletion, node_record
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.access_errors import why_unreadable
+from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.latest_start import forget_latest_start
 from minik8s.cluster.machines import node_components
@@ -31,13 +32,30 @@ def command(name: str | None, data_dir: Path | None) -> None:
     """
     progress = StartupProgress()
     with exit_with_message_on_error(ClusterError, StartupError, KubeconfigError):
-        directory = select_cluster_to_delete(name, data_dir, "leave")
+        directory = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
+        if not _is_partly_deleted(directory, name):
+            directory = select_cluster_to_delete(name, data_dir, "leave")
         with lock_cluster(directory):
             _leave(directory, progress)
         forget_latest_start(directory.parent, name)
 
 
+def _is_partly_deleted(directory: Path, name: str | None) -> bool:
+    is_name = "/" not in (name or "") and name not in (".", "..")
+    return is_name and not why_unreadable(directory) and deletion.is_partly_deleted(directory)
+
+
+def _delete(directory: Path, progress: StartupProgress) -> None:
+    with lock_data_directory(directory.parent):
+        for note in deletion.delete(directory):
+            progress.print_line(note)
+
+
 def _leave(directory: Path, progress: StartupProgress) -> None:
+    if deletion.is_partly_deleted(directory):
+        _delete(directory, progress)
+        progress.print_line(f"deleted the remaining data of cluster {directory.name}")
+        return
     if cluster := load_cluster(directory):
         control_plane_membership.leave_control_plane(cluster, directory, progress)
         progress.print_line(f"left cluster {cluster.name} ({progress.elapsed_s:.2f} s)")
@@ -46,9 +64,7 @@ def _leave(directory: Path, progress: StartupProgress) -> None:
     if node is None:
         raise ClusterError(f"cluster {directory.name} was deleted meanwhile by another command")
     node_components.stop(node, directory)
-    with lock_data_directory(directory.parent):
-        for note in deletion.delete(directory):
-            progress.print_line(note)
+    _delete(directory, progress)
     progress.print_line(
         f"left the cluster at {node.url}; to delete the Node, run there: kubectl delete node {node.node}"
     )
