@@ -1,22 +1,30 @@
 """What keeps a cluster from starting is said before anything runs."""
 
+import asyncio
 import fcntl
 import os
 import random
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from minik8s.cluster.directory import addresses
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import ClusterError, RemoteStoreMember, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.ownership import CLAIM, list_entries
 from minik8s.cluster.directory.requested_settings import resolve_settings
-from minik8s.cluster.launch import start_cluster
+from minik8s.cluster.launch import ClusterLauncher, start_cluster
+from minik8s.cluster.processes import supervisor_pool
+from minik8s.cluster.startup import own_membership
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
 from tests.cluster.factories import wanted
+from tests.scenario import scenario
+from tests.store.serving import serving
 
 
 @pytest.mark.usefixtures("planned_as_root")
@@ -76,3 +84,39 @@ def test_start_that_fails_leaves_the_settings_as_they_were(tmp_path: Path) -> No
         start_cluster(tmp_path / "a", wanted(nodes=2, extra_config={}), Failing(), 1.0, follow_parent=True)
     cluster = load_cluster(tmp_path / "a")
     assert (cluster.nodes, cluster.extra_config) == (1, {"apiserver.event-ttl": "2h"})
+
+
+def machine_with_another(directory: Path, client_url: str) -> ClusterLauncher:
+    settings = wanted(engine="fake", stores=1, apiservers=1, nodes=0, kubeconfig=str(directory.parent / "config"))
+    others = {"store-b-0": RemoteStoreMember(peer="https://127.0.0.1:1", client=client_url)}
+    cluster = msgspec.structs.replace(resolve_settings(directory, settings), others=others)
+    return ClusterLauncher(cluster, directory, StartupProgress())
+
+
+@pytest.mark.slow
+@scenario
+async def test_machine_does_not_start_if_the_store_of_the_others_lacks_its_member(tmp_path: Path) -> None:
+    certificates = ClusterCertificates(machine_with_another(tmp_path / "a", "").cluster, tmp_path / "a/pki")
+    async with serving(certificates.store_member_identity("store-0")) as (_, address):
+        launcher = machine_with_another(tmp_path / "a", f"https://{address}")
+        with pytest.raises(StartupError, match="not part of the control plane of cluster a, as it was removed"):
+            await asyncio.to_thread(launcher.start, 0.0, follow_parent=True)
+
+
+@pytest.mark.slow
+def test_machine_keeps_running_while_the_store_lacks_a_majority(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(own_membership, "removal_error", lambda cluster, directory: "")
+    monkeypatch.setattr(own_membership, "missing_majority_error", lambda cluster, directory: "no majority")
+    launcher = machine_with_another(tmp_path / "a", "https://127.0.0.1:1")
+    with subprocess.Popen(
+        ["sh", "-c", "cat; exec sleep 600"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL
+    ) as supervisor:
+        monkeypatch.setattr(supervisor_pool, "acquire_supervisor", lambda directory: supervisor)
+        try:
+            with pytest.raises(StartupError, match=r"no majority\. This machine keeps running"):
+                launcher.start(0.0, follow_parent=False)
+            assert supervisor.poll() is None
+        finally:
+            supervisor.kill()

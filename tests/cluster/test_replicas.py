@@ -1,5 +1,6 @@
 """A cluster's store gets and loses members while a client writes."""
 
+import asyncio
 import os
 import subprocess
 import tempfile
@@ -9,15 +10,19 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from minik8s.cluster import replicas
 from minik8s.cluster.clients.membership import StoreMembership
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster, save_cluster
+from minik8s.cluster.directory.known_members import members_file
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
 from minik8s.cluster.replicas import StoreReplicas
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.teardown import stop_cluster
+from minik8s.control.apiserver.storage.members_file import MembersFile
+from minik8s.wire.etcd import rpc_pb2
 from tests.cluster.factories import wanted
 from tests.cluster.writer import CONFIGMAPS, Writer, api_of
 from tests.e2e.harness import MINIK8S, Cluster, run
@@ -114,3 +119,22 @@ def test_adding_a_store_member_is_refused_under_a_supervisor_of_an_older_release
     with pytest.raises(ClusterError, match="cannot change its stores"):
         StoreReplicas(made, tmp_path / "a", StartupProgress(), wait_s=1).add()
     assert load_cluster(tmp_path / "a") == made
+
+
+@pytest.mark.usefixtures("planned_as_root")
+def test_repair_on_the_first_machine_asks_the_members_that_joined_later(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(urls: list[str], identity: object) -> None:
+        raise ClusterError(f"asked {urls}")
+
+    directory = tmp_path / "a"
+    made = resolve_settings(directory, wanted(stores=1, engine="oci", advertise_address="192.0.2.1"))
+    (directory / "run").mkdir()
+    later = rpc_pb2.Member(name="store-b-0", peerURLs=["https://192.0.2.2:2"], clientURLs=["https://192.0.2.2:1"])
+    asyncio.run(MembersFile(members_file(made, directory)).save([later]))
+    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[], follows_plans=True)
+    (directory / STATE_FILE).write_bytes(msgspec.json.encode(state))
+    monkeypatch.setattr(replicas, "StoreMembership", refuse)
+    with pytest.raises(ClusterError, match=r"asked .*https://192\.0\.2\.2:1"):
+        StoreReplicas(made, directory, StartupProgress(), wait_s=1).repair("store-0")
