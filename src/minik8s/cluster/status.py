@@ -3,7 +3,6 @@
 import http.client
 import importlib.metadata
 import math
-import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -123,7 +122,7 @@ def collect_joined_node_status(node: NodeRecord, directory: Path) -> ClusterStat
     if state is None or not state.supervisor.is_alive():
         return _status_without_supervisor(name, node.url, directory)
 
-    ports = {task.name: _health_port_flag(task.command) for task in state.tasks}
+    ports = {task.name: health.health_port_flag(task.command) for task in state.tasks}
 
     def ask_health(component: str, pid: int) -> str:
         port = ports[component] or (KUBELET_HEALTH_PORT if component == "kubelet" else 0)
@@ -132,12 +131,6 @@ def collect_joined_node_status(node: NodeRecord, directory: Path) -> ClusterStat
     components = [_component_status(task, {}, ask_health) for task in state.tasks]
     errors, notes = _component_problems(directory, state.tasks, components), _outdated_version_notes(state.tasks)
     return ClusterStatus(name=name, running=True, api_url=node.url, components=components, faults=errors, notes=notes)
-
-
-def _health_port_flag(command: list[str]) -> int:
-    """Return the --health-port of a command; 0 if it has none, as when an earlier release has started it."""
-    values = re.findall(r"--health-port[= ](\d+)", " ".join(command))
-    return int(values[-1]) if values else 0
 
 
 def _status_without_supervisor(name: str, api_url: str, directory: Path) -> ClusterStatus:

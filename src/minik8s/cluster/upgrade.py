@@ -331,7 +331,8 @@ class _NodeUpgrade(MachineUpgrade):
     def upgrade(self) -> None:
         node_components.write_cni_config(self._node, self.directory)
         super().upgrade()
-        self._wait_until(partial(node_components.is_ready, self._node, self._api), node_components.READY)
+        is_ready = partial(node_components.is_ready_with_rules, self._node, self._api, self.directory)
+        self._wait_until(is_ready, node_components.READY)
 
     def is_component_healthy(self, task: SupervisedTask, process: Process) -> bool:
         return task.name != "kubelet" or health.check_readyz(node_components.KUBELET_HEALTH_PORT) == "ok"

@@ -1,6 +1,7 @@
 """Checks the health of a component with its /readyz endpoint on loopback."""
 
 import http.client
+import re
 import socket
 from collections.abc import Callable
 
@@ -14,6 +15,12 @@ from minik8s.kit.rootless import connect_into_namespace
 def health_port(cluster: Cluster, component: str) -> int | None:
     """Return the port where a component serves /readyz over HTTP; None for API servers, which use their own port."""
     return cluster.ports.get(f"{component}/health")
+
+
+def health_port_flag(command: list[str]) -> int:
+    """Return the --health-port of a command; 0 if it has none, as when an earlier release has started it."""
+    values = re.findall(r"--health-port[= ](\d+)", " ".join(command))
+    return int(values[-1]) if values else 0
 
 
 def check_component_health(cluster: Cluster, certificates: ClusterCertificates, component: str, pid: int) -> str:

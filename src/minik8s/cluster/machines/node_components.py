@@ -32,7 +32,7 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.node.routes import PROTOCOL
 
 KUBELET_HEALTH_PORT = 10248  # as upstream
-_HEALTH_PORTS = {"kubelet": KUBELET_HEALTH_PORT, "proxy": 10251, "policy": 10252}  # on loopback
+_HEALTH_PORTS = {"proxy": 10251, "policy": 10252}  # on loopback; a machine of the control plane has its own
 _API_PORT, _GRPC_PORT = 6441, 6442  # of this machine's load balancer for the API servers, on loopback
 READY = "the node to be Ready"
 
@@ -42,7 +42,10 @@ def build_node_plan(joined: NodeRecord, directory: Path) -> SupervisorPlan:
     terms = joined.terms
     host = NetworkNamespace(name=HOST, settings={"net/ipv4/ip_forward": "1"}, commands=[blackhole_route(joined)])
     node_tasks = build_node_tasks(
-        joined, directory, f"127.0.0.1:{_GRPC_PORT}" if joined.apiservers else ",".join(terms.servers)
+        joined,
+        directory,
+        f"127.0.0.1:{_GRPC_PORT}" if joined.apiservers else ",".join(terms.servers),
+        health_ports=_HEALTH_PORTS,
     )
     if joined.apiservers:
         node_tasks.insert(0, _load_balancer_task(joined, directory))
@@ -78,7 +81,12 @@ def _load_balancer_task(joined: NodeRecord, directory: Path) -> SupervisedTask:
 
 
 def build_node_tasks(
-    joined: NodeRecord, directory: Path, servers: str, serving: Identity | None = None
+    joined: NodeRecord,
+    directory: Path,
+    servers: str,
+    serving: Identity | None = None,
+    *,
+    health_ports: dict[str, int] | None = None,
 ) -> list[SupervisedTask]:
     """Return the tasks of this node. `servers` are the API servers, as a flag for components.
 
@@ -110,7 +118,7 @@ def build_node_tasks(
         pod_network=directory / "cni",
         serving=serving,
         clients=dict.fromkeys(("kubelet", "proxy", "policy"), client),
-        health_ports=_HEALTH_PORTS,
+        health_ports={"kubelet": KUBELET_HEALTH_PORT} | (health_ports or {}),
         cgroup=cgroup_root(directory, joined.node),
         own={"kubelet": rotating | {"cluster-dir": directory}, "proxy": nodes.BETWEEN_MACHINES},
     )
@@ -137,6 +145,15 @@ def is_ready(joined: NodeRecord, api: ApiClient) -> bool:
         return False
 
 
+def is_ready_with_rules(joined: NodeRecord, api: ApiClient, directory: Path) -> bool:
+    """Whether this machine is a Ready node, and has the rules of Services and NetworkPolicies."""
+    state = read_state(directory)
+    if state is None or not is_ready(joined, api):
+        return False
+    ports = (health.health_port_flag(task.command) for task in state.tasks if task.name in _HEALTH_PORTS)
+    return all(health.check_readyz(port) == "ok" for port in ports if port)
+
+
 def write_cni_config(joined: NodeRecord, directory: Path) -> None:
     """Write the CNI configuration of the container runtime. Raises OSError."""
     file = directory / "cni/minik8s.conflist"
@@ -147,7 +164,7 @@ def write_cni_config(joined: NodeRecord, directory: Path) -> None:
 def start(joined: NodeRecord, directory: Path, wait_s: float) -> None:
     """Start the node's components if they are not running, and wait. Raises StartupError, after stopping them."""
     api = ApiClient(api_url(joined), node_client_identity(directory))
-    ready = partial(is_ready, joined, api)
+    ready = partial(is_ready_with_rules, joined, api, directory)
     state = read_state(directory)
     if state and state.supervisor.is_alive():
         wait_for(ready, READY, directory, state.supervisor.is_alive, wait_s, clock=SystemClock())
