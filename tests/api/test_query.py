@@ -12,8 +12,9 @@ def decode(text):
     return parse_query_string(text).options
 
 
-def test_copies_of_a_request_share_its_decoded_options():
-    request = Request("patch", "", "v1", "pods", query=parse_query_string("force=True"))
+@pytest.mark.parametrize("query", [parse_query_string("force=True"), {"force": "True"}])
+def test_copies_of_a_request_share_its_decoded_options(query):
+    request = Request("patch", "", "v1", "pods", query=query)
     assert replace(request, body=b"{}").options is request.options
 
 

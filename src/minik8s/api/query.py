@@ -95,7 +95,7 @@ class RequestQuery(dict[str, str]):
 
 def parse_query_string(text: str) -> RequestQuery:
     """Parses the part of a URL after the question mark."""
-    return RequestQuery(parse_qsl(text, keep_blank_values=True)) if text else _NO_QUERY
+    return RequestQuery(parse_qsl(text, keep_blank_values=True)) if text else NO_QUERY
 
 
 def parse_boolean_parameter(text: str) -> bool:
@@ -129,4 +129,4 @@ _BY_TYPE: dict[object, _Decoder] = {
 }
 _DECODERS = {each.name.rstrip("_"): (each.name, _BY_TYPE[each.type]) for each in fields(QueryOptions)[1:]}
 _DECODERS["pretty"] = ("pretty", lambda text: text in TRUE if text else None)  # Upstream reads this one differently.
-_NO_QUERY = RequestQuery()
+NO_QUERY = RequestQuery()

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from minik8s.api.query import QueryOptions, RequestQuery
+from minik8s.api.query import NO_QUERY, QueryOptions, RequestQuery
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 JSON = "application/json"
@@ -44,10 +44,14 @@ class Request(DataclassCompatible, msgspec.Struct, frozen=True):
     # Audit annotations, which are added while the request is served.
     annotations: dict[str, str] = msgspec.field(default_factory=dict)
 
+    def __post_init__(self) -> None:
+        if self.query and not isinstance(self.query, RequestQuery):
+            msgspec.structs.force_setattr(self, "query", RequestQuery(self.query.items()))
+
     @property
     def options(self) -> QueryOptions:
-        """The decoded parameters of the query."""
-        return (self.query if isinstance(self.query, RequestQuery) else RequestQuery(self.query.items())).options
+        """The decoded parameters of the query. Only an empty query is no RequestQuery."""
+        return (self.query if isinstance(self.query, RequestQuery) else NO_QUERY).options
 
     def with_parameters(self, **parameters: str | None) -> "Request":
         """Returns the request with other values of these parameters. None removes one."""

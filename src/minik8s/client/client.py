@@ -12,7 +12,6 @@ import msgspec
 
 from minik8s.api.encoding.decoding import model_decoder
 from minik8s.api.kind import Kind, T
-from minik8s.api.query import RequestQuery
 from minik8s.api.request import JSON, MERGE_PATCH, Request, Response
 from minik8s.client.transport import Transport, WatchStream
 
@@ -201,7 +200,7 @@ def _build_request(
         namespace if kind.namespaced else "",
         name,
         subresource,
-        RequestQuery(query.items() if query else ()),
+        query or {},
         body,
         content_type,
     )

@@ -16,7 +16,6 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api.errors import StatusError
-from minik8s.api.query import RequestQuery
 from minik8s.api.request import JSON, Request, Response
 from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.authn.authenticator import Authenticator
@@ -260,7 +259,7 @@ def _request_from_message(message: wire.Request, verb: str, stream: ServerCall) 
         message.namespace,
         message.name,
         message.subresource,
-        RequestQuery(message.query.items()),
+        dict(message.query),
         message.body,
         message.content_type or JSON,
         next((value for name, value in stream.metadata if name == "user-agent"), ""),

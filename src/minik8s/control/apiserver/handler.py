@@ -251,18 +251,17 @@ class UserRequestHandler:
                     raise errors.forbidden(resource.plural, resource.group, request.name, why)
                 return version_conversion.convert_response(resource, await pipeline.delete(call))
             case "deletecollection", "":
-                return await self._delete_collection(call)
+                return await self._delete_collection(call, request)
         raise errors.method_not_allowed()
 
     async def _authorize_create(self, request: Request) -> None:
         await self._api.authorize(authz.attributes_from_request(self._user, replace(request, verb="create")))
 
-    async def _delete_collection(self, call: WriteCall) -> Response:
+    async def _delete_collection(self, call: WriteCall, request: Request) -> Response:
         """Deletes the objects of a list in its order, as upstream. Objects that are already gone are skipped.
 
         After the first other error, no further object is deleted.
         """
-        request = call.request
         query = request.options
         if query.resourceVersion.strip("0") and not (query.resourceVersionMatch or query.continue_):
             request = request.with_parameters(resourceVersionMatch="Exact")  # As upstream, newer objects stay.

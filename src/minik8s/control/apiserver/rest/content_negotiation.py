@@ -189,7 +189,6 @@ def event_renderer(
     """
     has_columns = True
     lines = lines or WatchEventCache()
-    include = request.options.includeObject
 
     def line(event: WatchEvent) -> bytes:
         nonlocal has_columns
@@ -199,7 +198,7 @@ def event_renderer(
         has_columns = has_columns and event.type == "BOOKMARK"
         return lines.get(
             event,
-            (f"{shape.form}/{shape.version}", include, columns),
+            (f"{shape.form}/{shape.version}", request.options.includeObject, columns),
             lambda: _watch_event_line(event, shaped(event, columns)),
         )
 
@@ -254,12 +253,11 @@ def _build_table(
     *,
     columns: bool = True,
 ) -> Document:
-    include = request.options.includeObject or "Metadata"
     return printers.build_table(
         resource,
         documents,
         now_s=now_s,
-        include_object=include,
+        include_object=request.options.includeObject or "Metadata",
         list_meta=metadata,
         columns=columns,
         api_version=shape.api_version,

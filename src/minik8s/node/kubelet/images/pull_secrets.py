@@ -17,7 +17,6 @@ from minik8s.api.syntax.docker_auth import decode_auth_field
 from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference, data_as_bytes, secret_reference
 from minik8s.wire.cri.api_pb2 import AuthConfig
 
-_DOCKER_HUB = "docker.io"
 _DOCKER_HUB_ENTRY = "index.docker.io"  # as `docker login` and kubectl write it
 
 
@@ -85,7 +84,7 @@ def image_repository(image: str) -> str:
     name, _ = image_names.split_tag(image)
     first = name.partition("/")[0]
     has_registry = "/" in name and (first == "localhost" or "." in first or ":" in first)
-    return name if has_registry else f"{_DOCKER_HUB}/{name}"
+    return name if has_registry else f"{image_names.DEFAULT_DOMAIN}/{name}"
 
 
 def _registry_location(entry: str) -> str:
@@ -99,7 +98,7 @@ def _registry_location(entry: str) -> str:
 def _matches_repository(location: str, repository: str) -> bool:
     wanted_host, _, wanted_path = location.partition("/")
     host, _, path = repository.partition("/")
-    if host == _DOCKER_HUB and wanted_host == _DOCKER_HUB_ENTRY:
+    if host == image_names.DEFAULT_DOMAIN and wanted_host == _DOCKER_HUB_ENTRY:
         wanted_host = host
     name, _, port = host.partition(":")
     wanted_name, _, wanted_port = wanted_host.partition(":")
