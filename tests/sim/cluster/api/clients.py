@@ -172,7 +172,9 @@ class Visit:
         options = {"preconditions": self._preconditions()}
         options |= self._rng.choice(({}, {}, {"gracePeriodSeconds": self._rng.choice((0, 5, 60))}))
         options |= self._rng.choice(({}, {}, {}, {"propagationPolicy": self._rng.choice(("Foreground", "Orphan"))}))
-        await self._send("delete", options, query=self._maybe_dry_run())
+        if query := self._maybe_dry_run():  # Beside a body, only the rules read the query.
+            options["dryRun"] = ["All"]
+        await self._send("delete", options, query=query)
 
     async def delete_all(self) -> None:
         if self._namespace:
