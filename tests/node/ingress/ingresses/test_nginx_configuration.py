@@ -210,3 +210,11 @@ def test_what_nginx_cannot_do_is_reported_for_its_ingress(path: str, annotations
     features = unsupported_features(build_routing_table(ingresses, backends("web")))
     assert list(features) == ["default/odd"]
     assert features["default/odd"].startswith(feature)
+
+
+def test_zone_of_a_source_range_does_not_get_into_the_configuration():
+    made = ingress(("h", "/", "web"), annotations={PREFIX + "denylist-source-range": "fe80::%eth0; }/64"})
+    configuration = render_ingresses(
+        build_routing_table([made], backends("web")), IngressPorts(IP, 80, 443), {"": b"-"}
+    )
+    assert "{ fe80::/64 1; }" in configuration.text

@@ -144,3 +144,9 @@ def test_endpoint_that_is_the_controller_itself_is_skipped_and_reported():
     table = build_routing_table([ingress(("h", "/", "web"))], backends("web"), own=[address_of("web")])
     assert table.find_route("h", "/").endpoints == ()
     assert "is the ingress controller itself" in table.errors["default/web"][0]
+
+
+def test_rewrite_target_that_changes_no_path_does_not_lead_to_the_controller_itself():
+    made = ingress(("h", "/", "web"), annotations={"nginx.ingress.kubernetes.io/rewrite-target": "/"})
+    table = build_routing_table([made], backends("web"), own=[address_of("web")])
+    assert table.find_route("h", "/").endpoints == ()

@@ -108,9 +108,11 @@ def _parse_seconds(text: str) -> float:
 
 def _parse_networks(text: str) -> Networks:
     try:
-        return tuple(ip_network(each.strip(), strict=False) for each in text.split(","))
+        networks = [ip_network(each.strip(), strict=False) for each in text.split(",")]
     except ValueError:
         raise ValueError("a list of IP addresses and networks: all requests are refused") from None
+    # The zone of an IPv6 address can be any text. It has no effect, and must not get into nginx's configuration.
+    return tuple(ip_network((each.network_address.packed, each.prefixlen)) for each in networks)
 
 
 def _parse_origins(text: str) -> tuple[str, ...]:

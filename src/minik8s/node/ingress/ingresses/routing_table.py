@@ -159,9 +159,10 @@ class _IngressRuleReader(msgspec.Struct, frozen=True):
             self.errors.append(str(error))
             endpoints = BackendEndpoints()
         selected = endpoints.selected
+        route = IngressRoute(rule, selected, self.options, endpoints.name, self.key)
         # An unchanged request would come back to this route, until the controller has no files left.
-        is_changed = self.options.upstream_vhost or self.options.rewrite_target
+        is_changed = self.options.upstream_vhost or route.rewrite_target
         if not is_changed and (loops := [endpoint for endpoint in selected if endpoint in self.own]):
             self.errors.append(f"the endpoint {loops[0]} is the ingress controller itself, and is skipped")
-            selected = tuple(endpoint for endpoint in selected if endpoint not in loops)
-        return IngressRoute(rule, selected, self.options, endpoints.name, self.key)
+            return msgspec.structs.replace(route, endpoints=tuple(each for each in selected if each not in loops))
+        return route
