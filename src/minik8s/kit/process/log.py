@@ -48,7 +48,7 @@ class _LibraryLogger(Logger):
 
     def _emit(self, level: int, message: str, facts: dict[str, Any], *, exc_info: bool = False) -> None:
         if self._logger.isEnabledFor(level):
-            subject = " ".join(f"{key}={value}" for key, value in facts.items() if key != "error")
+            subject = " ".join(f"{key}={value}" for key, value in facts.items() if key != "error" and value != "")
             text = message + (f" ({subject})" if subject else "") + (f": {facts['error']}" if "error" in facts else "")
             self._logger.log(level, text, extra={"event": message, "facts": facts}, exc_info=exc_info)
 
