@@ -273,13 +273,13 @@ async def test_the_history_of_the_store_is_read_beyond_a_report_of_partial_progr
 # Writes.
 
 
-def conditional_write(way, metadata):
+def conditional_write(way, metadata, dry_run):
     """Returns a write of the pod `p` with the preconditions in `metadata`."""
     pod = {"metadata": {"name": "p", "labels": {"changed": "yes"}, **metadata}}
     return {
         "update": ("update", f"{PODS}/p/status", pod | {"spec": CONTAINERS}),
         "patch": ("patch", f"{PODS}/p", pod),
-        "delete": ("delete", f"{PODS}/p", {"preconditions": metadata}),
+        "delete": ("delete", f"{PODS}/p", {"preconditions": metadata, "dryRun": dry_run.split()}),
         "bind": ("create", f"{PODS}/p/binding", pod | {"target": {"name": "n1"}}),
         "evict": ("create", f"{PODS}/p/eviction", named("p", deleteOptions={"preconditions": metadata})),
     }[way]
@@ -296,7 +296,7 @@ async def test_preconditions_are_checked_against_the_store_and_not_the_cache(dry
                 await fresh.must("delete", f"{PODS}/p")
                 current = await fresh.must("create", PODS, named("p", spec=CONTAINERS))
                 precondition = {field: (current if is_current else cached)["metadata"][field]}
-                reply = await slow.call(*conditional_write(way, precondition), dryRun=dry_run)
+                reply = await slow.call(*conditional_write(way, precondition, dry_run), dryRun=dry_run)
                 assert reply.code in ((200, 201) if is_current else (409, 422)), (way, field, is_current)
                 if dry_run or not is_current:
                     assert await fresh.must("get", f"{PODS}/p") == current
