@@ -273,7 +273,7 @@ async def test_the_history_of_the_store_is_read_beyond_a_report_of_partial_progr
 # Writes.
 
 
-def conditional_write(way, metadata, dry_run):
+def conditional_write(way, metadata, dry_run=""):
     """Returns a write of the pod `p` with the preconditions in `metadata`."""
     pod = {"metadata": {"name": "p", "labels": {"changed": "yes"}, **metadata}}
     return {
