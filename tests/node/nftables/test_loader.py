@@ -71,6 +71,16 @@ def test_replacement_that_fails_at_any_step_leaves_whole_rules_and_the_next_one_
     place.call(lambda: asyncio.run(main()))
 
 
+def test_tables_are_replaced_together_after_one_was_replaced_alone(place):
+    def both(port: int) -> str:
+        return script(port) + script(port).replace(" ip ", " ip6 ")
+
+    for whole in (both(80), script(81), both(82)):
+        place.call(lambda whole=whole: asyncio.run(NftLoader().replace(whole)))
+    ruleset = place.call(lambda: nft("list", "ruleset"))
+    assert ruleset.count("goto") == ruleset.count("82 : goto") == 2
+
+
 def test_changes_of_other_tables_are_no_damage_and_own_ones_need_no_listing(place, monkeypatch):
     async def main() -> None:
         tables = NftLoader()

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
-_PREFIXES = ("a-", "b-")
+_PREFIXES = ("a-", "b-", "c-")  # The tables of two IP families can use different ones, if IPv6 was off for a time.
 _ELEMENTS_PER_COMMAND = 200
 _REFERENCE = re.compile(r"(@|\bjump |\bgoto )([^\s,]+)")
 
@@ -97,9 +97,9 @@ def plan_replacement(commands: Sequence[NftCommand], listing: TableListing, kept
 
     Sets whose names begin with one of `kept` keep their names, and the elements that packets have added.
     """
-    first, second = _PREFIXES
-    is_first_in_use = any(f'"{first}' in rules or f'"@{first}' in rules for rules in listing.base_rules.values())
-    prefix = second if is_first_in_use else first
+    base_rules = "".join(listing.base_rules.values())
+    unused = (each for each in _PREFIXES if f'"{each}' not in base_rules and f'"@{each}' not in base_rules)
+    prefix = next(unused, _PREFIXES[0])
     hooked = {_object_name(each) for each in commands if each.kind == "chain" and " hook " in each.body}
     stage = [NftCommand("add", "table", *table) for table in tables_of(commands)]
     switch = [_chain_command("flush", chain) for chain in listing.base_rules]
