@@ -20,6 +20,7 @@ LONG = (
     "tests/test_extending.py::test_recipes_pass_the_checks_of_the_source",
     "tests/testing/test_plugin.py",
     "tests/testing/test_isolation.py::test_clients_that_were_configured_earlier_send_nothing_and_fail_their_tests",
+    "tests/testing/test_isolation.py::test_store_hides_only_the_kubeconfig_of_the_user",
     "tests/testing/test_fault_injection.py::test_pytest_names_a_fault_that_hit_nothing_and_the_test_still_passes",
     "tests/testing/test_store_cluster.py",
     "tests/store/client/",

@@ -96,3 +96,5 @@ def test_in_its_cluster(minik8s, namespace):
     assert client.CoreV1Api(config.new_client_from_config()).read_namespace(namespace)
     minik8s.kubectl("run", "a", "--image=any", "--annotations=fake.minik8s.io/exitcode=1", "-n", namespace)
     minik8s.wait("pod/a", "Ready", namespace=namespace)
+    while "IgnoredAnnotation" not in minik8s.kubectl("get", "events", "-n", namespace):
+        pass  # The kubelet writes events independently of the pod's status.

@@ -160,3 +160,38 @@ def test_variables_of_an_allowed_server_stay() -> None:
     environment = of_pod | of_store | {"PATH": "/bin"}
     assert find_outer_variables(environment, ()) == of_pod | of_store
     assert find_outer_variables(environment, {("2001:db8::1", 443)}) == of_store
+
+
+WITH_A_STORE = """
+import os
+
+import pytest
+
+
+@pytest.fixture
+def own(monkeypatch):
+    monkeypatch.setenv("KUBECONFIG", "own")
+
+
+def test_that_of_a_fixture_stays(own, minik8s_store):
+    assert os.environ["KUBECONFIG"] == "own"
+
+
+def test_that_of_the_user_is_hidden(minik8s_store, request):
+    assert os.environ["KUBECONFIG"] == os.devnull
+    request.getfixturevalue("minik8s")
+
+
+def test_that_of_the_cluster_outlasts_the_store(minik8s):
+    assert os.environ["KUBECONFIG"] == minik8s.kubeconfig
+"""
+
+
+@pytest.mark.slow
+def test_store_hides_only_the_kubeconfig_of_the_user(tmp_path: Path) -> None:
+    (tmp_path / "test_user.py").write_text(WITH_A_STORE)
+    environment = os.environ | {"HOME": str(tmp_path), "KUBECONFIG": str(tmp_path / "of-user")}
+    settings = [f"-ominik8s_{each}" for each in ("engine=fake", "stores=1", "apiservers=1", "nodes=1")]
+    line = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", *settings]
+    done = subprocess.run(line, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=300)
+    assert "3 passed" in done.stdout, done.stdout + done.stderr

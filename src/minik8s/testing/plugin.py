@@ -171,7 +171,7 @@ def minik8s_store(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) 
     from minik8s.testing import StoreCluster
 
     _note_use(pytestconfig, "minik8s_store")
-    if not pytestconfig.getini("minik8s_allow_servers"):
+    if _must_hide_kubeconfig(pytestconfig):
         monkeypatch.setenv("KUBECONFIG", pytestconfig.stash.get(_KUBECONFIG, os.devnull))
     with StoreCluster(_int_setting(pytestconfig, "minik8s_stores")) as store:
         monkeypatch.setenv("ETCDCTL_ENDPOINTS", ",".join(store.endpoints))
@@ -191,6 +191,10 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
                 _note_use(item.config, name)
             if name not in definition.argnames:  # A project may have a fixture of its own with this name.
                 break
+    # If the cluster has started while an earlier test had patched the variable, the end of that patch has reset it.
+    stash = item.config.stash
+    if "minik8s" in stash.get(_ISOLATED_FOR, set()) and _KUBECONFIG in stash and _must_hide_kubeconfig(item.config):
+        os.environ["KUBECONFIG"] = stash[_KUBECONFIG]
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -259,6 +263,12 @@ def _note_use(config: pytest.Config, fixture: str) -> None:
     fixtures = config.stash.setdefault(_ISOLATED_FOR, set())
     fixtures.add(fixture)
     _isolate(config, fixtures)
+
+
+def _must_hide_kubeconfig(config: pytest.Config) -> bool:
+    """Whether $KUBECONFIG is as the user has it, and not as a fixture has set it."""
+    of_user = [environment.get("KUBECONFIG") for environment in config.stash.get(_ENVIRONMENTS, [])]
+    return os.environ.get("KUBECONFIG") in of_user and not config.getini("minik8s_allow_servers")
 
 
 def _isolate(config: pytest.Config, fixtures: set[str]) -> None:
