@@ -23,9 +23,22 @@ def test_interrupted_deletion_is_finished_and_nothing_else_is_deleted(
 ) -> None:
     write_record(tmp_path / "a")
     (tmp_path / ".snapshots/saved/pki").mkdir(parents=True)
+    (tmp_path / ".snapshots/saved/store.backup").touch()
     done = CliRunner().invoke(snapshot.command, ["delete", name, "--data-dir", str(tmp_path)])
     assert (done.exit_code == 0, not (tmp_path / ".snapshots/saved").exists()) == (is_deleted, is_deleted)
     assert (tmp_path / "a/cluster.json").exists()
+
+
+def test_folder_of_another_program_is_not_taken_for_a_snapshot(tmp_path: Path) -> None:
+    (tmp_path / ".snapshots/1").mkdir(parents=True)
+    (tmp_path / ".snapshots/1/info.xml").touch()
+    write_record(tmp_path / "a")
+    deleted = CliRunner().invoke(snapshot.command, ["delete", "1", "--data-dir", str(tmp_path)])
+    assert "snapshot 1 does not exist" in deleted.output
+    with running(tmp_path / "a"):
+        saved = CliRunner().invoke(snapshot.command, ["save", "1", "--name", "a", "--data-dir", str(tmp_path)])
+    assert "has files that are no snapshot's" in saved.output
+    assert (tmp_path / ".snapshots/1/info.xml").exists()
 
 
 def test_fork_whose_context_cannot_be_added_is_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -93,6 +93,8 @@ def save_snapshot(snapshot_name: str, name: str | None, data_dir: Path | None) -
             if (target / RECORD).exists():
                 again = f"minik8s snapshot delete {snapshot_name}"
                 raise ClusterError(f"there is a snapshot {snapshot_name} already: {again}")
+            if target.exists() and not _is_snapshot(target):
+                raise ClusterError(f"{target} has files that are no snapshot's: give another name")
             delete_files(target)  # left by an interrupted command
             try:
                 _start_snapshot_process(snapshot.take_snapshot(cluster, directory, target), target)
@@ -126,8 +128,7 @@ def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
 
     with exit_with_message_on_error(*_ERRORS):
         target = _snapshot_directory(snapshot_name, data_dir)
-        # An interrupted command leaves a directory without a record.
-        if not (target.is_dir() and snapshot_name in ownership.list_entries(_snapshot_directory("", data_dir))):
+        if not (snapshot_name in ownership.list_entries(_snapshot_directory("", data_dir)) and _is_snapshot(target)):
             _load_snapshot(snapshot_name, data_dir)  # Its error lists the snapshots.
         with lock_data_directory(target.parent):
             stop_cluster(target)
@@ -206,6 +207,19 @@ def _register_fork(directory: Path, kubeconfig_file: Path | None) -> tuple[Clust
 
 def _snapshot_directory(name: str, data_dir: Path | None) -> Path:
     return (data_dir or default_data_directory()).absolute() / _FOLDER / name
+
+
+def _is_snapshot(directory: Path) -> bool:
+    """Whether the directory has a snapshot, or only what an interrupted command has left of one.
+
+    Other programs keep their data in folders named `.snapshots`, too.
+    """
+    from minik8s.cluster.snapshots.snapshot import STORE
+
+    if (directory / RECORD).exists():
+        return True
+    names = ownership.list_entries(directory)
+    return directory.is_dir() and all(name == STORE or ownership.is_name_of_clusters(name) for name in names)
 
 
 def _load_snapshot(name: str, data_dir: Path | None) -> tuple[Path, Cluster]:
