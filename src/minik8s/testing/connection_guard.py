@@ -166,7 +166,10 @@ def _shut_down_connections(servers: set[Address]) -> None:
         with suppress(OSError):  # Another thread may close the file.
             if not str(file.readlink()).startswith("socket:"):
                 continue
+            is_blocking = os.get_blocking(int(file.name))
             with socket.socket(fileno=os.dup(int(file.name))) as connection:
+                if is_blocking:  # With a default timeout, Python has just changed that, also for the original.
+                    connection.setblocking(True)
                 peer = connection.getpeername()
                 if isinstance(peer, tuple) and any(_is_same_address(server, *peer[:2]) for server in servers):
                     connection.shutdown(socket.SHUT_RDWR)
