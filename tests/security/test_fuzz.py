@@ -259,7 +259,8 @@ def test_arbitrary_spec_patches_cause_no_server_error(ask: Asking, patch, conten
 )
 @EXAMPLES
 def test_arbitrary_delete_options_cause_no_server_error(ask: Asking, body: bytes):
-    ask(Request("delete", "", "v1", "services", "default", "kubernetes", query={"dryRun": "All"}, body=body))
+    ask(Request("create", "", "v1", "configmaps", "default", body=b'{"metadata": {"name": "doomed"}}'))
+    ask(Request("delete", "", "v1", "configmaps", "default", "doomed", body=body))
 
 
 @given(
