@@ -221,3 +221,11 @@ def test_source_tests_and_docs_import_no_old_name() -> None:
         if module in old or f"{module}.{name}" in old
     ]
     assert uses == [], "import the current name, which the tables in src/minik8s/_released have"
+
+
+def test_released_parsers_still_take_the_query_as_a_mapping() -> None:
+    options = importlib.import_module("minik8s.control.apiserver.reads.list_options")
+    assert options.parse_list_options(query={"limit": "2"}).limit == 2
+    watch = options.parse_watch_options({"resourceVersion": "7", "allowWatchBookmarks": "true", "timeoutSeconds": "3"})
+    assert (watch.revision, watch.wants_bookmarks, watch.timeout_s) == (7, True, 3)
+    assert options.parse_revision({}) is None

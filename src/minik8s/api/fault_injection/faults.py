@@ -39,7 +39,7 @@ _WATCH_REFUSALS = ("throttled", "error", "unavailable", "cut")
 _NEVER_EVENTS = ("throttled", "unavailable")
 
 
-def request_allows_stale_read(verb: str, options: QueryOptions) -> bool:
+def allows_stale_read(verb: str, options: QueryOptions) -> bool:
     """Whether an API server that lags could return an older state to this read.
 
     Gets and lists allow it by resourceVersion=0. So does a watch that begins with the current objects (a WatchList).
@@ -109,7 +109,7 @@ class Fault(msgspec.Struct, frozen=True):
         return (
             request.verb in KINDS[self.kind][1]
             and (request.subresource not in PASSED_ON or self.kind not in _AFTERWARDS)
-            and (self.kind != "stale" or request_allows_stale_read(request.verb, request.options))
+            and (self.kind != "stale" or allows_stale_read(request.verb, request.options))
             and self.meant.matches(summarize_request(request, user))
         )
 

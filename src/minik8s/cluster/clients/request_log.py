@@ -12,7 +12,7 @@ from pathlib import Path
 from time import sleep
 from typing import Any
 
-from minik8s.api.fault_injection.faults import request_allows_stale_read
+from minik8s.api.fault_injection.faults import allows_stale_read
 from minik8s.api.fault_injection.request_filter import (
     DROPPED_FIELDS,
     FAULT,
@@ -141,7 +141,7 @@ def parse_audit_event(event: dict[str, Any]) -> LoggedRequest:
         revisions=tuple(map(int, filter(None, notes.get(REVISIONS, "").split(",")))),
         fault=notes.get(FAULT, ""),
         is_lost=RESPONSE_LOST in notes,
-        may_be_stale=request_allows_stale_read(verb, options),
+        may_be_stale=allows_stale_read(verb, options),
         dropped_fields=tuple(filter(None, notes.get(DROPPED_FIELDS, "").split(","))),
     )
 

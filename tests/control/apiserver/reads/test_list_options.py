@@ -11,7 +11,7 @@ MATCH = "resourceVersionMatch: Forbidden: resourceVersionMatch is forbidden"
 
 
 def parse(query):
-    return list_options.parse_list_options(RequestQuery(query.items()).options)
+    return list_options.resolve_list_options(RequestQuery(query.items()).options)
 
 
 @pytest.mark.parametrize(

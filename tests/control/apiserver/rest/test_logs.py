@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from minik8s.api.errors import StatusError
 from minik8s.api.query import QueryOptions, RequestQuery
-from minik8s.control.apiserver.rest.logs import check_log_options
+from minik8s.control.apiserver.rest.logs import validate_log_options
 from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.serving import kubelet, pod_on_node
 
@@ -60,7 +60,7 @@ async def test_reader_of_a_log_can_do_without_the_verification_of_the_kubelet(wo
 
 
 def test_smallest_valid_log_options_are_accepted():
-    check_log_options("a", QueryOptions(tailLines=0, limitBytes=1, sinceSeconds=1))
+    validate_log_options("a", QueryOptions(tailLines=0, limitBytes=1, sinceSeconds=1))
 
 
 @pytest.mark.parametrize(
@@ -78,6 +78,6 @@ def test_smallest_valid_log_options_are_accepted():
 )
 def test_invalid_log_options_are_rejected(query, code, text):
     with pytest.raises(StatusError) as refused:
-        check_log_options("a", RequestQuery(query.items()).options)
+        validate_log_options("a", RequestQuery(query.items()).options)
     assert refused.value.code == code
     assert text in refused.value.message

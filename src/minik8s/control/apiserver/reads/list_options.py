@@ -45,7 +45,7 @@ class ListOptions(msgspec.Struct, frozen=True):
     token: ContinueToken | None
 
 
-def parse_list_options(options: QueryOptions) -> ListOptions:
+def resolve_list_options(options: QueryOptions) -> ListOptions:
     """Returns what a list reads. Raises StatusError Invalid, BadRequest."""
     options.require_well_formed("timeoutSeconds", "limit")
     match, causes = options.resourceVersionMatch, []
@@ -62,7 +62,7 @@ def parse_list_options(options: QueryOptions) -> ListOptions:
         causes.append(forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"))
     if causes:
         raise errors.invalid("ListOptions", "meta.k8s.io", "", causes)
-    revision, limit = parse_revision(options), max(options.limit, 0)
+    revision, limit = requested_revision(options), max(options.limit, 0)
     token = decode_continue_token(options.continue_) if options.continue_ else None
     if token and options.resourceVersion not in ("", "0"):
         raise errors.bad_request("specifying resource version is not allowed when using continue")
@@ -72,7 +72,7 @@ def parse_list_options(options: QueryOptions) -> ListOptions:
     return ListOptions(revision, is_exact, 0 if options.resourceVersion == "0" and not token else limit, token)
 
 
-def parse_watch_options(options: QueryOptions) -> QueryOptions:
+def resolve_watch_options(options: QueryOptions) -> QueryOptions:
     """Returns the options of a watch with their defaults. Raises StatusError Invalid, BadRequest."""
     options.require_well_formed("timeoutSeconds", "limit")
     is_plain = options.sendInitialEvents is None and not options.resourceVersionMatch
@@ -94,7 +94,7 @@ def parse_watch_options(options: QueryOptions) -> QueryOptions:
     return options
 
 
-def parse_revision(options: QueryOptions, *, is_list: bool = True) -> int | None:
+def requested_revision(options: QueryOptions, *, is_list: bool = True) -> int | None:
     """Returns resourceVersion, if it is set. Raises StatusError: BadRequest for a list, otherwise without a reason."""
     text = options.resourceVersion
     try:

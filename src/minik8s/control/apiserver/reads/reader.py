@@ -24,9 +24,9 @@ from minik8s.control.apiserver.reads.kind_cache import KindCache
 from minik8s.control.apiserver.reads.list_options import (
     NEWEST,
     ContinueToken,
-    parse_list_options,
-    parse_revision,
-    parse_watch_options,
+    requested_revision,
+    resolve_list_options,
+    resolve_watch_options,
 )
 from minik8s.control.apiserver.reads.read_coalescing import CoalescedRead
 from minik8s.control.apiserver.reads.watch_cache import WatchCache, revision_too_large_error
@@ -91,7 +91,7 @@ class Reader:
     async def get(self, resource: Resource, request: Request) -> Response:
         """Returns one object, as stored. Raises StatusError NotFound."""
         # Reading the store's revision (shared by concurrent requests) costs less than reading the object.
-        revision = parse_revision(request.options, is_list=False)
+        revision = requested_revision(request.options, is_list=False)
         if await (self._is_cache_fresh() if revision is None else self._wait_for_revision(revision)):
             entry = self._cache.kind_cache(resource).find(request.namespace, request.name)
             if entry is None:
@@ -110,7 +110,7 @@ class Reader:
     async def list(self, resource: Resource, request: Request) -> Response:
         """Returns the response to a list request."""
         selection = _parse_selection(resource, request)
-        options = parse_list_options(request.options)
+        options = resolve_list_options(request.options)
         if token := options.token:
             if selection.namespace and not token.start.startswith(f"{selection.namespace}/"):
                 # Otherwise a forged token could read objects of other namespaces.
@@ -126,8 +126,8 @@ class Reader:
     async def watch(self, resource: Resource, request: Request) -> Watcher:
         """Opens a watch. Raises StatusError Expired if the history does not reach back to its revision."""
         selection = _parse_selection(resource, request)
-        options = parse_watch_options(request.options)
-        revision = parse_revision(options, is_list=False)
+        options = resolve_watch_options(request.options)
+        revision = requested_revision(options, is_list=False)
         if not self.may_watch.is_set():
             await self._wait_until_watches_are_served()
         replays = options.sendInitialEvents if options.sendInitialEvents is not None else not revision

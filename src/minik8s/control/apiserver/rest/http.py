@@ -42,7 +42,7 @@ from minik8s.control.apiserver.faults.monitor import FaultMonitor
 from minik8s.control.apiserver.faults.watcher import FaultInjectingWatcher
 from minik8s.control.apiserver.handler import KubernetesApi, UserRequestHandler
 from minik8s.control.apiserver.metrics import Metrics
-from minik8s.control.apiserver.reads.list_options import parse_list_options
+from minik8s.control.apiserver.reads.list_options import resolve_list_options
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
 from minik8s.control.apiserver.request.authorization import Attributes
@@ -59,7 +59,7 @@ from minik8s.control.apiserver.rest import (
 )
 from minik8s.control.apiserver.rest.deferred_parsing import deferred_protocol_of_request
 from minik8s.control.apiserver.rest.discovery_documents import DiscoveryDocuments
-from minik8s.control.apiserver.rest.logs import check_log_options, open_log
+from minik8s.control.apiserver.rest.logs import open_log, validate_log_options
 from minik8s.control.apiserver.rest.non_resource_paths import NonResourceHandler
 from minik8s.control.apiserver.rest.proxy_backends import ProxyBackends
 from minik8s.control.apiserver.rest.watch_event_cache import WatchEventCache
@@ -365,7 +365,7 @@ class _RestHandlers:
         handler = self._handler_for_user(user)
         resource = await handler.authorize_and_resolve(request)
         if not request.options.watch:  # As upstream, the paths below /watch take the options of a list.
-            parse_list_options(request.options)
+            resolve_list_options(request.options)
             request = request.with_parameters(resourceVersionMatch=None)
         render_event = content_negotiation.event_renderer(
             response_format, resource, request, self._clock.now_s, self._event_cache
@@ -395,7 +395,7 @@ class _RestHandlers:
             await watcher.close()
 
     async def _serve_pod_log(self, http: web.Request, request: Request, context: RequestContext) -> web.StreamResponse:
-        check_log_options(request.name, request.options)
+        validate_log_options(request.name, request.options)
         async with open_log(self._dependencies.kubelets, self._dependencies.api.as_user(SERVER), request) as chunks:
             if chunks is None:
                 return web.Response(status=204)

@@ -33,7 +33,7 @@ _NUMBERS = {  # option → (least value, error message)
 }
 
 
-def check_log_options(name: str, options: QueryOptions) -> None:
+def validate_log_options(name: str, options: QueryOptions) -> None:
     """Validates the options of a log request for pod `name`. Raises StatusError BadRequest, Invalid."""
     options.require_well_formed(*_NUMBERS, "sinceTime")
     causes = []
