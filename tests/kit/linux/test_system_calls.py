@@ -54,6 +54,19 @@ def test_spawned_process_is_a_session_leader_with_or_without_posix_spawn_setsid(
     assert (int(fields[0]), int(fields[5])) == (pid, pid)
 
 
+def test_spawned_process_does_not_ignore_what_nohup_has_made_this_one_ignore(tmp_path: Path) -> None:
+    output = [(os.POSIX_SPAWN_OPEN, 1, str(tmp_path / "status"), os.O_WRONLY | os.O_CREAT, 0o600)]
+    argv = [str(shutil.which("grep")), "SigIgn", "/proc/self/status"]
+    handler = signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    try:
+        pid = system_calls.spawn_in_new_session(argv, {}, output, setsid=str(shutil.which("setsid")))
+    finally:
+        signal.signal(signal.SIGHUP, handler)
+    assert os.waitpid(pid, 0) == (pid, 0)
+    ignored = int((tmp_path / "status").read_text().split()[1], 16)
+    assert not ignored & 1 << (signal.SIGHUP - 1)
+
+
 def test_optional_python_system_calls_are_used_only_in_the_system_calls_module() -> None:
     optional = re.compile(
         r"\b(os\.(memfd_create|MFD_\w+|pidfd_open|P_PIDFD|posix_spawnp?|eventfd\w*|splice|copy_file_range|getrandom"

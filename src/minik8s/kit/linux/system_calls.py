@@ -13,6 +13,7 @@ from typing import Any
 _MFD_CLOEXEC = 1
 # The numbers of system calls. Older C libraries have no functions for them.
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
+_CATCHABLE_SIGNALS = signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
 
@@ -36,12 +37,12 @@ def spawn_in_new_session(
 ) -> int:
     """Starts the program at the path `argv[0]` as the leader of a session, and returns its PID.
 
-    It has no blocked signals, and the default action for those that Python ignores. `setsid` is the path of the
+    It blocks and ignores no signals, whatever Python or `nohup` does to this process. `setsid` is the path of the
     program of this name, which creates the session if this Python cannot.
     """
     options: dict[str, Any] = {
         "file_actions": file_actions,
-        "setsigdef": [signal.SIGPIPE, signal.SIGXFSZ],
+        "setsigdef": _CATCHABLE_SIGNALS,
         "setsigmask": [],
     }
     try:
