@@ -1,5 +1,6 @@
 """Conversion between versions by a webhook, over real TLS: what it makes is served, what it gets wrong is reported."""
 
+import asyncio
 import copy
 
 import msgspec
@@ -12,6 +13,7 @@ from minik8s.control.apiserver.core import CoreConfig
 from tests.control.apiserver.admission.dynamic.webhook_server import webhook_server
 from tests.control.apiserver.extensions.samples import GADGETS, SCHEMA, call, define, definition, gadget, version
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
+from tests.waiting import until
 
 OLD = ("example.com", "v1alpha1", "gadgets")
 OLD_SCHEMA = copy.deepcopy(SCHEMA)
@@ -170,3 +172,27 @@ async def test_conversion_webhook_backed_by_simulated_pods_is_skipped():
         assert (await call(handler, "create", OLD, namespace="default", document=document))["spec"]["count"] == 2
         found = await call(handler, "get", GADGETS, **PLACE)
         assert (found["apiVersion"], found["spec"]["count"]) == ("example.com/v1", 2)
+
+
+@scenario
+async def test_silent_conversion_webhook_delays_no_other_kind_in_a_namespace_with_a_quota(tmp_path):
+    async with local_api() as api, webhook_server(tmp_path) as server:
+        may_answer = asyncio.Event()
+
+        async def convert_later(request):
+            await may_answer.wait()
+            return await convert(request)
+
+        server.handlers["/convert"] = convert_later
+        handler = api.as_user(ADMIN)
+        await define(handler, two_versions(server))
+        quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}}
+        await call(handler, "create", ("", "v1", "resourcequotas"), namespace="default", document=quota)
+        old = gadget("g", "example.com/v1alpha1", amount=2)
+        creation = asyncio.create_task(call(handler, "create", OLD, namespace="default", document=old))
+        await until(lambda: server.asked("/convert"))
+        other = {"metadata": {"name": "c"}}
+        await call(handler, "create", ("", "v1", "configmaps"), namespace="default", document=other)
+        assert not creation.done()
+        may_answer.set()
+        assert (await creation)["spec"] == {"amount": 2}

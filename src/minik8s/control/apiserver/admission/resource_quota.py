@@ -36,7 +36,8 @@ class ResourceQuota:
     def __init__(self, clock: Clock, limits: Sequence[LimitedResource] = ()) -> None:
         self._clock = clock
         self._limits = limits
-        self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()  # by namespace, while in use
+        # By namespace and custom kind, while in use.
+        self._turns: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
 
     @contextlib.asynccontextmanager
     async def reserve_quota(
@@ -55,7 +56,9 @@ class ResourceQuota:
             yield ()
             return
         names = [quota["metadata"]["name"] for quota in quotas]
-        async with self._turns.setdefault(attributes.namespace, asyncio.Lock()):
+        # The write of a custom object may wait for its conversion webhook, which must delay no other kind.
+        custom_kind = attributes.resource.group_resource if attributes.resource.custom else ""
+        async with self._turns.setdefault((attributes.namespace, custom_kind), asyncio.Lock()):
             charges = await self._compute_quota_updates(names, document, attributes, is_newest=False)
             if charges is None:
                 charges = await self._compute_quota_updates(names, document, attributes, is_newest=True)
