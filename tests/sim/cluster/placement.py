@@ -16,9 +16,12 @@ from tests.sim.cluster.objects import (
     is_eligible,
     is_finished,
     target_node,
+    tolerated_s,
 )
 from tests.sim.cluster.views import Views
 from tests.sim.cluster.world import World
+
+_CORDON = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
 
 
 def check_binding(world: World, change: Change) -> None:
@@ -99,7 +102,7 @@ def _is_relabelled(change: Change) -> bool:
 
 
 def _is_open(pod: Object, node: Object) -> bool:
-    is_cordoned = node["spec.unschedulable"] and not (pod.controller and pod.controller["kind"] == "DaemonSet")
+    is_cordoned = node["spec.unschedulable"] and not tolerated_s(pod["spec"], _CORDON)
     is_allowed = is_eligible(pod["spec"], node, "NoSchedule", "NoExecute")
     return is_allowed and not is_cordoned and target_node(pod) in (None, node.name)
 
