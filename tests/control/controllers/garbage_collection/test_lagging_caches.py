@@ -163,3 +163,15 @@ async def test_a_late_removal_of_a_finalizer_does_not_end_the_next_deletion(prop
             await client.delete(CONFIGMAPS, "owner", propagation=propagation, **HERE)
             await transport.repeat_writes("configmaps")
             assert len((await client.get(CONFIGMAPS, "owner", **HERE)).metadata.finalizers) == 2
+
+
+@in_virtual_time
+async def test_dependent_goes_with_an_owner_that_no_cache_has_ever_seen():
+    async with collecting() as (client, transport):
+        await settle()
+        with transport.lagging("configmaps"):
+            await create_dependent(client, "dependent", await create_owner(client))
+            assert await left(client) == {"dependent": ["owner"]}
+            await client.delete(CONFIGMAPS, "owner", **HERE)
+            await settle(60)
+            assert await left(client) == {}

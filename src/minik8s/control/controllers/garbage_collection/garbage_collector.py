@@ -267,7 +267,14 @@ class GarbageCollector:
             victim = await victim.patch(self._client, unblock_owners_patch(obj))
         if victim and verdict.delete:
             await victim.delete(self._client, propagation=verdict.delete)
-        return None
+        # As upstream, an owner is read again until its informer has seen it. If it is deleted before the informer's
+        # first list, no event says so.
+        living = [owner for owner in obj.metadata.ownerReferences or () if states[owner.uid] == SOLID]
+        return RoutineDelay(_POLL_S) if any(map(self._is_missing_in_cache, living)) else None
+
+    def _is_missing_in_cache(self, owner: OwnerReference) -> bool:
+        """Whether an informer follows the kind of an owner, and does not have it."""
+        return (owner_api_group(owner), owner.kind) in self._places and owner.uid not in self._by_own_uid
 
     async def _owner_state(self, owner: OwnerReference, dependent: ObjectWithMetadata) -> str:
         """Returns the state of an owner. The cache is trusted only if it says SOLID, which destroys nothing."""
