@@ -37,7 +37,7 @@ def spawn_in_new_session(
 ) -> int:
     """Starts the program at the path `argv[0]` as the leader of a session, and returns its PID.
 
-    It blocks and ignores no signals, whatever Python or `nohup` does to this process. `setsid` is the path of the
+    It blocks and ignores no signals, whatever Python or nohup does to this process. `setsid` is the path of the
     program of this name, which creates the session if this Python cannot.
     """
     options: dict[str, Any] = {
