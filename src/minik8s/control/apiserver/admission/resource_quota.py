@@ -5,9 +5,10 @@ is guarded by the revisions of the quotas. So failed writes and dry runs are not
 never exceed a quota together. (Upstream charges before the write, and its controller corrects failed ones.) The quota
 controller recalculates the usage after deletions.
 
-In namespaces with quotas, writes run one at a time in each API server, because they would only conflict. Usually, a
-write needs one transaction: the state of the quotas is known from the last one, unless another API server changed them.
-The write pipeline calls `reserve_quota`; `quota_updates` is pure.
+In namespaces with quotas, writes run one at a time in each API server, because they would only conflict. Each custom
+kind has a queue of its own, as its writes may wait for a conversion webhook. Usually, a write needs one transaction:
+the state of the quotas is known from the last one, unless another API server changed them. The write pipeline calls
+`reserve_quota`; `quota_updates` is pure.
 """
 
 import asyncio
