@@ -19,6 +19,7 @@ from minik8s.cluster.processes.leftover_resources import (
 from minik8s.cluster.processes.process_identity import Process, stop_processes, wait_for_exit
 from minik8s.cluster.processes.supervisor import GRACE_S
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SUCCESSOR_FILE, read_state
+from minik8s.kit.rootless.id_mappings import add_sbin_to_path
 from minik8s.kubectl.connection import kubeconfig
 from minik8s.node.routes import PROTOCOL
 from minik8s.node.routes.tunnel import Tunnel
@@ -100,6 +101,7 @@ def _release_mounts(directory: Path) -> None:
 def remove_routes_and_rules(network: str) -> None:
     """Remove a cluster's routes and firewall rules from this machine, which was part of a cluster on several
     machines."""
+    add_sbin_to_path()
     remove_pod_routes(network)
     for table in _TABLES:
         subprocess.run(["nft", "delete", "table", "ip", table], capture_output=True, check=False)

@@ -126,7 +126,7 @@ class Supervisor:
         """Create the namespaces in which components run. Raises StartError, OSError."""
         plan = self.plan
         if plan.networks or plan.places:
-            id_mappings.add_sbin_to_path()  # Nodes need nft. After su or in cron, root's PATH lacks it, too.
+            id_mappings.add_sbin_to_path()  # Nodes need nft.
         if plan.predecessor:
             self._namespaces.fds, self._held = inherit_network_namespaces(plan.predecessor.pid, plan.places)
             self._held += self._namespaces.fds.values()

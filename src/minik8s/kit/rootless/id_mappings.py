@@ -17,6 +17,7 @@ from minik8s.kit.linux import kernel
 
 PROGRAMS = {"uid": "newuidmap", "gid": "newgidmap"}
 _GRANTS = {"uid": Path("/etc/subuid"), "gid": Path("/etc/subgid")}
+_SBIN_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 
 Span = tuple[int, int, int]
 """A range of IDs: the first ID in the namespace, the first ID outside, and the number of IDs."""
@@ -66,8 +67,10 @@ def current_user_mappings() -> IdMappings:
 
 
 def add_sbin_to_path() -> None:
-    """Adds the sbin directories to PATH, which are often missing for users other than root."""
-    os.environ["PATH"] = f"{os.environ.get('PATH', '')}:/usr/local/sbin:/usr/sbin:/sbin"
+    """Adds the sbin directories to PATH. Ordinary users often lack them, and so does root after su or in cron."""
+    path = os.environ.get("PATH", "")
+    if not path.endswith(_SBIN_PATH):
+        os.environ["PATH"] = f"{path}:{_SBIN_PATH}"
 
 
 def user_name_of(uid: int) -> str:

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from minik8s.kit.linux import kernel
 from minik8s.kit.process import subprocess_limits
+from minik8s.kit.rootless.id_mappings import add_sbin_to_path
 from minik8s.node.disks import ext4
 
 _PROGRAMS = dict.fromkeys(("losetup", "blkid", "flock", "fsfreeze"), "util-linux")
@@ -40,6 +41,7 @@ def why_loop_mounts_unsupported(root: Path) -> str:
     """
     if os.geteuid():
         return "only root can mount disks"
+    add_sbin_to_path()
     for program, package in _PROGRAMS.items():
         if not shutil.which(program):
             return f"there is no {program}: apt-get install {package}"
@@ -187,4 +189,5 @@ def mount_points_of(device: str) -> set[Path]:
 
 def _run_program(*command: str) -> str:
     """Runs a program, and returns its output. Raises OSError."""
+    add_sbin_to_path()
     return subprocess_limits.check_output(*command, timeout_s=ext4.TIMEOUT_S)
