@@ -5,6 +5,7 @@ import signal
 import pytest
 
 from minik8s.cluster.processes.component_locks import hold_shared_lock, no_restart_lock_path
+from minik8s.cluster.processes.supervisor import log_path
 from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan, read_state, send_new_plan
 from minik8s.cluster.teardown import stop_cluster
 from tests.cluster.processes.supervised import Cluster, toys
@@ -57,6 +58,17 @@ def test_new_supervisor_takes_over_components_one_by_one(cluster: Cluster, succe
     wait_until(lambda: cluster.state.tasks[0].restarts == 1)
     stop_cluster(cluster.directory)
     assert successor.process.wait(10) == 0
+
+
+def test_components_of_the_new_supervisor_have_sbin_in_path(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
+) -> None:
+    """The proxy of a joined machine needs nft, but has no network namespace of its own."""
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    request.getfixturevalue("successor")
+    take(cluster, SupervisedTask(name="steady-0", module="toy", args=["path"]))
+    cluster.until_log("steady-0", "PATH=")
+    assert "/usr/sbin" in log_path(cluster.directory, "steady-0").read_text()
 
 
 def test_old_supervisor_restarts_a_component_that_is_handed_back(cluster: Cluster, successor: Cluster) -> None:

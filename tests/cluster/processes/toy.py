@@ -36,6 +36,9 @@ def command(what: str) -> None:
     elif what == "full":
         os.dup2(os.open("/dev/full", os.O_WRONLY), 1)
         print("stays in the buffer")
+    elif what == "path":
+        print(f"PATH={os.environ['PATH']}", flush=True)
+        signal.pause()
     elif what == "noisy":
         print("x" * 4096, flush=True)
         signal.pause()

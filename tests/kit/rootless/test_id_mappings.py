@@ -1,8 +1,10 @@
 """Which ids a user's own namespace has."""
 
+import os
+
 import pytest
 
-from minik8s.kit.rootless.id_mappings import Span, id_ranges
+from minik8s.kit.rootless.id_mappings import Span, add_sbin_to_path, id_ranges
 
 
 @pytest.mark.parametrize(
@@ -20,3 +22,13 @@ from minik8s.kit.rootless.id_mappings import Span, id_ranges
 )
 def test_user_maps_to_uid_0_and_subuid_ranges_map_to_the_following_ids(grants: str, found: list[Span]) -> None:
     assert list(id_ranges(1000, grants, {"anna", "1000"})) == [(0, 1000, 1), *found]
+
+
+@pytest.mark.parametrize(("path", "start"), [("/opt/bin", "/opt/bin"), ("", os.defpath)], ids=["set", "empty"])
+def test_sbin_is_added_once_and_not_the_working_directory(
+    monkeypatch: pytest.MonkeyPatch, path: str, start: str
+) -> None:
+    monkeypatch.setenv("PATH", path)
+    add_sbin_to_path()
+    add_sbin_to_path()
+    assert os.environ["PATH"] == f"{start}:/usr/local/sbin:/usr/sbin:/sbin"

@@ -125,7 +125,7 @@ class Supervisor:
     def _create_namespaces(self) -> None:
         """Create the namespaces in which components run. Raises StartError, OSError."""
         plan = self.plan
-        if plan.networks or plan.places:
+        if plan.networks or plan.predecessor:
             id_mappings.add_sbin_to_path()  # Nodes need nft.
         if plan.predecessor:
             self._namespaces.fds, self._held = inherit_network_namespaces(plan.predecessor.pid, plan.places)

@@ -68,7 +68,7 @@ def current_user_mappings() -> IdMappings:
 
 def add_sbin_to_path() -> None:
     """Adds the sbin directories to PATH. Ordinary users often lack them, and so does root after su or in cron."""
-    path = os.environ.get("PATH", "")
+    path = os.environ.get("PATH") or os.defpath
     if not path.endswith(_SBIN_PATH):
         os.environ["PATH"] = f"{path}:{_SBIN_PATH}"
 
