@@ -14,7 +14,6 @@ from hypothesis import HealthCheck, settings
 
 from minik8s.kit.time import timeout_backport
 from tests import guard
-from tests.long import mark_long_tests
 from tests.thorough import IS_THOROUGH
 
 # Nothing passes or fails by how busy the machine is, nor by which examples chance draws: a thorough run looks for more.
@@ -78,7 +77,6 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> object:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    mark_long_tests(items)
     if hasattr(config, "workerinput"):
         from tests.distribution import slow_files_first
 

@@ -31,5 +31,5 @@ class Distribution(LoadFileScheduling):  # type: ignore[misc]
 
 def slow_files_first(items: list[Any]) -> None:
     """Order tests for `Distribution`. Those of tests/e2e are first, as many of them share one cluster."""
-    slow = {item.path for item in items if item.get_closest_marker("slow")}
+    slow = {item.path for item in items if item.get_closest_marker("long") or item.get_closest_marker("slow")}
     items.sort(key=lambda item: (item.path not in slow, not item.nodeid.startswith("tests/e2e/")))

@@ -83,12 +83,12 @@ def run_python(clone: Path, *arguments: str) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_recipe_in_the_extending_guide_works_as_written(clone: Path) -> None:
     run_python(clone, __file__, str(clone))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(1200)
 def test_recipes_pass_the_checks_of_the_source(clone: Path) -> None:
     files = sorted({path for path, _ in steps() if path.endswith(".py")})

@@ -51,7 +51,7 @@ def test_processes_left_by_a_test_run_are_killed(how: str) -> None:
     wait_until(lambda: find_process(left) is None, "the end of what was left")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_cluster_is_stopped_and_deleted_when_the_test_run_is_killed(place: Path) -> None:
     small = ["--stores=1", "--apiservers=1", "--nodes=1", f"--kubeconfig={place}/kubeconfig", f"--data-dir={place}"]
     code = f"""

@@ -41,7 +41,7 @@ PUBLIC_MODULES = (
 )
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_importing_minik8s_changes_no_interpreter_settings_or_user_modules(tmp_path: Path) -> None:
     (tmp_path / "cli").mkdir()
     (tmp_path / "cli/supervisor.py").write_text("IS_OWN = True")

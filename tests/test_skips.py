@@ -20,7 +20,7 @@ def test_expected(): pytest.skip("root has all ids")
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("ci", "summary"), [("true", "1 failed, 1 skipped, 2 errors"), ("", "4 skipped")])
 def test_unexpected_skips_fail_in_ci_only(ci: str, summary: str, tmp_path: Path) -> None:
     (tmp_path / "test_some.py").write_text(_TESTS)

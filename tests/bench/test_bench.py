@@ -33,7 +33,7 @@ from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.sim.store.virtual_loop import run as run_virtual
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.skipif(not (has_h2load() and has_etcd()), reason="needs Debian's nghttp2-client and etcd-server")
 def test_store_benchmark_reports_a_ratio_to_etcd_for_every_workload():
     found = asyncio.run(run(1, (*UNARY, *OTHERS), 0.3, failovers=1))
@@ -42,32 +42,32 @@ def test_store_benchmark_reports_a_ratio_to_etcd_for_every_workload():
     assert all(ratio > 0 for ratio in found["ratios"].values())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_cpu_time_of_members_is_measured_with_and_without_ids():
     costs = asyncio.run(store_cpu.measure(1, 0.1, "no etcd", None))["minik8s"]
     assert set(costs) == {*store_cpu.ROWS, *(f"{row}_id" for row in store_cpu.ROWS_WITH_IDS)}
     assert all(cost["members_us"] > cost["leader_us"] > 0 for cost in costs.values())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_memory_of_sessions_is_measured():
     found = asyncio.run(store_cpu.session_memory(10))
     assert found["writes"] == 1000 and found["after_mib"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_large_store_benchmark_reports_memory_snapshot_size_and_startup_time():
     found = asyncio.run(large.measure(2000))
     assert found["memory_bytes_per_key"] > 0 and found["snapshot_mb"] >= 0 and found["start_up_s"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_benchmark_of_long_requests_reports_their_times_and_the_longest_put():
     figures = asyncio.run(run_large(1, 2000, "no etcd"))["figures"]["minik8s"]
     assert all(figures[name] > 0 for name in ("restart_s", "list_s", "hash_longest_put_ms", "delete_s"))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_store_catch_up_benchmark_reports_duration_and_put_latency():
     found = asyncio.run(catchup.measure(5))
     assert found["catch_up_s"] > 0 and found["put_ms"]["during"]["count"] > 0
@@ -79,7 +79,7 @@ def test_cpu_cost_of_requests_is_measured():
     assert all(cost["least_us"] > 0 for cost in found.values())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_api_benchmark_reports_throughput_latency_and_cpu():
     wanted = ("create_pods_16", "get_pods_16", "patch_pods_16", "watch_100")
     found = asyncio.run(api.run(("minik8s_1",), wanted, 2.0))["minik8s_1"]
@@ -88,14 +88,14 @@ def test_api_benchmark_reports_throughput_latency_and_cpu():
         assert found[name]["per_s"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_impact_of_a_greedy_user_on_others_is_measured():
     """No time is left after the TLS handshake, as on a busy machine. Each client still asks once."""
     found = asyncio.run(fairness.measure(("get",), rounds=1, clients=8, seconds=0, modes=("on",)))
     assert found["get_on"]["factor"] > 0 and found["get_on"]["greedy_per_s"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_flood_is_measured(tmp_path):
     async with overload.ours(tmp_path, "--stores=1", "--apiservers=1", "--nodes=1") as system:
@@ -106,7 +106,7 @@ async def test_flood_is_measured(tmp_path):
     assert any(line.startswith("429 within 1 s") for line in overload.table("minik8s", results))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_cluster_start_is_measured():
     found = start.ours(0.1, stores=1, apiservers=1, nodes=1, engine="fake")
     assert 0 < found["ready_s"] < found["first_pod_s"]
@@ -119,7 +119,7 @@ def test_scheduler_benchmark_reports_cpu_and_pods_per_second(profile):
     assert found["cpu_ms"] > 0 and found["pods_per_s"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_standalone_scheduler_is_measured(monkeypatch):
     monkeypatch.setattr(schedule, "SINGLE", 4)
     wanted = argparse.Namespace(nodes="2", pods=10, only="plain,preemption", reference=None, json=True)
@@ -128,7 +128,7 @@ def test_standalone_scheduler_is_measured(monkeypatch):
     assert all(one["pods_per_s"] > 0 and one["memory_mb"] > 0 for one in found)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_scale_benchmark_reports_pod_throughput_requests_and_memory(monkeypatch):
     monkeypatch.setattr(scale, "SETTLE_S", 0)
     figures = scale.run(2, 4, 1, None)
@@ -140,7 +140,7 @@ def test_scale_benchmark_reports_pod_throughput_requests_and_memory(monkeypatch)
     assert any("POST pods/binding" in line for line in scale.table(figures))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_nodes_benchmark_restarts_each_kind_of_component_and_loses_nothing():
     results = nodes.run(3, 4, flags=("--stores=1", "--apiservers=1"))
     steps = results["steps"]
@@ -150,7 +150,7 @@ def test_nodes_benchmark_restarts_each_kind_of_component_and_loses_nothing():
     assert any("apiserver" in line for line in nodes.step_lines("up", steps["up"]))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_ui_performance_is_measured():
     found = ui.measure(2, 20, run_s=1, seconds=0.5)
     assert found["recorded"]["file_mib"] > 0 and found["live"]["server_mib"] > 0
@@ -174,7 +174,7 @@ def test_median_of_two_rounds_is_short_enough_for_a_column():
     assert scale.median([{"cpu_ms": 0.1}, {"cpu_ms": 0.2}]) == {"cpu_ms": 0.15}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_fault_sweep_benchmark_reports_disturbances_cpu_and_memory():
     only = ("slow", "lost", "killed")
     arguments = [f"--only={kind}:create:configmaps:default/home-page:1" for kind in only]
@@ -196,7 +196,7 @@ def test_large_deployment_benchmark_runs_and_counts_writes(component):
     assert figures["created"]["writes"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_failover_benchmark_counts_errors_and_reports_no_false_lost_writes():
     class Transport:

@@ -52,7 +52,7 @@ def test_table_shows_the_longest_try_beside_upstream():
     assert row == "| apiserver-0 | cut | 0 of 2 | 3.50 s | 0.50 s | too slow | 1.00 s | never |  |"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_deployments_become_ready_without_harm_during_faults_of_the_store_and_of_each_api_server():
     faults = [("apiserver-0", "cut"), ("apiserver-1", "cut-one-way"), ("apiserver-0", "frozen"), ("leader", "killed")]
 

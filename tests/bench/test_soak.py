@@ -36,7 +36,7 @@ def test_a_single_reading_of_a_folder_neither_counts_as_growth_nor_hides_it(mib,
     assert soak.is_growing("folder store-0", found["folder store-0"]) == grows
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_short_run_kills_leaders_and_reads_all_figures():
     run = soak.measure(soak.parse_arguments(["--minutes=0.1", "--round=1", "--kill-every=1", "--", "--engine=process"]))
     assert not run.errors

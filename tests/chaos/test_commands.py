@@ -11,7 +11,7 @@ from tests.e2e.harness import ROOT
 from tests.thorough import IS_THOROUGH
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(3600 if IS_THOROUGH else 600)
 def test_disturbed_commands_harm_nothing_and_succeed_afterwards() -> None:
     if not shutil.which("ip") or subprocess.run([*ISOLATED, "true"], capture_output=True).returncode:

@@ -23,7 +23,7 @@ from tests.node.disks.machine import DiskMachine, disk_machine, is_frozen, repla
 from tests.thorough import IS_THOROUGH
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, needs_loops]
+pytestmark = [pytest.mark.long, needs_loops]
 
 _STRIDE = 1 if IS_THOROUGH else 23
 _STEPS = [

@@ -16,7 +16,7 @@ from tests.chaos.in_process import OneReplica
 from tests.chaos.recorder import Recorder
 from tests.chaos.store import Load
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 _OFTEN = 15
 _RECORDS = 500

@@ -7,7 +7,7 @@ import pytest
 from tests.chaos.store import run
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_store_keeps_its_guarantees_under_kills_pauses_and_partitions(tmp_path):
     # This seed begins with the leader's death, and then has one of each other kind.
     outcome = asyncio.run(run(tmp_path, tmp_path / "history.jsonl", seconds=12, seed=92, episode_s=4))
@@ -17,7 +17,7 @@ def test_store_keeps_its_guarantees_under_kills_pauses_and_partitions(tmp_path):
     assert set(outcome.as_json()) == fields
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_client_keeps_its_guarantees_and_counts_exactly_while_leaders_are_killed(tmp_path):
     history = tmp_path / "history.jsonl"
     outcome = asyncio.run(run(tmp_path, history, seconds=4, seed=92, kinds=("kill",), through_client=True))

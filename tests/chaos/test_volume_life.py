@@ -48,7 +48,7 @@ from tests.node.runtime.process import running_runtime, runtime_in_process
 from tests.thorough import IS_THOROUGH
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, needs_loops]
+pytestmark = [pytest.mark.long, needs_loops]
 
 PARTS = ("runtime", "driver", "kubelet", "sidecars")  # in the order of their start
 FAULTS = ("kubelet", "driver", "sidecars", "everything", "power")

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from minik8s.cli.doctor import command
 from minik8s.cli.engine_smoke_test import run_engine_smoke_test
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_engine_check_passes_for_the_process_engine_and_leaves_no_files(

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_kubectl_reads_and_prints_utf8_in_any_locale(tmp_path: Path) -> None:
     environment = os.environ | {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     config = tmp_path / "config"
@@ -17,7 +17,7 @@ def test_kubectl_reads_and_prints_utf8_in_any_locale(tmp_path: Path) -> None:
     assert subprocess.check_output([*kubectl, "get-contexts", "-o", "name"], env=environment) == "zoë\n".encode()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_ctrl_c_during_the_imports_prints_no_traceback(tmp_path: Path) -> None:
     (tmp_path / "click.py").write_text("raise KeyboardInterrupt")
     line = [Path(sys.executable).with_name("minik8s"), "status"]

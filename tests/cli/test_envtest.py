@@ -18,7 +18,7 @@ from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.ports import free_port
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 DEPLOYMENT = """
 apiVersion: apps/v1

@@ -16,7 +16,7 @@ from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.ports import free_port
 from tests.store.replicas import Replicas
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 STORE = [Path(sys.executable).parent / "minik8s", "store"]
 

@@ -34,7 +34,7 @@ def test_store_that_does_not_run_is_named():
     assert f"no member has served the call in time: {endpoint}" in result.output
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_watch_prints_changes_and_ends_with_its_reader():
     with EmbeddedMember() as member, member.client() as client:
         client.put("a", "one")

@@ -20,7 +20,7 @@ def test_member_add_with_learner_or_endpoints_flag_requires_name_and_peer_url(fl
     assert f"{flag[0]} needs the NAME and PEER_URL of the new member" in done.output
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_printed_flags_start_the_member_although_another_one_has_not_started(tmp_path: Path) -> None:
     async with WholeMembers(tmp_path) as members:

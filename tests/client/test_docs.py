@@ -9,7 +9,7 @@ import pytest
 
 from tests.client.grpc_servers import faces
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 ROOT = Path(__file__).resolve().parents[2]
 

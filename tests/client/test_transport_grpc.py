@@ -17,7 +17,7 @@ from tests.factories import pod_document
 from tests.sim.store.virtual_loop import run as run_virtual
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_crud_and_watch_work_over_grpc_and_errors_keep_their_status(tmp_path):

@@ -47,7 +47,7 @@ async def api_server(directory):
             yield f"https://127.0.0.1:{server.secure_port}", admin
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_reads_writes_failures_and_an_informer_work_as_over_grpc(tmp_path):
     async def main():
         async with api_server(tmp_path) as (url, admin):
@@ -77,7 +77,7 @@ def test_reads_writes_failures_and_an_informer_work_as_over_grpc(tmp_path):
     asyncio.run(main())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_refused_connection_raises_service_unavailable():
     async def main():
         transport = RestTransport("https://127.0.0.1:1")

@@ -26,7 +26,7 @@ from tests.e2e.harness import MINIK8S, ROOT, run
 from tests.e2e.machines import FAULT, Machine, connected
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(FAULT), reason=FAULT)]
+pytestmark = [pytest.mark.long, pytest.mark.skipif(bool(FAULT), reason=FAULT)]
 
 FIRST = "192.0.2.1"
 DEFAULT, INGRESSES = "/api/v1/namespaces/default", "/apis/networking.k8s.io/v1/namespaces/default/ingresses"

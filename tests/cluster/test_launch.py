@@ -93,7 +93,7 @@ def machine_with_another(directory: Path, client_url: str) -> ClusterLauncher:
     return ClusterLauncher(cluster, directory, StartupProgress())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_machine_does_not_start_if_the_store_of_the_others_lacks_its_member(tmp_path: Path) -> None:
     certificates = ClusterCertificates(machine_with_another(tmp_path / "a", "").cluster, tmp_path / "a/pki")
@@ -103,7 +103,7 @@ async def test_machine_does_not_start_if_the_store_of_the_others_lacks_its_membe
             await asyncio.to_thread(launcher.start, 0.0, follow_parent=True)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_machine_keeps_running_while_the_store_lacks_a_majority(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

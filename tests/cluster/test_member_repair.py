@@ -23,7 +23,7 @@ from tests.store.whole_members import WholeMembers
 from tests.waiting import until, wait_until
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_damaged_members_of_a_cluster_are_repaired_while_a_client_writes():
     with Cluster(apiservers=1, nodes=0, engine="fake") as cluster:
 
@@ -47,7 +47,7 @@ def test_damaged_members_of_a_cluster_are_repaired_while_a_client_writes():
         assert stored >= set(writer.acknowledged)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_member_started_by_hand_is_repaired_only_by_a_majority_and_also_after_an_interruption(tmp_path):
     async with Replicas(tmp_path) as store:
@@ -90,7 +90,7 @@ async def repair(members: WholeMembers, folder: str, *flags: str) -> str:
     return (await asyncio.to_thread(CliRunner().invoke, store_member.repair, [*arguments, "--wait", "0"])).output
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_repair_with_a_wrong_directory_changes_nothing(tmp_path):
     async with WholeMembers(tmp_path) as other:
@@ -105,7 +105,7 @@ async def test_repair_with_a_wrong_directory_changes_nothing(tmp_path):
         assert not any(tmp_path.glob("*.repair"))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_repair_takes_a_password_and_the_member_then_needs_no_flags(tmp_path):
     async with WholeMembers(tmp_path) as members:

@@ -27,7 +27,7 @@ from tests.cluster.factories import wanted
 from tests.cluster.writer import CONFIGMAPS, Writer, api_of
 from tests.e2e.harness import MINIK8S, Cluster, run
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from minik8s.cluster.directory import cluster as records
 from minik8s.testing.cluster import Cluster
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_cluster_starts_with_two_ranges_for_services() -> None:
     ranges = {"apiserver.service-cluster-ip-range": "127.255.96.0/24,fd00:96::/108"}
     with Cluster(stores=1, apiservers=1, nodes=1, engine="fake", extra_config=ranges) as cluster:

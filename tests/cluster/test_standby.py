@@ -8,7 +8,7 @@ import pytest
 
 from tests.e2e.harness import MINIK8S, Cluster, run
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_standby_scheduler_and_controllers_roll_out_a_deployment_when_leaders_hang() -> None:

@@ -27,7 +27,7 @@ class Toys(MachineUpgrade):
         return True
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_components_that_share_a_process_are_replaced_together(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -75,7 +75,7 @@ class Servers(MachineUpgrade):
         return has_started and self.version(task.name) != "broken"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_repeated_upgrade_goes_back_from_an_unhealthy_server_and_later_takes_the_corrected_version(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -16,7 +16,7 @@ from tests.cluster_copy import generated_dump as dump
 from tests.cluster_copy.generated_dump import Document
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def source_objects() -> list[Document]:

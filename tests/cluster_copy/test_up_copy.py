@@ -122,7 +122,7 @@ def use_everything(directory: Path, unused_port: int) -> None:
         pass
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_copy_uses_no_address_port_path_or_secret_of_its_dump(directory: Path, tmp_path: Path) -> None:
     cluster, unused_port = Cluster(directory, "copy"), free_port()
     with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -150,7 +150,7 @@ def test_copy_uses_no_address_port_path_or_secret_of_its_dump(directory: Path, t
     assert base64.b64encode(SECRET.encode()) not in everything
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_pytest_fixture_starts_from_a_dump(directory: Path) -> None:
     (directory / "dump.json").write_text(dump.as_dump(dump.generate(1, 3)))
     (directory / "pytest.ini").write_text("[pytest]\nminik8s_from = dump.json\n")

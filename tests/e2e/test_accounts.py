@@ -10,7 +10,7 @@ import pytest
 from tests.e2e.harness import ROOT, Cluster, below
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 ASKING = """
 apiVersion: v1

@@ -7,7 +7,7 @@ import pytest
 from tests.e2e.harness import Cluster
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("kubectl_or_skip")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("kubectl_or_skip")]
 
 _DEPLOYMENT = """
 apiVersion: apps/v1

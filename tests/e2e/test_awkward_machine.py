@@ -14,7 +14,7 @@ from tests.e2e.awkward_machine import AwkwardMachine
 from tests.e2e.harness import interpreter_of_anyone, strays
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 UP = "minik8s up --stores 1 --apiservers 1 --nodes 1 --wait 240"
 TUTORIALS = {  # with their shortcuts, and the lines that are not checked

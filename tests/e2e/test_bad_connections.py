@@ -32,7 +32,7 @@ from tests.e2e.bad_clients import (
 from tests.e2e.harness import MINIK8S, Cluster, run
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 BACKEND = """
 import os, socket, threading

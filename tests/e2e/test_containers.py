@@ -22,7 +22,7 @@ _PROGRAMS = ("runc", "nft", "conntrack", "ip", "busybox", "curl")
 _MISSING = [program for program in _PROGRAMS if not shutil.which(program)]
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.usefixtures("kubectl_or_skip"),
     pytest.mark.skipif(
         os.getuid() != 0 or bool(_MISSING), reason=f"needs root and what scripts/setup installs (missing: {_MISSING})"

@@ -16,7 +16,7 @@ def scheduler(cluster: Cluster) -> dict:
     return status
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_control_plane_pods_in_kube_system_show_the_component_state(cluster: Cluster) -> None:
     for label in ("component=kube-apiserver", "component=kube-controller-manager", "k8s-app=kube-dns"):
         cluster.kubectl("wait", "pod", "--for=condition=Ready", "--timeout=60s", "-l", label, *SYSTEM)

@@ -48,7 +48,7 @@ def test_readme_figures_are_on_the_performance_page() -> None:
     assert [number for number in numbers(table) if number not in known] == []
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("kubectl_or_skip")
 @pytest.mark.parametrize("flag", ["--kills=1", "--partition"])
 def test_demo_passes_all_its_checks(flag: str) -> None:
@@ -58,7 +58,7 @@ def test_demo_passes_all_its_checks(flag: str) -> None:
     assert done.stdout.rstrip().endswith("Every proof held.")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("kubectl_or_skip")
 def test_commands_of_the_readme_tour_succeed(directory: Path) -> None:
     commands = directory / "bin"

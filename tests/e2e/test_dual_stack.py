@@ -11,7 +11,7 @@ from tests.e2e import abilities
 from tests.e2e.harness import Cluster, run
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("kubectl_or_skip")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("kubectl_or_skip")]
 
 SMALL = ("--ip-families", "ipv4,ipv6", "--stores", "1", "--apiservers", "1")
 _PROGRAMS = ("runc", "nft", "conntrack", "ip", "busybox", "curl")

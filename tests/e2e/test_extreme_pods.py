@@ -23,7 +23,7 @@ from tests.node.kubelet.world import is_gone, is_ready
 from tests.thorough import seeds
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(find_kubectl() is None, reason="needs kubectl")]
+pytestmark = [pytest.mark.long, pytest.mark.skipif(find_kubectl() is None, reason="needs kubectl")]
 
 AT_A_TIME = 4
 

@@ -8,7 +8,7 @@ import pytest
 from tests.e2e.harness import ROOT, Cluster, strays
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 WORKLOADS = """
 apiVersion: apps/v1

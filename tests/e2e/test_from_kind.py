@@ -23,7 +23,7 @@ _MISSING = [program for program in ("busybox", "curl") if not shutil.which(progr
 _MISSING_FOR_OCI = [program for program in ("runc", "nft", "conntrack", "ip", "newuidmap") if not shutil.which(program)]
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.skipif(bool(_MISSING), reason=f"needs what scripts/setup installs (missing: {_MISSING})"),
 ]
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.e2e.harness import MINIK8S, ROOT, Cluster, find_kubectl
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 # A reader looks before going on; a script has to wait.
 WAIT = """kubectl rollout status deployment/web

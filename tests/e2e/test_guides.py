@@ -12,7 +12,7 @@ from minik8s.testing import Cluster
 from tests import tutorials
 from tests.e2e.harness import ROOT, strays
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 OPERATOR_FILES = ROOT / "src/minik8s/examples/fix-an-operator"
 
 

@@ -19,7 +19,7 @@ from tests.waiting import wait_until
 _MISSING = [program for program in ("nft", "ip", "busybox", "curl") if not shutil.which(program)]
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.usefixtures("kubectl_or_skip"),
     pytest.mark.skipif(bool(_MISSING), reason=f"needs what scripts/setup installs (missing: {_MISSING})"),
 ]

@@ -16,7 +16,7 @@ _EXPECTED = {"watched {a=b}", "logged started", "executed hello 3"}
 """Lines of the output. On a busy machine, the client prints warnings between them."""
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.usefixtures("kubectl_or_skip"),
     pytest.mark.skipif(
         not shutil.which("javac") or not _JARS.exists(), reason="needs Java and fabric8: scripts/setup --long"

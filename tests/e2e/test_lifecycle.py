@@ -23,7 +23,7 @@ from tests.kubectl.awkward_kubeconfigs import entries_seen_by_kubectl, generate_
 from tests.ports import free_port
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("kubectl_or_skip")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("kubectl_or_skip")]
 
 SMALL = ("--stores", "1", "--apiservers", "1", "--nodes", "1")
 CONFIG_MAP = "---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: kept}, data: {a: b}}"

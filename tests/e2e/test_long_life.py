@@ -26,7 +26,7 @@ from tests.e2e.harness import Cluster
 from tests.thorough import IS_THOROUGH
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 SMALL = ("--stores", "1", "--apiservers", "1")
 PODS = "/api/v1/namespaces/default/pods"

@@ -12,7 +12,7 @@ from tests.e2e.machines import FAULT, Machine, connected
 from tests.waiting import wait_until
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.usefixtures("kubectl_or_skip"),
     pytest.mark.skipif(bool(FAULT), reason=FAULT),
 ]

@@ -23,7 +23,7 @@ _MISSING = [program for program in _PROGRAMS if not shutil.which(program)]
 _SMALL = ("--engine", "oci", "--stores", "1", "--apiservers", "1", "--nodes", "1")
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.skipif(os.getuid() != 0, reason="needs root: becomes another user"),
     pytest.mark.skipif(bool(_MISSING), reason=f"needs what scripts/setup installs (missing: {_MISSING})"),
 ]

@@ -10,7 +10,7 @@ import pytest
 
 from tests.e2e.harness import Cluster, strays
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 PLUGIN = '''
 from minik8s.control.scheduler.extension import Plugin

@@ -18,7 +18,7 @@ from tests.waiting import wait_until
 _MISSING = [name for name in ("runc", "nft", "conntrack", "ip", "busybox", "setpriv") if not shutil.which(name)]
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.usefixtures("kubectl_or_skip"),
     pytest.mark.skipif(
         os.getuid() != 0 or bool(_MISSING), reason=f"needs root and what scripts/setup installs (missing: {_MISSING})"

@@ -9,7 +9,7 @@ from tests.e2e.harness import ROOT, Cluster
 from tests.node.disks.driver import needs_loops
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_pvc_data_survives_pod_replacement_and_is_removed_with_the_pvc(cluster: Cluster) -> None:

@@ -18,20 +18,20 @@ def follow_with_cluster(name: str, cluster: str, home: Path, unchecked: tuple[st
         tutorials.run(f"minik8s down --name {cluster} --delete", home, home)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_first_cluster_serves_pages_and_explains_a_stuck_rollout(directory: Path) -> None:
     if not shutil.which("curl"):
         pytest.skip("needs curl")
     follow_with_cluster("first-cluster", "tutorial", directory)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_killed_store_members_lose_no_acknowledged_write(directory: Path) -> None:
     follow_with_cluster("kill-a-leader", "failover", directory, unchecked=("writer: write-",))
     assert len((directory / "minik8s-examples/kill-a-leader/acknowledged.txt").read_text().splitlines()) == 200
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_sweep_finds_the_bug_of_the_operator_and_passes_its_correction(directory: Path) -> None:
     shortcuts = {} if IS_THOROUGH else {"--kinds requests": "--only lost:create:configmaps:default/home:1"}
     other_disturbances = ("Single runs", "     - ")
@@ -39,7 +39,7 @@ def test_sweep_finds_the_bug_of_the_operator_and_passes_its_correction(directory
     tutorials.follow("fix-an-operator", directory, shortcuts=shortcuts, unchecked=unchecked)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_rehearsal_finds_both_mistakes_of_the_chart_and_passes_their_corrections(directory: Path) -> None:
     shortcuts = {} if IS_THOROUGH else {"rehearse shop/templates": "rehearse shop/templates --runs 1"}
     tutorials.follow("rehearse-a-chart", directory, shortcuts=shortcuts, unchecked=("To repeat",) if shortcuts else ())

@@ -10,7 +10,7 @@ from tests.ports import free_port
 from tests.why.live_run import play
 from tests.why.manifests import ADVICE, COMMAND, CONDITIONAL, WEB, deployment, manifest, single_pod, situation
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 SLEEP = ", command: [sleep, '3600']"
 MARK = "marked-7Hq2"
 

@@ -7,7 +7,7 @@ import pytest
 from tests.e2e.harness import ROOT, Cluster
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.every_store]
+pytestmark = [pytest.mark.long, pytest.mark.every_store]
 
 CRON = """
 apiVersion: batch/v1

@@ -33,7 +33,7 @@ def test_a_manifest_that_cannot_be_read_is_refused_before_any_cluster_starts() -
         manifest_steps([greeter.SAMPLES / "kustomization.yaml"])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_installed_operator_is_swept_and_an_invalid_sample_manifest_is_rejected(tmp_path: Path) -> None:
     if reason := why_no_sandbox():
         pytest.skip(reason)
@@ -97,7 +97,7 @@ http.server.HTTPServer(("127.0.0.1", 8081), Probe).serve_forever()
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_liveness_probe_of_an_installed_program_is_asked(tmp_path: Path) -> None:
     if reason := why_no_sandbox():
         pytest.skip(reason)

@@ -43,7 +43,7 @@ def card(cluster: ClusterHandle) -> str:
     return cluster.kubectl("get", "configmap/sample", "-o", "jsonpath={.data.text}")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_two_clusters_run_the_operator_as_its_deployment_specifies(snapshot: ClusterSnapshot) -> None:
     with snapshot.fork() as one, snapshot.fork() as two:
@@ -60,7 +60,7 @@ def test_two_clusters_run_the_operator_as_its_deployment_specifies(snapshot: Clu
     assert not Path("/greeter-word").exists()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_local_operator_sees_a_mounted_secret_that_is_created_later(snapshot: ClusterSnapshot, tmp_path: Path) -> None:
     container = {"volumeMounts": [{"name": "a", "mountPath": "/etc/greeter"}]}
@@ -93,7 +93,7 @@ http.server.HTTPServer(("127.0.0.1", 8081), Probe).serve_forever()
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_the_program_gets_what_its_container_would_get_and_no_more(
     snapshot: ClusterSnapshot, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -128,7 +128,7 @@ def test_the_program_gets_what_its_container_would_get_and_no_more(
     assert not Path("templates").exists()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_missing_secret_is_traced_to_the_hook_that_would_write_it(snapshot: ClusterSnapshot, tmp_path: Path) -> None:
     pod = {"restartPolicy": "Never", "containers": [{"name": "a", "image": "a", "args": ["--secret-name=tls"]}]}
     metadata = {"name": "certgen", "annotations": {"helm.sh/hook": "pre-install"}}
@@ -142,7 +142,7 @@ def test_a_missing_secret_is_traced_to_the_hook_that_would_write_it(snapshot: Cl
         pass
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_webhooks_get_the_ca_of_a_secret_that_is_not_in_the_manifests(
     snapshot: ClusterSnapshot, tmp_path: Path
@@ -161,7 +161,7 @@ def test_webhooks_get_the_ca_of_a_secret_that_is_not_in_the_manifests(
             assert "caBundle: Y2E=" in cluster.kubectl("get", "validatingwebhookconfiguration/a", "-o", "yaml")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_operator_runs_with_rewritten_mount_paths_without_linux_namespaces(
     snapshot: ClusterSnapshot, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -174,7 +174,7 @@ def test_operator_runs_with_rewritten_mount_paths_without_linux_namespaces(
             assert card(cluster) == "Hello, world, from greeter-system"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_operator_that_exits_at_startup_is_reported_with_its_last_log_lines(snapshot: ClusterSnapshot) -> None:
     program = sys.executable, "-Sc", "raise SystemExit('WATCH_NAMESPACE is not set')"
@@ -192,7 +192,7 @@ def test_startup_timeout_is_extended_while_the_operator_uses_cpu(cpu_share: floa
     assert next(at_s for at_s in range(1000) if patience.is_exhausted(at_s, at_s * cpu_share)) == expected_s
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_kubeconfig_and_port_placeholders_in_the_operator_command_are_filled(tmp_path: Path) -> None:
     pod: Any = SimpleNamespace(command=["/bin/echo", "{kubeconfig}", ":{port}"], environment={"KUBECONFIG": "/a"})
     operator = RunningOperator(ReplacedContainer("Deployment", "a", "a", "a", "a", ()), pod, tmp_path / "log", {})
@@ -230,7 +230,7 @@ time.sleep(100)
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_a_script_finds_the_modules_and_directories_that_its_image_assembles(
     snapshot: ClusterSnapshot, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

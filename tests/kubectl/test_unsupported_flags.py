@@ -40,7 +40,7 @@ def test_help_names_the_unsupported_flags(capsys: pytest.CaptureFixture[str]):
     assert "Not supported here: --filename -f" in capsys.readouterr().out
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_list_has_exactly_the_flags_of_the_stock_kubectl_that_are_not_defined(tmp_path: Path):
     kubectl = find_kubectl("1.33") or pytest.skip("needs kubectl 1.33")
 

@@ -7,7 +7,7 @@ import pytest
 
 from tests.mutants.catalog import KEPT, read_mutants
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def plant(*arguments: str) -> subprocess.CompletedProcess[str]:

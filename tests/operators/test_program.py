@@ -10,7 +10,7 @@ import pytest
 
 from tests.ports import free_port
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 PROGRAM = """
 from minik8s.api.core_v1 import CONFIGMAPS
 from minik8s.operators import run_controller

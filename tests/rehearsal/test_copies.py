@@ -30,7 +30,7 @@ def dump(tmp_path: Path) -> Path:
     return path
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_node_upgrade_on_a_dump_finds_the_blocking_budget_and_hides_the_environment(dump: Path) -> None:
     done = rehearse(dump.parent, dump, "upgrade-nodes", "with-spare", "--json", "--report=page.html")
     assert findings(done).keys() == {"upgrade-nodes:blocked:deployment/default/strict"}
@@ -40,7 +40,7 @@ def test_a_node_upgrade_on_a_dump_finds_the_blocking_budget_and_hides_the_enviro
     assert "marked-value" not in page + done.stdout + done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_manifests_that_do_not_fit_a_live_cluster_are_found_on_its_copy(dump: Path) -> None:
     large = {"name": "web", "image": "web", "resources": {"requests": {"cpu": "10"}}}
     source = write(dump.parent / "new.yaml", web_deployment("shop", 4, containers=[large]))

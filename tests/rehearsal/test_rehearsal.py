@@ -20,7 +20,7 @@ from tests.rehearsal.charts import use_helm, write_chart
 from tests.rehearsal.command import findings, manifest, rehearse, web_deployment, write
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 ROOT = Path(__file__).parents[2]
 EXCLUSIVE = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "web"}}}
 

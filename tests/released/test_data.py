@@ -18,7 +18,7 @@ from tests.e2e.harness import Cluster, run
 from tests.released.releases import RELEASES, Release
 from tests.thorough import IS_THOROUGH
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH")]
+pytestmark = [pytest.mark.long, pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH")]
 
 # So few entries make each member write snapshots, and drop a part of its log.
 FLAGS = ("--engine=fake", "--stores=3", "--apiservers=1", "--nodes=1", "--extra-config=store.snapshot-count=100")

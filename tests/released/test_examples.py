@@ -21,7 +21,7 @@ from tests.released.releases import RELEASES
 from tests.sweep.examples import CLASSES, OTHER_CLASSES
 from tests.thorough import IS_THOROUGH
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 TESTS_OF_EXAMPLES = {
     "etcd_client.py": "tests/conformance/etcd/test_docs.py -k example",

@@ -16,7 +16,7 @@ from tests.released.releases import RELEASE_OF_VERSION
 from tests.store.replicas import Replicas
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 WITHOUT_RECORD = "0.3.0"
 WITHOUT_SESSIONS = "0.4.0"

@@ -20,7 +20,7 @@ from tests.released.releases import RELEASES, Release
 from tests.thorough import IS_THOROUGH
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, needs_loops, pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH")]
+pytestmark = [pytest.mark.long, needs_loops, pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH")]
 
 USES = {"files": USE, "block": DEVICE, "unused": USE}
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.security.server import Server
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 JSON_PATCH = "application/json-patch+json"
 

@@ -20,7 +20,7 @@ from tests.factories import pod_document
 from tests.security.server import RBAC, Server, rule
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 ROLES = f"/apis/{RBAC}/v1"

@@ -18,7 +18,7 @@ from tests.factories import pod_document
 from tests.security.server import RBAC, Server, rule
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 ROLES = f"/apis/{RBAC}/v1"
 JSON_PATCH, MERGE_PATCH = "application/json-patch+json", "application/merge-patch+json"

@@ -23,7 +23,7 @@ from tests.control.apiserver.resources.kinds import KINDS as RESOURCES
 from tests.control.apiserver.seeds import SEEDS
 from tests.security.fuzzing import Asking, damaged, resident_bytes
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 EXAMPLES = settings(max_examples=120, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 SIGNING_REQUEST = base64.b64decode(SEEDS["CertificateSigningRequest"]["spec"]["request"])

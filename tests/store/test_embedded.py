@@ -19,7 +19,7 @@ def test_embedded_member_keeps_its_data_between_runs(tmp_path):
             assert client.get("key").version == version
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_embedded_members_form_one_store():
     cluster = ",".join(f"{name}=http://127.0.0.1:{free_port()}" for name in "ab")
     with ExitStack() as stack, ThreadPoolExecutor(2) as pool:
@@ -48,7 +48,7 @@ with EmbeddedMember("data"):
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_forked_child_neither_deletes_the_data_of_a_member_nor_keeps_it_locked(tmp_path, monkeypatch):
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     subprocess.run([sys.executable, "-c", FORKING_PROGRAM], cwd=tmp_path, check=True, timeout=60)

@@ -125,7 +125,7 @@ def test_17780_revision_does_not_go_back_after_compacting_a_delete_and_restoring
         restarted.space.mvcc.range(b"a", b"", revision=2)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_17780_revision_does_not_go_back_after_compaction_and_a_kill(tmp_path):
     async def main() -> None:
         async with Replicas(tmp_path, count=1) as replicas:
@@ -145,7 +145,7 @@ def test_17780_revision_does_not_go_back_after_compaction_and_a_kill(tmp_path):
     asyncio.run(main())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_20418_paused_leader_serves_no_stale_read(tmp_path):
     async def main() -> None:
         async with Replicas(tmp_path) as replicas:

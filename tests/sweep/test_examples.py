@@ -31,7 +31,7 @@ from minik8s.testing.fault_injection import FaultInjection
 from tests.sweep.examples import CLASSES, EXAMPLES, OTHER_CLASSES, TIMEOUTS
 from tests.thorough import IS_THOROUGH
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 ANY = ("slow:create:configmaps:default/:1",)
 """A disturbance for scenarios in which none is needed."""

@@ -16,7 +16,7 @@ from minik8s.sweep.sweep import Sweep, SweepResult
 from minik8s.testing.exit_guard import kill_at_exit
 from tests.sweep.examples import EXAMPLES, TIMEOUTS
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 STRINGS = {"type": "object", "additionalProperties": {"type": "string"}}
 FIELDS = {

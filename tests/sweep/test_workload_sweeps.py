@@ -18,7 +18,7 @@ from minik8s.testing.exit_guard import kill_at_exit
 from minik8s.testing.fault_injection import FaultInjection
 from tests.sweep.examples import EXAMPLES, TIMEOUTS
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 FIELDS = {
     "podLabels": {"type": "object", "additionalProperties": {"type": "string"}},

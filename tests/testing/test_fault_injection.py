@@ -44,7 +44,7 @@ def test_it(tmp_path, resource):
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_pytest_names_a_fault_that_hit_nothing_and_the_test_still_passes(tmp_path: Path) -> None:
     (tmp_path / "test_user.py").write_text(USER_TESTS)
     command = [sys.executable, "-m", "pytest", "-q", "-Werror", "--junitxml=junit.xml", f"--basetemp={tmp_path / 't'}"]

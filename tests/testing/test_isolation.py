@@ -70,7 +70,7 @@ def home_with(directory: Path, server: str) -> dict[str, str]:
     return {"HOME": str(directory)}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_clients_that_were_configured_earlier_send_nothing_and_fail_their_tests(mock, tmp_path: Path) -> None:
     address = f"127.0.0.1:{mock.server_port}"
     shutil.copy(Path(__file__).with_name("isolated_user_tests.py"), tmp_path / "test_user.py")
@@ -187,7 +187,7 @@ def test_that_of_the_cluster_outlasts_the_store(minik8s):
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_store_hides_only_the_kubeconfig_of_the_user(tmp_path: Path) -> None:
     (tmp_path / "test_user.py").write_text(WITH_A_STORE)
     environment = os.environ | {"HOME": str(tmp_path), "KUBECONFIG": str(tmp_path / "of-user")}

@@ -50,7 +50,7 @@ def test_importing_the_pytest_plugin_loads_no_cluster_modules() -> None:
     }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_example_project_tests_its_operator_under_faults(place: Path) -> None:
     home, environment = (
         place / f"minik8s-test-{os.getuid()}",
@@ -112,7 +112,7 @@ def test_it(minik8s, namespace, number):
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_cluster_is_shared_between_tests_and_reused_across_runs_with_keep(place: Path) -> None:
     (place / "test_seen.py").write_text(SEEN)
     environment = os.environ | {"TMPDIR": str(place), "XDG_DATA_HOME": str(place / "data")}

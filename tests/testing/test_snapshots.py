@@ -38,7 +38,7 @@ def _pods(cluster: ClusterHandle) -> dict[str, tuple[str, str, str]]:
     }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_forks_begin_with_the_same_state_and_share_nothing() -> None:
     with Cluster(stores=1, apiservers=1, nodes=1, engine="fake") as cluster:
         cluster.kubectl("create", "deployment", "web", "--image=any", "--replicas=2")
@@ -78,7 +78,7 @@ spec:
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_snapshot_can_be_forked_after_its_process_was_killed() -> None:
     with Cluster(stores=1, apiservers=1, nodes=0, engine="fake") as cluster:
         cluster.kubectl("create", "configmap", "a")
@@ -92,7 +92,7 @@ def test_a_snapshot_can_be_forked_after_its_process_was_killed() -> None:
                 assert fork.kubectl("get", "configmap/a", "--output=name") == "configmap/a\n"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_pods_of_a_fork_use_volumes_that_were_provisioned_before() -> None:
     with Cluster(stores=1, apiservers=1, nodes=1, engine="fake") as cluster:
         cluster.kubectl("apply", "-f", "-", stdin=WORK + "---" + WITH_WORK.replace("NAME", "first"))
@@ -104,7 +104,7 @@ def test_pods_of_a_fork_use_volumes_that_were_provisioned_before() -> None:
                 fork.wait("pod/second", "Ready")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_killed_pytest_leaves_no_processes_or_files_of_forked_clusters() -> None:
     with tempfile.TemporaryDirectory(prefix="m8s-") as name:  # Unix sockets need short paths.
         place, home = Path(name), Path(name, f"minik8s-test-{os.getuid()}")

@@ -6,7 +6,7 @@ from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.store.client import StoreClient, StoreUnavailable
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["killed", "paused", "cut"])
 def test_client_outlasts_a_fault_of_the_leader_that_it_uses(minik8s_store, fault):
     store = minik8s_store

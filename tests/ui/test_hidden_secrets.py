@@ -19,7 +19,7 @@ from minik8s.timeline.secret_collection import read_secrets
 from tests.ui.serving import place_of, read
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 VALUE, REPLACED = "marked-4711-value", "marked-0815-replaced"
 FORMS = [form for value in (VALUE, REPLACED) for form in (value, base64.b64encode(value.encode()).decode())]

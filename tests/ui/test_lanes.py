@@ -19,7 +19,7 @@ console.log(JSON.stringify(lanes.find((lane) => lane.name === "Store").spans.map
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_member_is_red_while_it_is_cut_off(tmp_path: Path) -> None:
     if not (node := shutil.which("node")):
         pytest.skip("needs node")

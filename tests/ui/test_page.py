@@ -8,7 +8,7 @@ from minik8s.testing.cluster import Cluster
 from tests.ui.browser import Browser
 from tests.ui.serving import served
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 MARKUP = "</script><img src=x onerror=window.isHurt=1><script>window.isHurt=1</script>"
 

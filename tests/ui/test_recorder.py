@@ -14,7 +14,7 @@ from minik8s.ui.user_api import UserApiClient, UserApiCredentials
 from tests.ui.serving import read
 from tests.waiting import until, wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 DEFINITION = """
 apiVersion: apiextensions.k8s.io/v1

@@ -10,7 +10,7 @@ from minik8s.ui.render import render_page
 from tests.ui.browser import Browser
 from tests.ui.documents import ADMIN, Run, node
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 PROGRAM = ("minik8s:sweep:0", "")
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_javascript_of_the_page_has_no_type_errors() -> None:
     compiler = shutil.which("tsc")
     if not compiler:

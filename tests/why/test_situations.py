@@ -8,7 +8,7 @@ from tests.why.broken_manifests import MISTAKES, OF_NODES
 from tests.why.live_run import connect, play
 from tests.why.reported_situations import REPORTED, WITH_TAINTS
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 ROUNDS = ((*MISTAKES, *REPORTED), (WITH_TAINTS, *OF_NODES[0]), *OF_NODES[1:])
 SETTINGS = {
     "nodes.container-restart-backoff": "2",

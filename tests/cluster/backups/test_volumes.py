@@ -93,7 +93,7 @@ def test_a_file_with_the_inode_number_of_a_saved_one_keeps_its_own_content(tmp_p
     assert [(root / place).read_text() for place in ("pvc-1/a", f"{later}/c", f"{later}/d")] == ["old", "new", "new"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_deep_tree_is_saved_and_one_that_could_not_be_restored_is_refused(tmp_path):
     one = tmp_path / "volumes/pvc-1"
     one.mkdir(parents=True)

@@ -51,7 +51,7 @@ def as_nobody(data_home: Path, *commands: str) -> list[str]:
     return subprocess.check_output(line, env=environment, text=True).splitlines()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("closed", ["minik8s", "minik8s/default"])
 def test_cluster_of_root_is_not_said_to_be_absent(home: Path, closed: str) -> None:
     resolve_settings(home / "minik8s/default", wanted("default"))
@@ -63,7 +63,7 @@ def test_cluster_of_root_is_not_said_to_be_absent(home: Path, closed: str) -> No
         assert "no clusters" not in output
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_owner_creates_a_cluster_beside_one_of_root(home: Path) -> None:
     (home / "minik8s").mkdir()
     os.chown(home / "minik8s", NOBODY, NOBODY)
@@ -71,7 +71,7 @@ def test_owner_creates_a_cluster_beside_one_of_root(home: Path) -> None:
     assert as_nobody(home, "up b") == ["b"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_home_that_cannot_be_created_is_named(home: Path) -> None:
     (home / "homes").mkdir()
     (home / "homes").chmod(0o755)

@@ -63,7 +63,7 @@ def cluster() -> Iterator[testing.Cluster]:
         yield started
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_member_that_has_lost_only_its_leader_does_not_depose_it(cluster):
     probe = OutageProbe(cluster.record, cluster.directory)
     leader = probe.wait_for_leader()
@@ -74,7 +74,7 @@ def test_member_that_has_lost_only_its_leader_does_not_depose_it(cluster):
     assert f"from {leader.name}" in str(outage)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_named_client_is_cut_off_and_delayed_while_others_work(cluster):
     admin = ClusterCertificates(cluster.record, cluster.directory / "pki").admin_identity()
     with cluster.client("operator") as kubeconfig:
@@ -92,7 +92,7 @@ def test_named_client_is_cut_off_and_delayed_while_others_work(cluster):
         pass
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_simulated_node_that_is_cut_off_starts_its_pod_only_afterwards(cluster):
     with cluster.namespace() as namespace:
         with cluster.cut("node-1"):
@@ -104,13 +104,13 @@ def test_simulated_node_that_is_cut_off_starts_its_pod_only_afterwards(cluster):
         cluster.wait("pod/node-1", "Ready", namespace=namespace)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_write_takes_at_least_as_long_as_the_slow_disks_of_all_members(cluster):
     with cluster.slow_disk("store", "300ms") as outage:
         assert outage.writes_after_s >= 0.3
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fault", "message"),
     [
@@ -130,7 +130,7 @@ def test_impossible_fault_is_refused_with_the_reason(cluster, fault, message):
         pass
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["paused", "cut"])
 def test_clients_of_a_failed_api_server_continue_at_the_other_one(cluster, fault):
     admin = ClusterCertificates(cluster.record, cluster.directory / "pki").admin_identity()

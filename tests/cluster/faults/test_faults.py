@@ -135,7 +135,7 @@ def test_resume_leader_resumes_the_paused_store_member(tmp_path: Path) -> None:
             other.kill()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_fault_does_not_wait_for_a_member_that_another_program_keeps_down() -> None:
     with testing.Cluster(apiservers=1, nodes=0, engine="fake", compact=False) as cluster, cluster.killed("store-0"):
         with ClusterFaultInjector(cluster.record, cluster.directory).killed("store-1"):

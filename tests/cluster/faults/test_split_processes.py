@@ -14,7 +14,7 @@ def processes(directory: Path) -> dict[str, Process]:
     return {task.name: task.process for task in state.tasks if task.process} if state else {}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_fault_on_a_component_of_a_shared_process_affects_only_that_component() -> None:
     with Cluster(stores=1, apiservers=1, nodes=1) as cluster:
         directory = Path(cluster.kubeconfig).parent
@@ -34,7 +34,7 @@ def test_fault_on_a_component_of_a_shared_process_affects_only_that_component() 
         assert "scheduler" in (directory / "logs/scheduler.log").read_text()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_killing_the_store_leader_does_not_split_the_shared_process() -> None:
     with Cluster(nodes=0) as cluster:
         directory = Path(cluster.kubeconfig).parent

@@ -31,7 +31,7 @@ def descriptors(process: Process) -> list[Path]:
     return list(Path(f"/proc/{process.pid}/fd").iterdir())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("follow_parent", [True, False])
 def test_forked_component_is_a_child_of_the_supervisor_and_restarts_after_a_kill(
     cluster: Cluster, follow_parent: bool
@@ -55,7 +55,7 @@ def test_forked_component_is_a_child_of_the_supervisor_and_restarts_after_a_kill
     assert not Path(f"/proc/{fork_server}").exists()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_components_still_restart_after_the_fork_server_is_killed(cluster: Cluster) -> None:
     cluster.start(servers("steady"), follow_parent=True)
     (before,) = cluster.until_running(1)
@@ -70,7 +70,7 @@ def test_components_still_restart_after_the_fork_server_is_killed(cluster: Clust
     assert b"processes.supervisor" not in Path(f"/proc/{after.pid}/cmdline").read_bytes()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_component_that_exits_during_a_slow_import_of_another_is_restarted(cluster: Cluster) -> None:
     (failing,), (steady,) = servers("failing"), toys("steady")
     cluster.start([failing, msgspec.structs.replace(steady, imports=["slow_import"])])

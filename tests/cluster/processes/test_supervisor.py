@@ -25,7 +25,7 @@ def test_address_claim_has_one_holder_at_a_time() -> None:
     supervisor.reserve_host_wide_name("test/claim").close()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_sigterm_stops_every_component_and_the_supervisor(cluster: Cluster) -> None:
     cluster.start(toys("clean", "steady"))
     processes = cluster.until_running(2)
@@ -37,7 +37,7 @@ def test_sigterm_stops_every_component_and_the_supervisor(cluster: Cluster) -> N
     assert "cleaned up" in supervisor.log_path(cluster.directory, "clean-0").read_text()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_killed_component_is_restarted_with_a_new_pid(cluster: Cluster) -> None:
     cluster.start(toys("steady"))
     (first,) = cluster.until_running(1)
@@ -47,7 +47,7 @@ def test_a_killed_component_is_restarted_with_a_new_pid(cluster: Cluster) -> Non
     assert cluster.state.tasks[0].last_exit == "signal SIGKILL"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_new_plan_starts_added_and_stops_removed_components_only(cluster: Cluster) -> None:
     stays, goes, comes = toys("steady", "clean", "steady")
     cluster.start([stays, goes])
@@ -63,7 +63,7 @@ def test_new_plan_starts_added_and_stops_removed_components_only(cluster: Cluste
     cluster.until_log(stays.name, "clean")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_periodic_tasks_repeat_and_are_not_listed_as_components(cluster: Cluster) -> None:
     (chore,) = toys("failing")
     rare = msgspec.structs.replace(chore, name="rare")
@@ -75,7 +75,7 @@ def test_periodic_tasks_repeat_and_are_not_listed_as_components(cluster: Cluster
     assert not supervisor.log_path(cluster.directory, "rare").exists()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_component_that_cannot_start_is_counted_as_failing(cluster: Cluster) -> None:
     cluster.start(toys("failing", "steady"))
     wait_until(lambda: cluster.state and cluster.state.tasks[0].failures >= 3)
@@ -84,7 +84,7 @@ def test_a_component_that_cannot_start_is_counted_as_failing(cluster: Cluster) -
     assert cluster.state.tasks[1].restarts == 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_supervisor_that_was_paused_beyond_its_timeout_continues(cluster: Cluster) -> None:
     (chore,) = toys("failing")
     cluster.start(toys("steady"), chores=[msgspec.structs.replace(chore, every_s=0.2)])
@@ -99,7 +99,7 @@ def test_a_supervisor_that_was_paused_beyond_its_timeout_continues(cluster: Clus
     assert steady.is_alive()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_component_with_an_unwritable_log_fails_without_affecting_other_components(cluster: Cluster) -> None:
     cluster.start(toys("steady", "full"))
     wait_until(lambda: cluster.state and [task.failures > 1 for task in cluster.state.tasks][1:] == [True])
@@ -107,7 +107,7 @@ def test_component_with_an_unwritable_log_fails_without_affecting_other_componen
     assert cluster.state.tasks[0].process.is_alive()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_paused_cluster_without_a_state_file_stops_gracefully(cluster: Cluster) -> None:
     cluster.start(toys("clean"))
     (component,) = cluster.until_running(1)
@@ -122,7 +122,7 @@ def test_paused_cluster_without_a_state_file_stops_gracefully(cluster: Cluster) 
     assert "killed after" not in cluster.log()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_store_member_that_has_lost_its_data_is_not_restarted_empty(cluster: Cluster) -> None:
     (task,) = toys("steady")
     log = cluster.directory / task.name / "wal/1.wal"
@@ -137,7 +137,7 @@ def test_a_store_member_that_has_lost_its_data_is_not_restarted_empty(cluster: C
     assert supervisor.log_path(cluster.directory, task.name).read_text().count("toy ") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_components_shut_down_cleanly_when_the_supervisor_is_killed(cluster: Cluster) -> None:
     cluster.start(toys("clean", "steady"))
     processes = cluster.until_running(2)
@@ -147,7 +147,7 @@ def test_components_shut_down_cleanly_when_the_supervisor_is_killed(cluster: Clu
     assert "cleaned up" in supervisor.log_path(cluster.directory, "clean-0").read_text()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_stop_ends_orphaned_components_but_spares_a_process_with_a_reused_pid(cluster: Cluster) -> None:
     cluster.start(toys("stubborn", "steady"))
     stubborn, steady = cluster.until_running(2)
@@ -165,7 +165,7 @@ def test_stop_ends_orphaned_components_but_spares_a_process_with_a_reused_pid(cl
     assert not steady.is_alive()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_orphaned_child_of_a_killed_component_is_stopped_with_the_cluster(cluster: Cluster) -> None:
     cluster.start(toys("orphan"))
     (parent,) = cluster.until_running(1)
@@ -179,7 +179,7 @@ def test_orphaned_child_of_a_killed_component_is_stopped_with_the_cluster(cluste
     assert not child.is_alive()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_stop_ends_orphaned_containers_of_this_cluster_only(cluster: Cluster) -> None:
     cluster.start(toys("steady"))
     cluster.until_running(1)
@@ -198,7 +198,7 @@ def test_stop_ends_orphaned_containers_of_this_cluster_only(cluster: Cluster) ->
         other.kill()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_second_supervisor_for_the_same_cluster_exits_with_an_error(cluster: Cluster, tmp_path: Path) -> None:
     cluster.start(toys("steady"))
     processes = cluster.until_running(1)
@@ -209,7 +209,7 @@ def test_second_supervisor_for_the_same_cluster_exits_with_an_error(cluster: Clu
     assert processes[0].is_alive()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_two_clusters_cannot_use_the_same_addresses_at_once(cluster: Cluster, tmp_path: Path) -> None:
     cluster.start(toys("steady"), claims=["test/addresses"])
     cluster.until_running(1)
@@ -220,7 +220,7 @@ def test_two_clusters_cannot_use_the_same_addresses_at_once(cluster: Cluster, tm
     assert "another running cluster" in other.log()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_components_see_none_of_the_supervisors_descriptors(cluster: Cluster) -> None:
     cluster.start(toys("steady"), claims=["test/descriptors"])
     (process,) = cluster.until_running(1)
@@ -229,7 +229,7 @@ def test_components_see_none_of_the_supervisors_descriptors(cluster: Cluster) ->
     assert not [target for target in targets if "supervisor.lock" in target or target.startswith("socket")]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_supervisor_exits_without_a_plan(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "minik8s.cluster.processes.supervisor"], stdin=subprocess.DEVNULL, timeout=20

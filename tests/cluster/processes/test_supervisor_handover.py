@@ -11,7 +11,7 @@ from minik8s.cluster.teardown import stop_cluster
 from tests.cluster.processes.supervised import Cluster, toys
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture

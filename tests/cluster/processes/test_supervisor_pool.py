@@ -25,7 +25,7 @@ def run(supervisor, directory: Path, *, follow_parent: bool = True) -> list[Proc
     return [task.process for task in read_state(directory).tasks]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_supervisor_is_reused_for_the_next_cluster_of_its_thread(tmp_path, monkeypatch) -> None:
     monkeypatch.setenv("PYTHONPATH", str(HERE), prepend=":")
     one, other = tmp_path / "one", tmp_path / "other"
@@ -73,7 +73,7 @@ def test_supervisor_stopped_by_another_thread_is_not_reused(tmp_path, monkeypatc
         spare.kill()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_early_output_of_a_prepared_supervisor_goes_to_the_cluster_log(tmp_path, monkeypatch) -> None:
     monkeypatch.setenv("PYTHONPATH", str(HERE), prepend=":")
     monkeypatch.setattr(supervisor_pool, "FIRST_IMPORTS", ["minik8s.nonesuch"])

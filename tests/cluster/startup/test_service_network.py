@@ -56,7 +56,7 @@ def test_query_is_repeated_until_the_server_answers_it() -> None:
         assert not does_dns_service_answer(ip, 0.05, SystemClock(), port)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_up_does_not_say_ready_while_the_proxy_does_not_answer() -> None:
     with tempfile.TemporaryDirectory(prefix="m8s-") as directory:  # a short path: unix sockets live below it
         cluster = Cluster(Path(directory))

@@ -194,7 +194,7 @@ def test_plurals_are_those_of_the_api() -> None:
     assert [each for each in COPIED_RESOURCES if plurals[each.kind] != each.plural] == []
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_cluster_role_of_the_docs_allows_every_request(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     role = re.findall(r"```yaml\n(apiVersion: rbac.*?)```", PAGE.read_text(), re.DOTALL)[0]
     with Cluster(stores=1, apiservers=1, nodes=1, engine="fake") as cluster:

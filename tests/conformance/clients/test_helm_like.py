@@ -12,7 +12,7 @@ from kubernetes.dynamic import DynamicClient
 
 from tests.conformance.clients.world import World, deployment_with_port
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ import pytest
 from tests.conformance.clients.world import World
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 OPERATOR = Path(__file__).with_name("ephemeral_claims.py")
 SCHEMA = {

@@ -13,7 +13,7 @@ from kr8s.asyncio.objects import ConfigMap, Deployment
 
 from tests.conformance.clients.world import World, deployment_with_port
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 DEATH = (httpx.HTTPError, kr8s.ServerError, kr8s.APITimeoutError, OSError)
 

@@ -15,7 +15,7 @@ from lightkube.types import PatchType, on_error_retry
 from tests.conformance.clients.world import World, deployment_with_port
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 DEATH = (httpx2.HTTPError, ApiError)
 

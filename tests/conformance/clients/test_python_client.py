@@ -14,7 +14,7 @@ from kubernetes.dynamic.exceptions import ConflictError
 from tests.conformance.clients.world import World, deployment_with_port
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 DEATH = (urllib3.exceptions.HTTPError, OSError, ApiException)
 

@@ -102,7 +102,7 @@ def returned(tmp_path_factory: pytest.TempPathFactory) -> dict[str, list[str]]:
     return asyncio.run(run(tmp_path_factory.mktemp("kinds")))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", KINDS)
 def test_python_client_calls_return_their_declared_types(returned: dict[str, list[str]], name: str) -> None:
     *objects, deleted = returned[name]

@@ -11,7 +11,7 @@ from tests.conformance.containerd.daemon import needs_containerd
 from tests.node.runtime import intrusion
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, needs_containerd]
+pytestmark = [pytest.mark.long, needs_containerd]
 
 MIB = 1 << 20
 

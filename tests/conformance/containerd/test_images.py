@@ -31,7 +31,7 @@ from tests.node.runtime.images.tars import directory, entry, hard_link, image, l
 from tests.ports import free_port
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, needs_containerd]
+pytestmark = [pytest.mark.long, needs_containerd]
 
 NAME = "test.local/layers:1"
 NODE = Node(apiVersion="v1", kind="Node", metadata=ObjectMeta(name="n1"))

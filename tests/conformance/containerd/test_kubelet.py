@@ -21,7 +21,7 @@ from tests.node.kubelet.world import World, in_phase, is_gone, is_ready
 from tests.node.runtime.streaming.client import connected, read_all, remote_command
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, needs_containerd]
+pytestmark = [pytest.mark.long, needs_containerd]
 
 on_each_runtime = pytest.mark.parametrize("running", [running_containerd, running_oci])
 

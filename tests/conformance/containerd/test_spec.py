@@ -14,7 +14,7 @@ from tests.conformance.containerd.daemon import needs_containerd, running_contai
 from tests.conformance.containerd.ours import running_oci
 from tests.node.runtime.process import Runtime
 
-pytestmark = [pytest.mark.slow, needs_containerd]
+pytestmark = [pytest.mark.long, needs_containerd]
 
 PROCESSES = cri.NamespaceOption(pid=cri.NamespaceMode.CONTAINER)
 CONTAINERS = {

@@ -25,7 +25,7 @@ from tests.node.runtime.process import MINIK8S, Runtime, RuntimeProcess
 from tests.node.runtime.streaming.client import dial, forwarding, read_all
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, needs_containerd]
+pytestmark = [pytest.mark.long, needs_containerd]
 
 OURS = (views.OCI, views.PROCESS, views.ROOTLESS_OCI, views.ROOTLESS_PROCESS)
 _MARK = "## "

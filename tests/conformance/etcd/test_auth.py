@@ -23,7 +23,7 @@ from tests.conformance.etcd.processes import needs_etcd, needs_etcdctl, open_cha
 from tests.conformance.etcd.random_requests import ENDS, KEYS, Requests
 from tests.store.serving import serving
 
-pytestmark = [pytest.mark.slow, needs_etcd]
+pytestmark = [pytest.mark.long, needs_etcd]
 
 SEEDS = [int(seed) for seed in os.environ.get("MINIK8S_AUTH_SEEDS", "0").split()]
 USERS = ["root", "alice", "bob", "carol"]

@@ -12,7 +12,7 @@ from tests.conformance.etcd.processes import needs_etcd, stock_etcd
 from tests.conformance.etcd.random_requests import Requests
 from tests.store.serving import serving
 
-pytestmark = [pytest.mark.slow, needs_etcd]
+pytestmark = [pytest.mark.long, needs_etcd]
 
 
 async def call(channel: grpc.aio.Channel, method: str, request: Any, kind: Any) -> Any:

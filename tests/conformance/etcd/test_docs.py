@@ -11,7 +11,7 @@ import pytest
 from tests.conformance.etcd.processes import needs_etcdctl
 from tests.ports import free_port
 
-pytestmark = [pytest.mark.slow, needs_etcdctl]
+pytestmark = [pytest.mark.long, needs_etcdctl]
 
 ROOT = Path(__file__).resolve().parents[3]
 MARK = "<<<next>>>"

@@ -11,7 +11,7 @@ from tests.conformance.etcd.processes import etcdctl, etcdctl_json, needs_etcdct
 from tests.store.replicas import Replicas
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, needs_etcdctl]
+pytestmark = [pytest.mark.long, needs_etcdctl]
 
 Ctl = Callable[..., Awaitable[str]]
 

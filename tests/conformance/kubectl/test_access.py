@@ -11,7 +11,7 @@ import pytest
 
 from tests.conformance.kubectl.cluster import Cluster, find_kubectl
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 DOCS = Path(__file__).parents[3] / "docs/access.md"
 POLICY = """

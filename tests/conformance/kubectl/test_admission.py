@@ -13,7 +13,7 @@ from tests.conformance.kubectl.cluster import Cluster
 from tests.control.apiserver.admission.dynamic.webhook_server import WebhookServer, saying, webhook_server
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 WEBHOOK = """
 apiVersion: admissionregistration.k8s.io/v1

@@ -16,7 +16,7 @@ import pytest
 
 from tests.conformance.kubectl.cluster import VERSIONS, Cluster
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 CONTAINER = {"name": "c", "image": "nginx:1", "ports": [{"containerPort": 80}]}
 TEMPLATE = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [CONTAINER]}}

@@ -8,7 +8,7 @@ import pytest
 
 from tests.conformance.kubectl.cluster import Cluster, find_kubectl
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 DEFINITION = """
 apiVersion: apiextensions.k8s.io/v1

@@ -13,7 +13,7 @@ from cryptography.x509.oid import NameOID
 
 from tests.conformance.kubectl.cluster import VERSIONS, Cluster
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 BOB = {"kind": "User", "apiGroup": "rbac.authorization.k8s.io", "name": "bob"}
 RULE = {"verbs": ["get", "list"], "apiGroups": [""], "resources": ["pods"]}

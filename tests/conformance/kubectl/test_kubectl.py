@@ -11,7 +11,7 @@ import pytest
 from tests.conformance.kubectl.cluster import Cluster
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 DEPLOYMENT = """
 apiVersion: apps/v1

@@ -8,7 +8,7 @@ import pytest
 
 from tests.conformance.kubectl.cluster import Cluster
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 PRIVILEGED = """
 apiVersion: v1

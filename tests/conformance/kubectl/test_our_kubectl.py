@@ -19,7 +19,7 @@ import pytest
 from minik8s.kubectl.root import main
 from tests.conformance.kubectl.cluster import Cluster, find_kubectl
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}, "data": {"a": "b", "n": "1"}}
 BINDING = {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n"}}

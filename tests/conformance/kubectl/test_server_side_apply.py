@@ -7,7 +7,7 @@ import pytest
 
 from tests.conformance.kubectl.cluster import VERSIONS, Cluster
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 DEPLOYMENT = """
 apiVersion: apps/v1

@@ -31,13 +31,13 @@ async def compare(world: World, cases: list[Case]) -> None:
     assert not different, "\n".join(f"{case}: {ours[str(case)]}, not {expected(case)}" for case in different)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_options_have_the_code_and_effect_recorded_from_kube_apiserver(tmp_path):
     await compare(World(tmp_path), [case for case in generate() if case.verb != "deletecollection"])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_options_of_a_deletecollection_have_the_recorded_code_and_effect(tmp_path):
     await compare(World(tmp_path), [case for case in generate() if case.verb == "deletecollection"])

@@ -18,7 +18,7 @@ from tests.conformance.recorded.recording import exchanges, labels
 from tests.conformance.recorded.replay import Player
 from tests.conformance.recorded.rules import ACCEPTED_MAX, Rule, accepted
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 TOKEN = "0123456789abcdef"
 LABELS = {"kubernetes.io/hostname": "node1"}

@@ -9,7 +9,7 @@ from tests.conformance.schemas.verdicts import RECORDED, is_known_difference, tr
 from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.serving import World
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize("place", PLACES)

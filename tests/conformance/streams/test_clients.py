@@ -15,7 +15,7 @@ from kubernetes.stream.ws_client import WSClient
 from tests.e2e.harness import Cluster
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 REQUEST = b"GET /hello HTTP/1.0\r\n\r\n"
 
 

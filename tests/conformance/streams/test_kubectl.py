@@ -15,7 +15,7 @@ import pytest
 from tests.conformance.kubectl.cluster import VERSIONS, find_kubectl
 from tests.e2e.harness import MINIK8S, Cluster
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 ONCE = ("--rm", "--restart=Never", "--image=busybox")
 
 Kubectl = Callable[..., "subprocess.Popen[bytes]"]

@@ -30,7 +30,7 @@ from tests.control.apiserver.seeds import SEEDS
 from tests.control.apiserver.writes.valid_documents import DOCUMENTS, OVERRIDES
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELETE", "deletecollection": "DELETE"}
 EVERYTHING = hooks.ANY | {"resources": ["*/*"]}

@@ -38,7 +38,7 @@ from tests.control.apiserver.protobuf_encoder import encode
 from tests.control.apiserver.serving import MAPS, World
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 GZIPPED_BYTES = 400_000
 
 

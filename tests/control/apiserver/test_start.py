@@ -47,7 +47,7 @@ async def test_requests_that_need_the_cache_are_unavailable_until_it_is_filled()
             assert (await refused(api.as_user(user).call(request("get", "secrets/default/a")))).code == 503
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_discovery_waits_for_the_custom_kinds(world):
     async with local_store() as store:

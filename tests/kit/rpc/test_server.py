@@ -32,7 +32,7 @@ def test_grpcio_client_gets_messages_from_empty_to_three_megabytes_echoed(size):
     run(scenario)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_hundred_threads_share_a_connection():
     def scenario(channel):
         echo, failures = channel.unary_unary("/test.Service/Echo"), []

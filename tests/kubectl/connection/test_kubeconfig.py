@@ -196,7 +196,7 @@ def test_read_only_file_is_not_replaced(tmp_path, monkeypatch):
     assert file.read_text() == "current-context: a"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3))
 def test_kubectl_sees_the_same_other_entries_after_adding_and_removing(tmp_path: Path, added: dict, seed: int) -> None:
     path = tmp_path / "config"

@@ -96,7 +96,7 @@ def test_a_repeated_restore_succeeds_after_its_snapshot_was_deleted(machine):
     assert restored(machine, taken) == first
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_the_driver_thaws_what_was_left_frozen_and_serves_others_while_a_disk_is_busy(machine):
     id_ = machine.driver.volume().volume_id

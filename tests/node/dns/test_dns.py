@@ -20,7 +20,7 @@ from tests.waiting import until
 NAME = "web.default.svc.cluster.local"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_dns_answers_track_changes_of_services_and_endpoint_slices():
     async def main():
         async with asyncio.timeout(120), local_api() as api:

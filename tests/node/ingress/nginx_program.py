@@ -11,4 +11,4 @@ NGINX = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
 
 def with_nginx(test: Callable[..., Any]) -> Callable[..., Any]:
     """Marks a test that needs nginx."""
-    return pytest.mark.slow(pytest.mark.skipif(NGINX is None, reason="needs nginx")(test))
+    return pytest.mark.long(pytest.mark.skipif(NGINX is None, reason="needs nginx")(test))

@@ -11,7 +11,7 @@ from tests.node.ingress.http.http2.peers import GET, POST, block, h2_backend
 from tests.node.ingress.peers import OK, backend, connection, exchange, forwarding, head, request
 from tests.thorough import IS_THOROUGH
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 FUZZING = settings(max_examples=3000 if IS_THOROUGH else 60)
 INNER = request("GET", "/inner")
 TEXTS = [b"\r\n", b"\n", b" ", b"0", b":", b"\0", b"\xff", b"Content-Length: 0\r\n", b"Transfer-Encoding: chunked\r\n"]

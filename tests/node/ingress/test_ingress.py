@@ -30,7 +30,7 @@ from tests.node.ingress.programs import IP, program
 from tests.ports import free_port
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @contextlib.asynccontextmanager

@@ -12,7 +12,7 @@ from minik8s.node.nftables.loader import NftLoader, RuleLoadError
 from tests.node.networks import Place, needs_networks
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, needs_networks]
+pytestmark = [pytest.mark.long, needs_networks]
 
 
 def script(port: int) -> str:

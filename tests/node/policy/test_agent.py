@@ -23,7 +23,7 @@ from tests.factories import in_process_cluster, make_pod
 from tests.node.networks import FIRST, SECOND, Networks, UserPlace, needs_networks
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, needs_networks]
+pytestmark = [pytest.mark.long, needs_networks]
 
 
 class PolicyNode:

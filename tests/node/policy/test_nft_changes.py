@@ -166,7 +166,7 @@ def test_named_port_of_a_sidecar_is_allowed_but_not_that_of_an_init_container():
     assert [tables.accepts("Ingress", "10.4.0.2", "10.4.0.3", "TCP", port) for port in (81, 82)] == [True, False]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @needs_networks
 def test_kernel_accepts_all_changes_and_has_the_tables_rendered_anew():
     def nft(place: Place, *arguments: str, script: str = "") -> str:

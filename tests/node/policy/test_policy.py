@@ -86,7 +86,7 @@ def networks() -> Iterator[Networks]:
     made.close()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @needs_networks
 @pytest.mark.parametrize(
     ("policies", "allowed"),

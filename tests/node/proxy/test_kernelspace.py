@@ -24,7 +24,7 @@ from tests.node import sctp
 from tests.node.networks import FIRST, NODE, OUTSIDE, PODS, SECOND, Networks, UserPlace, needs_networks
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, needs_networks]
+pytestmark = [pytest.mark.long, needs_networks]
 
 A, B = ServiceEndpoint(FIRST, 8080), ServiceEndpoint(SECOND, 8080)
 WEB = ServiceFrontend("10.5.0.1", 80)

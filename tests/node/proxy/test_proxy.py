@@ -21,7 +21,7 @@ from tests.waiting import until
 IP = "127.78.0.9"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_service_connections_follow_endpoint_changes_until_the_service_is_deleted():
     async def main():
         async with (

@@ -32,7 +32,7 @@ def endpoints(ip: str) -> dict[str, object]:
     return {"endpoints": [{"addresses": [ip], "nodeName": "n"}]}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @needs_networks
 def test_proxy_is_unhealthy_and_names_the_cause_until_a_rejected_change_is_applied(tmp_path: Path, monkeypatch):
     broken, program = tmp_path / "broken", tmp_path / "nft"

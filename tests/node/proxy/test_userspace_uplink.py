@@ -51,7 +51,7 @@ exec sleep infinity
 """
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.skipif(os.getuid() != 0, reason="needs root: becomes another user"),
     pytest.mark.skipif(
         not all(map(shutil.which, ("ip", "nft", "busybox"))), reason="needs what scripts/setup installs"

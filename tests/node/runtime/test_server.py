@@ -14,7 +14,7 @@ from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.process import RuntimeProcess, container_config, host_pid, is_alive, running_runtime
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 # Orphaned processes become children of the runtime, which does not know them, instead of children of the machine's

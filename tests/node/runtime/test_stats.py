@@ -8,7 +8,7 @@ from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.process import Runtime, runtime_in_process
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 MIB = 1 << 20
 # A child that is waited for, then one that ran away to a session of its own and holds memory.

@@ -13,7 +13,7 @@ from minik8s.testing.snapshots import ClusterSnapshot
 from tests.factories import pod_document
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 ZONE = "topology.kubernetes.io/zone"
 

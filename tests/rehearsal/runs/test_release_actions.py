@@ -27,7 +27,7 @@ from minik8s.rehearsal.verdict.problems import Problem
 from minik8s.testing.exit_guard import kill_at_exit
 from tests.rehearsal.charts import use_helm, write_chart
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 NO_OPERATOR = ClusterSetup(())
 
 

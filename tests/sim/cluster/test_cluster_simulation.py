@@ -10,7 +10,7 @@ from tests.sim.cluster.orders import Order
 from tests.sim.cluster.simulator import Simulator, describe
 from tests.sim.cluster.themes import THEMES
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture(scope="module")

@@ -40,7 +40,7 @@ from tests.sim.control.steered import settle
 from tests.sim.store.virtual_loop import run
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 BROKEN, FINE = "broken", "fine"
 COMPONENTS = User("components", ("system:masters",))

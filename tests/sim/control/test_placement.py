@@ -14,7 +14,7 @@ from tests.sim.control.faulty import Faults
 from tests.sim.control.world import world
 from tests.sim.store.virtual_loop import run
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 HOST = "kubernetes.io/hostname"
 ZONE = "topology.kubernetes.io/zone"

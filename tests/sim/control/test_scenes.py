@@ -15,7 +15,7 @@ from tests.sim.control.world import world
 from tests.sim.store.virtual_loop import run
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def scene(main):

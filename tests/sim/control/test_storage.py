@@ -19,7 +19,7 @@ from tests.sim.control.world import world
 from tests.sim.store.virtual_loop import run
 from tests.thorough import seeds
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 LATE = "WaitForFirstConsumer"
 CLASSES = {

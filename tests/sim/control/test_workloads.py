@@ -21,7 +21,7 @@ from tests.sim.store.virtual_loop import run
 from tests.thorough import seeds
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 LABELS = {"app": "work"}
 SEEDS = [*seeds(1)]

@@ -18,7 +18,7 @@ def test_run_violates_no_rule(seed):
     assert not world.scheduler.violation, describe(plan, world)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_seed_gives_the_same_run_in_every_process_and_after_any_other_seed():
     code = (
         "import sys; from tests.sim.store.story import plan_of, simulate\n"

@@ -55,7 +55,7 @@ def test_restore_with_bump_revision_raises_the_revision_and_marks_it_compacted(t
     assert (started.space.mvcc.revision, started.space.mvcc.compact_revision) == (7, 7)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_cluster_restores_from_a_backup_and_replicates_it_to_an_empty_member(tmp_path):
     async def main() -> None:
         machine, file = StoreStateMachine(), tmp_path / "backup"

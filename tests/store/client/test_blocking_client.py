@@ -78,13 +78,13 @@ with StoreCluster(1) as store, store.client() as client, client.lock("lock") as 
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_forked_child_that_exits_takes_nothing_from_its_parent():
     program = subprocess.run([sys.executable, "-c", FORKING_PROGRAM], capture_output=True, text=True, timeout=60)
     assert program.returncode == 0, program.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_forked_child_writes_in_a_session_of_its_own():
     program = """

@@ -14,7 +14,7 @@ from tests.store.client.relay import relayed
 DOCS = Path(__file__).parents[3] / "docs"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_examples_of_the_guide_run(minik8s_store, tmp_path):
     blocks = re.findall(r"^```python\n(.*?)^```", (DOCS / "store-programming.md").read_text(), re.MULTILINE | re.DOTALL)
     (tmp_path / "guide.py").write_text("\n".join(blocks))
@@ -27,7 +27,7 @@ def test_examples_of_the_guide_run(minik8s_store, tmp_path):
     definitions["test_a_watch_outlasts_a_frozen_leader"](minik8s_store)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_program_with_plain_grpc_has_at_most_30_lines_and_applies_each_write_once():
     program = DOCS / "examples/write_once.py"

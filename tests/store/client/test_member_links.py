@@ -59,7 +59,7 @@ async def test_new_calls_get_a_new_connection_when_a_load_balancer_has_dropped_t
         assert await is_answered_soon(client, tries=15, timeout_s=0.3)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_open_call_and_watch_go_on_when_a_load_balancer_has_dropped_the_member():
     async with relayed() as (_, [balancer], client), client.watch("key") as watch:
@@ -69,7 +69,7 @@ async def test_open_call_and_watch_go_on_when_a_load_balancer_has_dropped_the_me
         assert [(await anext(watch)).kv.value for _ in range(2)] == [b"1", b"2"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_slow_write_gets_the_whole_deadline_while_its_member_answers_pings():
     async def propose_slowly(command, propose):
@@ -83,7 +83,7 @@ async def test_slow_write_gets_the_whole_deadline_while_its_member_answers_pings
         assert (await client.txn([Compare.version("key", "==", 0)], [Put("key", "")])).succeeded
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_event_that_blocks_its_connection_is_awaited_and_not_fetched_again():
     value = b"x" * 1_000_000

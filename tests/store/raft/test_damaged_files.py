@@ -87,7 +87,7 @@ def damage_file(directory: Path, file: str, damage: str) -> None:
         (shutil.copytree if source.is_dir() else shutil.copy)(source, target)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("file", "damage", "leader"), CASES)
 @scenario
 async def test_member_with_a_damaged_file_recovers_or_refuses(template, tmp_path, file, damage, leader):

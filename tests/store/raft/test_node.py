@@ -100,7 +100,7 @@ def test_leader_crash_delays_callers_on_other_members_without_errors(tmp_path):
     run(scenario())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_leadership_callback_fires_when_leadership_is_gained_and_lost(tmp_path):
     async def scenario():
         async with Members(configs(tmp_path, "abc")) as cluster:

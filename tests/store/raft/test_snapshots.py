@@ -73,7 +73,7 @@ def test_wal_is_truncated_after_a_snapshot_and_restart_restores_all_entries(tmp_
     run(scenario())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("is_new", [False, True], ids=["lagging", "new"])
 def test_a_member_too_far_behind_is_sent_a_snapshot_while_writes_go_on(tmp_path, is_new):
     async def scenario():

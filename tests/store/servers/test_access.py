@@ -16,7 +16,7 @@ from tests.factories import scenario
 from tests.store.serving import serving
 from tests.store.users import add_users, enable_auth
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 OPEN_TO_ALL = {"Authenticate"}
 OPEN_TO_USERS = {

@@ -119,7 +119,7 @@ def test_watch_client_that_does_not_read_does_not_block_other_watchers():
     asyncio.run(main())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_idle_watcher_gets_periodic_progress_notifications():
     async def main() -> None:
         async with (
@@ -149,7 +149,7 @@ def test_require_leader_request_is_rejected_without_a_leader():
     asyncio.run(main())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_require_leader_watch_ends_with_unavailable_after_the_leader_is_lost():
     async def main() -> None:
         async with serving() as (service, address), grpc.aio.insecure_channel(address) as channel:

@@ -15,7 +15,7 @@ from tests.store.replicas import Replicas
 from tests.store.serving import serving
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 async def members(replicas: Replicas, at: str) -> list:

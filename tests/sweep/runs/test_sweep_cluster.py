@@ -13,7 +13,7 @@ from minik8s.sweep.setup.clusters import new_cluster
 from minik8s.sweep.setup.scenario import Scenario, idle_step
 from minik8s.testing.exit_guard import kill_at_exit
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 CHANGE = {
     "metadata": {"labels": {"tuned": "yes", "kubernetes.io/os": None}, "annotations": {"tuned": "complete"}},

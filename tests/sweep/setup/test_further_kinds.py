@@ -21,7 +21,7 @@ from minik8s.sweep.setup.scenario import Scenario
 from tests.install.manifests import resource, write_manifests
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_secret_a_second_kind_and_a_harmless_kind_of_another_project_are_added(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -30,7 +30,7 @@ from tests.install.manifests import manager_deployment, write_manifests
 CART = "```yaml\napiVersion: shop.example/v1\nkind: Cart\nmetadata:\n  name: a\nspec:\n  %s\n```\n"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("has_manifests", [False, True], ids=["no manifests", "manifests that need a Secret"])
 def test_a_bare_sweep_starts_an_operator_without_working_manifests(tmp_path: Path, has_manifests: bool) -> None:
     if reason := why_no_sandbox():
@@ -58,7 +58,7 @@ def test_a_bare_sweep_starts_an_operator_without_working_manifests(tmp_path: Pat
     assert sorted(root.iterdir()) == files
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_pods_that_must_not_share_a_node_get_further_nodes(tmp_path: Path) -> None:
     if reason := why_no_sandbox():
         pytest.skip(reason)
@@ -77,7 +77,7 @@ def test_pods_that_must_not_share_a_node_get_further_nodes(tmp_path: Path) -> No
     assert "3 Pod (3 ready)" in done.stdout, done.stdout + done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_other_manifests_are_taken_if_the_first_roles_block_the_operator_and_get_the_samples_namespace(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

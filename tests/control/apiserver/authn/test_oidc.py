@@ -230,7 +230,7 @@ async def test_issuer_with_invalid_responses_authenticates_no_user(issuer):
         await issuer.user(issuer.token(), issuer.reader(replace(issuer.config(), ca_pem="")))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @at_issuer
 async def test_hanging_issuer_gets_one_shared_request_and_authentication_times_out(issuer):
     issuer.break_with, reader = "hang", issuer.reader()

@@ -62,7 +62,7 @@ def run_quietly(coroutine):
         coroutine.send(None)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("kind", sorted(KINDS))
 def test_randomly_corrupted_objects_are_accepted_or_rejected_with_400_or_422(kind):
     rng = random.Random(20)

@@ -59,7 +59,7 @@ EXPENSIVE = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("source", EXPENSIVE, ids=range(len(EXPENSIVE)))
 def test_cost_limit_error_cannot_be_ignored_by_operators(source):
     program = cel.compile_without_type_check(source, ["self"])

@@ -4,7 +4,7 @@ import pytest
 
 from tests.control.apiserver.harness import scenario
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @scenario

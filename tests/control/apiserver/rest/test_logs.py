@@ -12,7 +12,7 @@ from minik8s.control.apiserver.rest.logs import validate_log_options
 from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.serving import kubelet, pod_on_node
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @scenario

@@ -71,7 +71,7 @@ async def backend():
         await runner.cleanup()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_pod_and_service_proxy_subresources_forward_authorized_requests(world):
     async with backend() as (port, asked), world.serving_api() as server:
@@ -149,7 +149,7 @@ async def test_pod_and_service_proxy_subresources_forward_authorized_requests(wo
             assert len(asked) == before
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_node_proxy_forwards_only_to_the_kubelet_port(world):
     async def logs(request: web.Request) -> web.Response:
@@ -172,7 +172,7 @@ async def test_node_proxy_forwards_only_to_the_kubelet_port(world):
         assert (await session.get("/api/v1/nodes/n1:22/proxy/")).status == 400
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_node_proxy_refuses_a_node_that_reports_the_address_of_an_api_server(world, tmp_path):
     CertificateAuthority(tmp_path).issue(
@@ -190,7 +190,7 @@ async def test_node_proxy_refuses_a_node_that_reports_the_address_of_an_api_serv
             assert "address not allowed" in (await answer.json())["message"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_warnings_of_admission_are_sent_with_an_error_and_with_an_upgrade(world):
     group = "/apis/admissionregistration.k8s.io/v1"

@@ -12,7 +12,7 @@ from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.protobuf_encoder import field
 from tests.control.apiserver.serving import MAPS
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @scenario
@@ -100,7 +100,7 @@ async def test_deprecated_api_adds_a_warning_to_every_response(world):
         assert "Warning" not in (await session.get("/api/v1/namespaces/default/services")).headers
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_discovery_is_yaml_for_a_client_that_asks_for_it(world):
     async with world.serving_api() as server, world.session(server, world.admin) as session:

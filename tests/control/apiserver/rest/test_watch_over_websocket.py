@@ -8,7 +8,7 @@ from aiohttp import web
 from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.serving import kubelet, pod_on_node
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @scenario

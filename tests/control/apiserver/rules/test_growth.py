@@ -134,7 +134,7 @@ def _cases():
         yield from ((resource, paths) for paths in _objects(resource, seen))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_validation_time_is_linear_in_list_length(monkeypatch):
     monkeypatch.setattr(
         json_tree, "msgspec", SimpleNamespace(to_builtins=lambda node: msgspec.to_builtins(node, enc_hook=str))

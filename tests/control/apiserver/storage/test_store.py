@@ -72,7 +72,7 @@ async def store_at(*endpoints: str, **options: object) -> AsyncIterator[EtcdStor
         await store.close()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_reads_and_writes_skip_a_dead_endpoint(etcd):
     dead = f"127.0.0.1:{free_port()}"
@@ -84,7 +84,7 @@ async def test_reads_and_writes_skip_a_dead_endpoint(etcd):
         assert (await writer.txn(PUT)).succeeded
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_outcome_of_writes_with_lost_responses_is_resolved_on_a_real_etcd(etcd):
     async with store_at(etcd.address) as store:
@@ -173,7 +173,7 @@ async def test_endpoint_failover_log_skips_dead_endpoints(caplog):
     assert [record.facts for record in caplog.records if hasattr(record, "facts")] == [{"left": first, "now": second}]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_store_requests_fail_while_etcd_is_down_and_succeed_after_its_restart(etcd):
     async with store_at(etcd.address) as patient:
@@ -192,7 +192,7 @@ async def test_store_requests_fail_while_etcd_is_down_and_succeed_after_its_rest
             assert (await patient.txn(PUT)).succeeded
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_writes_and_watches_continue_after_an_etcd_restart(etcd):
     async with store_at(etcd.address) as store, local_core(store=store) as core:
@@ -216,7 +216,7 @@ def _now(core) -> str:
     return str(core.cache.revision)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_apiserver_started_before_etcd_serves_soon_after_etcd_is_up(etcd):
     loop = asyncio.get_running_loop()

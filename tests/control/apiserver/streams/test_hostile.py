@@ -12,7 +12,7 @@ from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.streams.node import V4, V5, messages, stage, status_of
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 NONSENSE = (b"", b"\x01stdout", b"\x03error", b"\x04size", b"\x63far", b"\xff", b"\xff\x09", b"\xff\x00\x00")
 
 

@@ -19,7 +19,7 @@ from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.streams.node import PODS, V4, V5, VERSION, messages, query, stage, status_of
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 EXEC = {"group": "", "resources": ["pods/exec"]}
 
 

@@ -9,7 +9,7 @@ from minik8s.kit.spdy.connection import SpdyConnection
 from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.streams.node import PODS, V4, stage
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 PATH = f"{PODS}/p/portforward"
 
 

@@ -78,7 +78,7 @@ def test_scaling_during_a_rollout_is_distributed_proportionally_over_replicasets
     assert sum(sizes.values()) == wanted.max_pods
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(30))
 def test_rollout_respects_max_surge_and_max_unavailable_and_always_completes(seed):
     """Pods start, become ready and go at random; each step is planned on statuses that may be old."""

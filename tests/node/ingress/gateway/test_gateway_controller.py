@@ -31,7 +31,7 @@ from tests.node.ingress.gateway.cluster import ask, gateway_cluster, is_true, re
 from tests.node.ingress.grpc_echo import echoing
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def has_a_route(status: dict[str, Any]) -> bool:

@@ -184,7 +184,7 @@ async def test_udp_client_sticks_to_its_endpoint_until_the_endpoint_is_removed()
         assert answers == [b"one: a", b"one: a", b"one: a", b"two: a"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @scenario
 async def test_datagrams_reach_a_backend_and_return() -> None:
     async with gateway_cluster() as cluster, echoing("one") as one, echoing("two") as two:

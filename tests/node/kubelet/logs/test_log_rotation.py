@@ -127,10 +127,10 @@ def test_log_is_reopened_if_a_kubelet_was_killed_after_it_renamed_the_file(tmp_p
     asyncio.run(main())
 
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_full_log_is_rotated_without_restarting_the_container(node):
     async def scenario(w: World):
         script = "while :; do head -c 2000 /dev/zero | tr '\\0' x; echo; sleep 0.01; done"

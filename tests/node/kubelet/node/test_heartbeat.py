@@ -16,7 +16,7 @@ from tests.node.kubelet.node.machine import MACHINE, ReadyRuntime
 from tests.node.kubelet.world import World, is_ready
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_the_node_is_ready_and_keeps_its_lease(node):

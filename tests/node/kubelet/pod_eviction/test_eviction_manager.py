@@ -10,7 +10,7 @@ from minik8s.node.kubelet.pod_eviction.pressure import parse_thresholds
 from tests.node.kubelet.world import in_phase, is_ready, world
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_pod_that_exceeds_its_ephemeral_storage_limit_is_evicted(tmp_path):

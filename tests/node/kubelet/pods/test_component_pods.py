@@ -14,7 +14,7 @@ from minik8s.node.kubelet.pods.host_component import HostProcessShownAsPod
 from tests.node.kubelet.world import World, is_ready, world
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 NAME = "kube-scheduler-n1"
 

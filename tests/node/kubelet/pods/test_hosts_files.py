@@ -6,7 +6,7 @@ from minik8s.api.core_v1 import SERVICES
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from tests.node.kubelet.world import World, in_phase
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_services_and_endpoints_are_in_the_hosts_file_of_a_running_pod(node):

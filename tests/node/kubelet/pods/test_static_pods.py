@@ -12,7 +12,7 @@ from minik8s.node.kubelet.pods.static_pod_manifest import MIRROR
 from tests.node.kubelet.world import World, is_gone, is_ready, world
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 YAML = """
 apiVersion: v1

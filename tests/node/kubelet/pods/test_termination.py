@@ -7,7 +7,7 @@ from tests.node.kubelet.world import World, container_state, in_phase, is_gone, 
 from tests.node.runtime.process import is_alive
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_pod_fails_with_deadline_exceeded_after_active_deadline_seconds(node):

@@ -5,7 +5,7 @@ import pytest
 from tests.node.kubelet.world import World, container_state, event_reasons, in_phase, is_ready
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_readiness_probe_sets_ready_and_a_failed_liveness_probe_restarts_the_container(node):

@@ -7,7 +7,7 @@ from minik8s.kit.crypto.tls import client_context
 from tests.node.kubelet.world import World, container_state, is_ready
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_logs_are_served_only_to_the_api_server(node):

@@ -35,7 +35,7 @@ def test_container_usage_is_exported_under_cadvisor_metric_names():
     assert values("container_start_time_seconds", pod="web") == [0.5, 0.5]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_metrics_need_authorization(tmp_path):
     async def scenario(w: World):
         await w.create("web", "sleep", "1000", container={"readinessProbe": {"exec": {"command": ["true"]}}})

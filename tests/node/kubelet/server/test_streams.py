@@ -9,7 +9,7 @@ from minik8s.kit.net.upgrade import UpgradeRefused
 from tests.node.kubelet.world import World, in_phase, is_ready
 from tests.node.runtime.streaming.client import connected, remote_command
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_exec_attach_and_port_forward_reach_the_container_through_the_kubelet(node):

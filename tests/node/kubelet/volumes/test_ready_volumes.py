@@ -18,7 +18,7 @@ from tests.node.kubelet.world import World, is_gone, is_ready, world
 from tests.scenario import scenario
 from tests.waiting import until
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not kernel.may_mount(), reason="needs root, to mount")]
+pytestmark = [pytest.mark.long, pytest.mark.skipif(not kernel.may_mount(), reason="needs root, to mount")]
 
 CLAIM = {"name": "v", "persistentVolumeClaim": {"claimName": "c"}}
 MOUNT = {"name": "v", "mountPath": "/data"}

@@ -13,7 +13,7 @@ from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.process import RuntimeProcess, host_pid, is_alive, running_runtime
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 

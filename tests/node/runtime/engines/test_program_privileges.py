@@ -43,7 +43,7 @@ def test_root_that_cannot_become_another_user_refuses_the_container(config) -> N
         decide_privileges(container(**config), RuntimeUser(0, 0, may_switch=False))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_program_and_its_commands_have_the_privileges_that_are_not_reported(who) -> None:
     home, options = who
     security = cri.LinuxContainerSecurityContext(

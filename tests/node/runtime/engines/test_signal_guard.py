@@ -14,7 +14,7 @@ from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.process import RuntimeProcess, running_runtime
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 # Process 1 of a machine within this one: writes down which signals it gets, and runs what it is told.
 INIT = """

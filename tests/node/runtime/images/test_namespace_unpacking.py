@@ -15,7 +15,7 @@ from tests.e2e.harness import NOBODY, granting_ids, interpreter_of_anyone
 from tests.node.runtime.images.tars import directory, entry, image, oci_archive, tar
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.skipif(os.getuid() != 0, reason="needs root: becomes another user"),
     pytest.mark.skipif(not shutil.which("newuidmap"), reason="needs newuidmap (Debian: uidmap)"),
 ]

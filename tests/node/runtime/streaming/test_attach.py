@@ -8,7 +8,7 @@ import pytest
 from minik8s.node.kubelet.runtime.cri import StreamOptions
 from tests.node.runtime.streaming.client import remote_command
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 BOTH = StreamOptions(stdin=True)
 ON_TERMINAL = StreamOptions(stdin=True, stderr=False, tty=True)

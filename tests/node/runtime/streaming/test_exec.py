@@ -22,7 +22,7 @@ from tests.node.runtime.process import host_pid, is_alive
 from tests.node.runtime.streaming.client import connected, remote_command
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 ON_TERMINAL = StreamOptions(stdin=True, stderr=False, tty=True)
 

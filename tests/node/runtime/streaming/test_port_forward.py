@@ -7,7 +7,7 @@ import pytest
 
 from tests.node.runtime.streaming.client import dial, forwarding, read_all
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @contextlib.asynccontextmanager

@@ -188,7 +188,7 @@ GARBAGE = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("how", GARBAGE)
 @scenario
 async def test_failing_webhook_follows_its_failure_policy(tmp_path, how):

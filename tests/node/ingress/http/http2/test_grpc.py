@@ -16,7 +16,7 @@ from tests.node.ingress.factories import NGINX, ingress
 from tests.node.ingress.grpc_echo import Echo, echoing
 from tests.node.ingress.programs import IP, proxying
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 GRPC = ingress(("h", "/", "web"), annotations={NGINX + "backend-protocol": "GRPC", NGINX + "proxy-body-size": "0"})
 
 

@@ -11,7 +11,7 @@ from tests.node.kubelet.volumes.csi.driver import Registrar
 from tests.node.kubelet.world import World, is_gone, is_ready, world
 from tests.waiting import until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 WRITE = "n=0; while :; do n=$((n+1)); echo $n >data/n; sleep 0.02; done"
 

@@ -95,7 +95,7 @@ def test_image_is_copied_where_overlays_are_unsupported(tmp_path: Path, layers: 
     overlay.unmount(place)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.skipif(not shutil.which("runc") or not shutil.which("busybox"), reason="needs what scripts/setup installs")
 def test_containers_run_from_a_copied_rootfs_where_overlayfs_is_unsupported(overlaid: Path) -> None:
     async def run() -> None:

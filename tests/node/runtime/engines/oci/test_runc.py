@@ -29,7 +29,7 @@ _PROGRAMS = ("runc", "busybox", "nsenter", "nft", "ip")
 _MISSING = [program for program in _PROGRAMS if not shutil.which(program)]
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.skipif(
         os.getuid() != 0 or bool(_MISSING),
         reason=f"needs root and Debian's runc, nftables, iproute2, busybox (missing: {_MISSING})",
