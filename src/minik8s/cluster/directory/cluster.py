@@ -18,6 +18,7 @@ from minik8s.cluster.directory.access_errors import why_unreadable
 from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.net.ip_ranges import parse_ranges
 from minik8s.kit.process import format_versions
+from minik8s.kit.process.advice import find_default_data_directory
 
 RECORD = "cluster.json"
 JOINED_RECORD = "node.json"  # the record of a machine that is a node of another machine's cluster (node_record.py)
@@ -466,12 +467,9 @@ def new_store_token() -> str:
 
 def default_data_directory() -> Path:
     """Return $XDG_DATA_HOME/minik8s, or ~/.local/share/minik8s. Raises ClusterError if there is no home directory."""
-    if data_home := os.environ.get("XDG_DATA_HOME"):
-        return Path(data_home) / "minik8s"
-    try:
-        return Path.home() / ".local/share/minik8s"
-    except RuntimeError as error:
-        raise ClusterError("there is no home directory: give --data-dir") from error
+    if directory := find_default_data_directory():
+        return directory
+    raise ClusterError("there is no home directory: give --data-dir")
 
 
 def check_name_and_size(
