@@ -11,13 +11,14 @@ _sym_db = _symbol_database.Default()
 from minik8s.wire.etcd import rpc_pb2 as etcd_dot_rpc__pb2
 
 
-DESCRIPTOR = _POOL.AddSerializedFile(b'\n\x16minik8s/sessions.proto\x12\rminik8s.store\x1a\x0e\x65tcd/rpc.proto\"\x14\n\x12OpenSessionRequest\"\\\n\x13OpenSessionResponse\x12,\n\x06header\x18\x01 \x01(\x0b\x32\x1c.etcdserverpb.ResponseHeader\x12\n\n\x02ID\x18\x02 \x01(\x03\x12\x0b\n\x03TTL\x18\x03 \x01(\x03\"\x16\n\x14IdentifyStoreRequest\"Q\n\x15IdentifyStoreResponse\x12,\n\x06header\x18\x01 \x01(\x0b\x32\x1c.etcdserverpb.ResponseHeader\x12\n\n\x02ID\x18\x02 \x01(\x03\x32\xb0\x01\n\x08Sessions\x12M\n\x04Open\x12!.minik8s.store.OpenSessionRequest\x1a\".minik8s.store.OpenSessionResponse\x12U\n\x08Identify\x12#.minik8s.store.IdentifyStoreRequest\x1a$.minik8s.store.IdentifyStoreResponseb\x06proto3')
+DESCRIPTOR = _POOL.AddSerializedFile(b'\n\x16minik8s/sessions.proto\x12\rminik8s.store\x1a\x0e\x65tcd/rpc.proto\"\x14\n\x12OpenSessionRequest\"\\\n\x13OpenSessionResponse\x12,\n\x06header\x18\x01 \x01(\x0b\x32\x1c.etcdserverpb.ResponseHeader\x12\n\n\x02ID\x18\x02 \x01(\x03\x12\x0b\n\x03TTL\x18\x03 \x01(\x03\"\x16\n\x14IdentifyStoreRequest\"Q\n\x15IdentifyStoreResponse\x12,\n\x06header\x18\x01 \x01(\x0b\x32\x1c.etcdserverpb.ResponseHeader\x12\n\n\x02ID\x18\x02 \x01(\x03\x32\xb0\x01\n\x08Sessions\x12M\n\x04Open\x12!.minik8s.store.OpenSessionRequest\x1a\".minik8s.store.OpenSessionResponse\x12U\n\x08Identify\x12#.minik8s.store.IdentifyStoreRequest\x1a$.minik8s.store.IdentifyStoreResponseB\x1e\n\rminik8s.storeZ\rminik8s/storeb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'minik8s.sessions_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
-  DESCRIPTOR._loaded_options = None
+  _globals['DESCRIPTOR']._loaded_options = None
+  _globals['DESCRIPTOR']._serialized_options = b'\n\rminik8s.storeZ\rminik8s/store'
   _globals['_OPENSESSIONREQUEST']._serialized_start=57
   _globals['_OPENSESSIONREQUEST']._serialized_end=77
   _globals['_OPENSESSIONRESPONSE']._serialized_start=79
