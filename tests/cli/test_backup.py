@@ -23,7 +23,7 @@ def test_backup_command_errors_state_the_cause_or_remedy(tmp_path: Path) -> None
     resolve_settings(tmp_path / "a", wanted())
     place = ("--name", "a", "--data-dir", tmp_path)
     file = tmp_path / "a.backup"
-    assert refusal(file, *place) == "cluster a is not running: start it with minik8s up --name a"
+    assert refusal(file, *place) == f"cluster a is not running: start it with minik8s up --name a --data-dir {tmp_path}"
     assert refusal(file, *place, "--every", "1h") == f"--every and --keep need a directory, but {file} is not one"
     file.write_text("")
     assert "empty" in refusal(file, *place, "--passphrase-file", file)

@@ -76,7 +76,7 @@ def test_without_a_name_only_the_running_cluster_that_was_started_last_is_delete
     with running(home / "a") if is_running else nullcontext():
         done = CliRunner().invoke(down.command, ["--data-dir", str(home), "--delete"])
     assert (home / "a").exists() != is_deleted
-    assert (f"minik8s down --delete --name a --data-dir {home}" in done.output) != is_deleted
+    assert (f"minik8s down --name a --data-dir {home} --delete" in done.output) != is_deleted
 
 
 def test_repeated_deletion_does_not_go_on_to_another_cluster(home: Path) -> None:

@@ -27,4 +27,7 @@ def test_env_command_fails_for_a_stopped_cluster(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     save_cluster(CLUSTER, tmp_path / "a")
     result = CliRunner().invoke(command, ["--data-dir", str(tmp_path)])
-    assert (result.exit_code, result.output) == (1, "Error: cluster a is not running: minik8s up --name a\n")
+    assert (result.exit_code, result.output) == (
+        1,
+        f"Error: cluster a is not running: minik8s up --name a --data-dir {tmp_path}\n",
+    )

@@ -17,6 +17,7 @@ from minik8s.cluster.backups.volumes import VolumesError
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
 
 BACKUP_ERRORS = (ArchiveError, StoreCallError, ClusterError, VolumesError)
@@ -121,7 +122,9 @@ def command(
                 f"{directory.name} is a node without a control plane: run this command on a control plane machine"
             )
         if not is_running(directory):
-            raise ClusterError(f"cluster {cluster.name} is not running: start it with minik8s up --name {cluster.name}")
+            raise ClusterError(
+                f"cluster {cluster.name} is not running: start it with {advised_command(directory, 'up')}"
+            )
         # On SIGTERM, exit by an exception, so that incomplete files are deleted.
         signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
         is_one_of_many = file.is_dir()

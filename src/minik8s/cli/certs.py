@@ -13,6 +13,7 @@ from minik8s.cluster.directory.certificate_renewal import LATE, list_certificate
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection import kubeconfig
 
@@ -49,14 +50,14 @@ def check(name: str | None, data_dir: Path | None) -> None:
     rows = [(each.name, str(each.file), _format_time_left(each.end_s - now_s), each.renewed_by) for each in listed]
     click.echo("\n".join(format_table([("NAME", "FILE", "ENDS IN", "RENEWED BY"), *rows])))
     late = [each for each in listed if each.elapsed_lifetime_fraction(now_s) >= LATE]
+    cures = _CURES | {_OWN: advised_command(directory, "certs renew")}
     for each in late:
-        click.echo(f"about to expire: {each.name}: {_CURES[each.renewed_by]}")
+        click.echo(f"about to expire: {each.name}: {cures[each.renewed_by]}")
     raise SystemExit(1 if late else 0)
 
 
 _OWN = "minik8s"
 _CURES = {
-    _OWN: "minik8s certs renew",
     "its user": "request a new one (docs/access.md)",
     "the kubelet": "start the node, or join it again with a new token",
     "nobody": "a CA cannot be renewed, and a backup keeps it: create a new cluster, and apply your objects there",

@@ -13,6 +13,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.kit.process.advice import advised_command
 from minik8s.kubectl.connection import kubeconfig
 
 
@@ -42,13 +43,13 @@ def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
         if cluster is None:
             raise ClusterError(f"{directory} is a node: run this command on a machine of the control plane")
         if not is_running(directory):
-            raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
+            raise ClusterError(f"cluster {cluster.name} is not running: {advised_command(directory, 'up')}")
         file = kubeconfig_path(cluster, directory).absolute()
         values = cluster_env_variables(
             cluster, ClusterCertificates(cluster, directory / "pki"), _kubeconfig_env_value(file)
         )
         if kubeconfig.read_file(file).get("current-context") != cluster.context:
-            remedy = f"minik8s up --name {cluster.name} selects it"
+            remedy = f"{advised_command(directory, 'up')} selects it"
             click.echo(f"Warning: {cluster.context} is not the current context of {file}: {remedy}", err=True)
     if as_json:
         click.echo(json.dumps({variable: value for variable, value in values.items() if value}, indent=2))

@@ -22,6 +22,7 @@ from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.faults import schedule as fault_schedule
 from minik8s.cluster.faults.connection_faults import DIRECTIONS
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -304,9 +305,8 @@ def damage(faults: "ClusterFaultInjector", cluster: Cluster, target: str, kind: 
     minik8s fault damage store-1
     """
     name = faults.damage(target, kind)
-    click.echo(
-        f"damaged the {kind} of {name}; repair it with: minik8s store member repair {name} --name {cluster.name}"
-    )
+    repair = advised_command(faults.directory, "store member repair", name)
+    click.echo(f"damaged the {kind} of {name}; repair it with: {repair}")
 
 
 @command.command()

@@ -23,6 +23,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
 from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import rfc3339
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.discovery import DiscoveredResource
@@ -129,7 +130,7 @@ def command(
             if cluster is None:
                 raise ClusterError(f"{directory.name} is a node of another machine's cluster: run this command there")
             if not is_running(directory):
-                raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
+                raise ClusterError(f"cluster {cluster.name} is not running: {advised_command(directory, 'up')}")
             kubectl = _kubectl_context(cluster, directory, kubeconfig, context, namespace)
             everything = read_timeline_sources(cluster, directory)
             records, redactor = _object_timeline_sources(kubectl, everything, words), new_redactor()

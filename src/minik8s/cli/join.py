@@ -28,6 +28,7 @@ from minik8s.cluster.machines.control_plane_bundle import BundleError
 from minik8s.cluster.machines.token_discovery import DiscoveryError, JoinCredentials, enroll_node
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.process.advice import advised_command, advised_deletion
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
@@ -178,7 +179,8 @@ def command(
         lock.enter_context(lock_cluster(directory, wait_s, may_create=True))
         if (directory / RECORD).exists():
             raise ClusterError(
-                f"{directory} already has a cluster, which minik8s up --name {name} starts: use another --name"
+                f"{directory} already has a cluster, which {advised_command(directory, 'up')} starts: "
+                "use another --name"
             )
         record = node_record.load(directory)
         if control_plane:
@@ -238,12 +240,12 @@ def command(
             )
         elif endpoint and f"https://{endpoint}" != record.url:
             raise ClusterError(
-                f"this machine is a node of {record.url}: run minik8s down --name {name} --delete, then join"
+                f"this machine is a node of {record.url}: run {_advised_node_deletion(directory)}, then join"
             )
         if not is_local_address(record.ip):
             raise StartupError(
                 f"this machine does not have the address {record.ip} any more, at which the cluster reaches it: "
-                f"restore it, or run minik8s down --name {name} --delete and join with a new token"
+                f"restore it, or run {_advised_node_deletion(directory)} and join with a new token"
             )
         ownership.record_claim(directory)
         configured = (
@@ -309,3 +311,7 @@ def _source_address_for(endpoint: str) -> str:
         probe.connect((host, int(port)))
         address: str = probe.getsockname()[0]
         return address
+
+
+def _advised_node_deletion(directory: Path) -> str:
+    return advised_deletion(directory, "the node's images, and the logs and emptyDir volumes of its pods")

@@ -22,7 +22,7 @@ from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 @click.command()
 @cluster_flags_of_deletion
 def command(name: str | None, data_dir: Path | None) -> None:
-    """Remove this machine from a cluster that continues on others, and delete its data.
+    """Remove this machine from a cluster that continues on others, and delete its data, except for volumes.
 
     A machine of the control plane can leave only if the other store members keep a majority. Drain its node first.
 

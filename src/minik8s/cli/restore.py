@@ -1,4 +1,4 @@
-"""`minik8s restore`: creates a cluster from a backup, on any machine."""
+"""`minik8s restore`: creates a cluster from a backup, on any machine, or replaces the store of a cluster."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from click.core import ParameterSource
 from minik8s.cli.backup import BACKUP_ERRORS, read_passphrase_file
 from minik8s.cli.options.cluster_selection import new_data_dir_flag, new_kubeconfig_flag
 from minik8s.cli.options.option_types import FILE, exit_with_message_on_error
-from minik8s.cluster import launch
+from minik8s.cluster import force_new_cluster, launch
 from minik8s.cluster.backups import restore_notes
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
 from minik8s.cluster.directory.cluster import check_name_and_size, default_data_directory
@@ -17,6 +17,7 @@ from minik8s.cluster.directory.latest_start import forget_other_start, record_la
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.cluster.store_restore import restore_store
 from minik8s.kit.process.umask import node_umask
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
@@ -28,9 +29,16 @@ from minik8s.kubectl.connection.kubeconfig import KubeconfigError
     default="default",
     show_default=True,
     help="Name for the restored cluster on this machine: up to 40 lower-case letters, digits and inner "
-    "hyphens. A cluster with this name must not exist yet.",
+    "hyphens. A cluster with this name must not exist yet, except with --store-only.",
 )
 @new_data_dir_flag
+@click.option(
+    "--store-only",
+    is_flag=True,
+    help="Replace only the store of the existing cluster, of which FILE must be a backup. The cluster is stopped for "
+    "that. Its volumes, certificates and settings stay as they are, and the old data of its store is kept in "
+    "store-*.replaced. Other machines of the control plane have to join again.  [default: create a new cluster]",
+)
 @click.option(
     "--passphrase-file",
     "secret",
@@ -67,6 +75,7 @@ def command(
     file: Path,
     name: str,
     data_dir: Path | None,
+    store_only: bool,
     secret: str,
     advertise_address: str | None,
     forget_nodes: bool,
@@ -80,6 +89,7 @@ def command(
 
     \b
     minik8s restore cluster.backup
+    minik8s restore cluster.backup --store-only                       keep the volumes of the cluster
     minik8s restore cluster.backup --advertise-address 192.0.2.7      on another machine
     """
     from minik8s.store.backups import restore_member_data
@@ -90,7 +100,7 @@ def command(
 
     def report_saved_name(saved_name: str) -> None:
         if saved_name != name and not is_name_chosen:
-            notes.append(restore_notes.name_note(saved_name, name, data_dir))
+            notes.append(restore_notes.name_note(saved_name, directory))
 
     with exit_with_message_on_error(*BACKUP_ERRORS, StartupError, KubeconfigError):
         directory = (data_dir or default_data_directory()).absolute() / name
@@ -103,12 +113,22 @@ def command(
         )
         write_members = restore_member_data.create_from_backup
         with lock_cluster(directory, may_create=True):
-            restore_cluster(file, directory, options, write_members, secret, report_saved_name=report_saved_name)
-            progress.print_line(f"restored {file} to {directory}")
-            launcher, _ = launch.start_cluster(
-                directory, RequestedSettings(name=name), progress, wait_s, follow_parent=False
-            )
+            replaced = None
+            if store_only:
+                check = restore_member_data.check_backup
+                summary, replaced = restore_store(file, directory, options, check, write_members, secret)
+                progress.print_line(f"restored the store as of {summary.made}; the volumes keep their data")
+                old_data = f"{directory}/store-*{force_new_cluster.REPLACED}"
+                progress.print_line(f"the old data of the store is kept in {old_data}, until you delete it")
+            else:
+                restore_cluster(file, directory, options, write_members, secret, report_saved_name=report_saved_name)
+                progress.print_line(f"restored {file} to {directory}")
+            settings = RequestedSettings(name=name, kubeconfig=options.kubeconfig)
+            launcher, _ = launch.start_cluster(directory, settings, progress, wait_s, follow_parent=False)
             record_latest_start(directory)
+            if replaced:
+                force_new_cluster.delete_lost_machines(replaced, launcher.cluster, directory)
+                notes += replaced.machine_notes()
         notes += restore_notes.lost_volume_notes(launcher.cluster, directory)
         for note in notes:
             progress.print_line(note)

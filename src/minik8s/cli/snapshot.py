@@ -31,6 +31,7 @@ from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.snapshots.fork_requests import ForkRequest, request_fork
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.process.advice import advised_command, advised_deletion
 from minik8s.kubectl.connection import kubeconfig
 
 _FOLDER = ".snapshots"
@@ -85,7 +86,9 @@ def save_snapshot(snapshot_name: str, name: str | None, data_dir: Path | None) -
         directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None or not is_running(directory):
-            raise ClusterError(f"cluster {directory.name} does not run on this machine: minik8s up starts it")
+            raise ClusterError(
+                f"cluster {directory.name} does not run on this machine: {advised_command(directory, 'up')} starts it"
+            )
         target = _snapshot_directory(snapshot_name, data_dir)
         check_name_and_size(snapshot_name, target, stores=1, apiservers=1, nodes=0)
         target.parent.mkdir(exist_ok=True, mode=0o700)
@@ -163,7 +166,7 @@ def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconf
                 _start_snapshot_process(saved, source)
         with lock_data_directory(directory.parent):
             if load_cluster(directory) or node_record.load(directory):
-                again = f"give another --name, or delete that cluster first: minik8s down --name {name} --delete"
+                again = f"give another --name, or delete that cluster first: {advised_deletion(directory)}"
                 raise ClusterError(f"{directory} exists already: {again}")
             if directory.exists():
                 raise ClusterError(f"{directory} exists already: give another --name")

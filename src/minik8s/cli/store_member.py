@@ -34,6 +34,7 @@ from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.replicas import StoreReplicas
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.process.errors import StartError
 from minik8s.store.initial_cluster import parse_url
 
@@ -113,7 +114,7 @@ def list_members(client: StoreClient, cluster: str | None, data_dir: Path | None
         with exit_with_message_on_error(ClusterError):
             record = _load_cluster_record(directory)
             if not is_running(directory):
-                raise ClusterError(f"cluster {record.name} is not running: minik8s up --name {record.name}")
+                raise ClusterError(f"cluster {record.name} is not running: {advised_command(directory, 'up')}")
             client = StoreClient(
                 ",".join(record.store_urls), ClusterCertificates(record, directory / "pki").store_client_identity()
             )

@@ -100,7 +100,7 @@ def create(
     control_plane: bool,
 ) -> None:
     """Create a bootstrap token and print it."""
-    if control_plane and (error := cluster.control_plane_join_fault()):
+    if control_plane and (error := cluster.control_plane_join_fault(certificates.directory.parent)):
         raise click.ClickException(error)
     if ttl is None:
         ttl = _CONTROL_PLANE_S if control_plane else _NODE_S

@@ -453,7 +453,5 @@ def _remove_lost_machines(
     from minik8s.cluster import force_new_cluster
 
     force_new_cluster.delete_lost_machines(lost, cluster, directory)
-    for machine in lost.machines:
-        progress.print_line(
-            f"removed {machine} from the control plane; to use it again, run there: minik8s down --delete, then join"
-        )
+    for note in lost.machine_notes():
+        progress.print_line(note)

@@ -18,6 +18,7 @@ from minik8s.cluster_copy.sources.dumps import read_dump
 from minik8s.cluster_copy.sources.limits import SourceLimits
 from minik8s.cluster_copy.sources.live_cluster import read_live_cluster
 from minik8s.cluster_copy.summary import summary_lines
+from minik8s.kit.process.advice import advised_deletion
 from minik8s.kubectl.connection import kubeconfig
 
 _FLAGS_OF_OTHER_CLUSTERS = (
@@ -45,7 +46,7 @@ def check_is_new(directory: Path) -> None:
         name = directory.name
         raise ClusterError(
             f"cluster {name} exists already, and a copy is a new cluster: give another --name, or delete it first with "
-            f"minik8s down --name {name} --delete"
+            f"{advised_deletion(directory)}"
         )
 
 

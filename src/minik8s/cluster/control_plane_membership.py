@@ -25,11 +25,12 @@ from minik8s.cluster import supervisor_plan
 from minik8s.cluster.clients.api import API_FAILURES, ApiClient, admin_api
 from minik8s.cluster.clients.membership import StoreMembership
 from minik8s.cluster.clients.store_members import StoreCallError, fetch_member_status
-from minik8s.cluster.directory import deletion, node_record
+from minik8s.cluster.directory import deletion, node_record, ownership
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, save_cluster
 from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.requested_settings import RequestedSettings, check_endpoint, resolve_settings
+from minik8s.cluster.directory.volume_inventory import VOLUME_FOLDERS, list_volumes
 from minik8s.cluster.launch import ClusterLauncher
 from minik8s.cluster.loadbalancer.apiservers import SELECTOR, SLICES
 from minik8s.cluster.machines import node_components
@@ -215,7 +216,9 @@ def leave_control_plane(cluster: Cluster, directory: Path, progress: StartupProg
     else:
         remedy = f"minik8s remove-machine {cluster.advertise_address}"
         progress.print_line(f"if the API still contains this machine, run on one of the others: {remedy}")
-    return ClusterTeardown(cluster, directory).run(delete=True)
+    if list_volumes(directory):  # The cluster continues with their PVCs, and no other machine has their data.
+        ownership.disown(directory, VOLUME_FOLDERS)
+    return ClusterTeardown(cluster, directory).run(delete=True, report=progress.print_line)
 
 
 def remove_lost_machine(cluster: Cluster, directory: Path, machine: str, *, force: bool) -> None:

@@ -20,10 +20,13 @@ from minik8s.cluster.clients.api import admin_api
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, new_store_token, save_cluster
+from minik8s.cluster.directory.identity import read_cluster_uid
 from minik8s.cluster.directory.requested_settings import check_advertise_address
+from minik8s.cluster.processes.store_data_loss_guard import forget_member_data
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.teardown import stop_cluster
 from minik8s.kit.linux.file_trees import delete_tree
+from minik8s.kit.process.advice import advised_command
 
 REPLACED = ".replaced"
 """The suffix that the directories of the old members get."""
@@ -41,6 +44,14 @@ class ForceNewClusterResult(msgspec.Struct, frozen=True):
     best: str  # the member whose data counts
     machines: dict[str, str]  # machines that were removed from the control plane, with their addresses
 
+    def machine_notes(self) -> list[str]:
+        """Return a line for each removed machine. It has no command, as the name of the cluster there is unknown."""
+        return [
+            f"removed {machine} from the control plane; to use it again, copy the volumes that it has, delete the "
+            "cluster there, and join"
+            for machine in self.machines
+        ]
+
 
 def rebuild_store_locally(directory: Path, from_members: FromMembers, address: str = "") -> ForceNewClusterResult:
     """Create a new store from the data on this machine, with the same number of members here.
@@ -52,8 +63,8 @@ def rebuild_store_locally(directory: Path, from_members: FromMembers, address: s
         what = "uses an external store, which has its own tools" if old else "is not on this machine"
         raise ClusterError(f"--force-new-cluster: cluster {directory.name} {what}")
     if is_running(directory):
-        raise ClusterError(f"cluster {old.name} is running: minik8s down --name {old.name} first")
-    moved = _with_address(old, address or old.advertise_address)
+        raise ClusterError(f"cluster {old.name} is running: {advised_command(directory, 'down')} first")
+    moved = with_address(old, address or old.advertise_address)
     stop_cluster(directory)
     numbers = [int(name.rpartition("-")[2]) for name in {*old.initial_store_members, *old.store_names}]
     new = msgspec.structs.replace(
@@ -64,6 +75,7 @@ def rebuild_store_locally(directory: Path, from_members: FromMembers, address: s
         changing="",
         others={},
         token=new_store_token(),
+        uid=read_cluster_uid(old, directory),
         # Old members that return must not find the new ones.
         ports={name: port for name, port in old.ports.items() if name.partition("/")[0] not in old.store_names},
     )
@@ -82,12 +94,13 @@ def rebuild_store_locally(directory: Path, from_members: FromMembers, address: s
         node_record.save(msgspec.structs.replace(node, ip=address), directory)
     save_cluster(msgspec.structs.replace(new, gateway="" if old.gateway in lost.values() else old.gateway), directory)
     for name in old.store_names:
+        forget_member_data(directory, name)
         with suppress(OSError):  # It is missing, or a mount point.
             (directory / name).rename(directory / f"{name}{REPLACED}")
     return ForceNewClusterResult(old, best, lost)
 
 
-def _with_address(cluster: Cluster, address: str) -> Cluster:
+def with_address(cluster: Cluster, address: str) -> Cluster:
     """Return the record with this advertised address. Raises ClusterError if the cluster cannot start with it."""
     store_ip = address if cluster.store_ip == cluster.advertise_address else cluster.store_ip
     moved = msgspec.structs.replace(cluster, advertise_address=address, store_ip=store_ip)

@@ -42,6 +42,7 @@ from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, StartupTimeoutError, StartupWaiter, wait_for
 from minik8s.cluster.teardown import ClusterTeardown, stop_cluster
 from minik8s.kit.net.proxy_bypass import proxy_warning
+from minik8s.kit.process.advice import advised_command, advised_leave
 from minik8s.kit.time.clock import MachineClock, SystemClock
 from minik8s.kubectl.connection import kubeconfig
 
@@ -104,13 +105,13 @@ def _prepare_first_start(cluster: Cluster, directory: Path, fill_store: Callable
         raise
 
 
-def _lost_address_error(cluster: Cluster) -> str:
-    move = f"minik8s up --name {cluster.name} --force-new-cluster --advertise-address NEW"
+def _lost_address_error(cluster: Cluster, directory: Path) -> str:
+    move = advised_command(directory, "up --force-new-cluster --advertise-address NEW")
     remedy = f"{move}, which keeps the data"
     if cluster.others:
         remedy = (
             f"minik8s remove-machine {cluster.machine or cluster.advertise_address} on another machine of the control "
-            f"plane, minik8s down --name {cluster.name} --delete here, and join again. If the others are lost: {move}"
+            f"plane, {advised_leave(directory)} here, and join again. If the others are lost: {move}"
         )
     return (
         f"this machine does not have the address {cluster.advertise_address}, at which other machines reach it. "
@@ -182,7 +183,7 @@ class ClusterLauncher:
     ) -> "subprocess.Popen[bytes]":
         cluster, directory = self.cluster, self._directory
         if cluster.advertise_address and not is_local_address(cluster.advertise_address):
-            raise StartupError(_lost_address_error(cluster))
+            raise StartupError(_lost_address_error(cluster, directory))
         if cluster.has_networks and (error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts())):
             raise StartupError(f"--engine oci cannot run here: {error}")
         if error := store_data_loss_guard.unsaved_fork_error(directory, "store-0"):

@@ -39,15 +39,12 @@ from minik8s.cluster.startup.own_membership import describe_removal
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.kit.linux.file_trees import delete_tree_or_raise
+from minik8s.kit.process.advice import advised_command, advised_store_recovery
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2
 
 # API servers read the list of members every 2 s. One that has not done so loses the store with the members it knows.
 _DISCOVERY_S = 2.5
-_LAST_RESORT = (
-    "If the other members do not return, restore a backup: minik8s down --delete, then minik8s restore BACKUP. "
-    "Without one: minik8s down, then minik8s up --force-new-cluster"
-)
 
 
 class StoreReplicas:
@@ -96,7 +93,7 @@ class StoreReplicas:
                 directory / name,
                 [*cluster.store_urls, *(place.client for place in cluster.others.values())],
                 ClusterCertificates(cluster, directory / "pki").store_client_identity(),
-                last_resort=_LAST_RESORT,
+                last_resort=f"Bring the other members back if you can. {advised_store_recovery(directory)}",
             )
             with hold_shared_lock(no_restart_lock_path(directory, name)):
                 repair.remove()
@@ -116,7 +113,10 @@ class StoreReplicas:
         """
         with self._lock_membership_change(except_for=self.cluster.changing):
             if not self.cluster.others:
-                raise ClusterError(f"cluster {self.cluster.name} has its store on this machine only: minik8s down")
+                raise ClusterError(
+                    f"cluster {self.cluster.name} has its store on this machine only: "
+                    f"{advised_command(self._directory, 'down')}"
+                )
             while len(self.cluster.store_names) > 1:
                 self._remove_member(self.cluster.store_names[-1])
             (name,) = self.cluster.store_names
@@ -126,27 +126,28 @@ class StoreReplicas:
                     self._membership_client().remove(member.ID)
             except StoreCallError as error:
                 self._save_cluster_record(changing="")
-                raise ClusterError(_removal_refused_message(name, str(error))) from error
+                raise ClusterError(_removal_refused_message(self._directory, name, str(error))) from error
 
     @contextmanager
     def _lock_membership_change(self, *, except_for: str = "") -> Iterator[None]:
         """Allow only one change at a time. Reads the current record, and finishes an interrupted change first."""
         cluster, state = self.cluster, read_state(self._directory)
         if state is None or not state.supervisor.is_alive():
-            raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
+            raise ClusterError(f"cluster {cluster.name} is not running: {advised_command(self._directory, 'up')}")
         if state.is_fork:
             raise ClusterError(
-                f"cluster {cluster.name} is a fork, whose store cannot change: minik8s down --name {cluster.name}, "
-                "then up again"
+                f"cluster {cluster.name} is a fork, whose store cannot change: "
+                f"{advised_command(self._directory, 'down')}, then up again"
             )
         if not state.follows_plans:
             raise ClusterError(
                 f"cluster {cluster.name} runs an earlier release, which cannot change its stores: "
-                f"minik8s upgrade --name {cluster.name} first"
+                f"{advised_command(self._directory, 'upgrade')} first"
             )
         if state.successor:
             raise ClusterError(
-                f"an upgrade of cluster {cluster.name} was interrupted: continue it with minik8s upgrade"
+                f"an upgrade of cluster {cluster.name} was interrupted: continue it with "
+                f"{advised_command(self._directory, 'upgrade')}"
             )
         with lock_data_directory(self._directory / "run"):
             self.cluster = with_known_members(load_cluster(self._directory) or self.cluster, self._directory)
@@ -212,7 +213,7 @@ class StoreReplicas:
             refusal = str(error)
         self._finish_interrupted_change()
         if name in self.cluster.store_names:
-            raise ClusterError(_removal_refused_message(name, refusal))
+            raise ClusterError(_removal_refused_message(self._directory, name, refusal))
 
     def _finish_interrupted_change(self) -> None:
         """Finish an interrupted change of a member."""
@@ -227,7 +228,7 @@ class StoreReplicas:
                 if (self._directory / name).exists() and ownership.claim_of(self._directory).covers(name):
                     self._stop_and_delete_member(name)
             elif member is None and self.cluster.store_names == [name]:
-                raise ClusterError(describe_removal(self.cluster))
+                raise ClusterError(describe_removal(self.cluster, self._directory))
             elif member is None:
                 self._stop_and_delete_member(name)
             elif member.isLearner:
@@ -303,8 +304,8 @@ class StoreReplicas:
         save_cluster(self.cluster, self._directory)
 
 
-def _removal_refused_message(name: str, refusal: str) -> str:
+def _removal_refused_message(directory: Path, name: str, refusal: str) -> str:
     return (
         f"{name} was not removed: without it the store would have no majority, or there was no response in time "
-        f"({refusal}). minik8s status shows unhealthy members: repair or remove those first"
+        f"({refusal}). {advised_command(directory, 'status')} shows unhealthy members: repair or remove those first"
     )

@@ -19,6 +19,7 @@ from minik8s.cluster.processes.process_identity import Process, stop_processes
 from minik8s.cluster.processes.supervisor import GRACE_S
 from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan, read_state
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
 
 _FOLLOWS_S = 30.0
@@ -66,9 +67,10 @@ def apply_plan(cluster: Cluster, directory: Path) -> None:
     """
     before = read_state(directory)
     if before is None or not before.supervisor.is_alive():
-        raise StartupError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
+        raise StartupError(f"cluster {cluster.name} is not running: {advised_command(directory, 'up')}")
     if before.successor:
-        raise StartupError(f"an upgrade of cluster {cluster.name} was interrupted: continue it with minik8s upgrade")
+        upgrade = advised_command(directory, "upgrade")
+        raise StartupError(f"an upgrade of cluster {cluster.name} was interrupted: continue it with {upgrade}")
     new_plan = build_supervisor_plan(cluster, directory, before.supervisor.pid)
     supervisor_state.send_new_plan(directory, new_plan)
     names = {name for task in new_plan.tasks for name in task.component_names}

@@ -47,6 +47,7 @@ from minik8s.cluster.processes.supervisor_state import (
 )
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
 
 _IMPORTS = 5  # times the limit for a component: all components still run while the new supervisor imports modules
@@ -64,11 +65,13 @@ def upgrade_cluster(directory: Path, progress: StartupProgress, wait_s: float) -
     state = read_state(directory)
     if state is None or not state.supervisor.is_alive():
         name = directory.name
-        raise ClusterError(f"cluster {name} is not running: minik8s up --name {name} starts it with this release")
+        raise ClusterError(
+            f"cluster {name} is not running: {advised_command(directory, 'up')} starts it with this release"
+        )
     if state.is_fork:
         raise ClusterError(
-            f"cluster {directory.name} is a fork, whose components cannot be replaced one by one: minik8s down --name "
-            f"{directory.name}, then up again"
+            f"cluster {directory.name} is a fork, whose components cannot be replaced one by one: "
+            f"{advised_command(directory, 'down')}, then up again"
         )
     if caller := _foreground_up_command_pid(state.supervisor):
         raise ClusterError(
@@ -172,7 +175,8 @@ class MachineUpgrade(ABC):
             except StartupError as second:
                 raise StartupError(
                     f"{error}\nThe old version of {task.name} has not come back either: {second}. Install a version "
-                    "that works, and run minik8s upgrade again, or minik8s down and minik8s up"
+                    f"that works, and run {advised_command(self.directory, 'upgrade')} again, or "
+                    f"{advised_command(self.directory, 'down')} and {advised_command(self.directory, 'up')}"
                 ) from error
             raise StartupError(f"{error}\n{task.name} runs its old version again") from error
 
@@ -186,7 +190,10 @@ class MachineUpgrade(ABC):
         pids = {task.name: task.process.pid for task in state.tasks if task.process}
         places = {task.network: pids[task.name] for task in plan.tasks if task.network and task.name in pids}
         if missing := {task.network for task in plan.tasks if task.network} - places.keys():
-            raise ClusterError(f"nothing runs in the network of {', '.join(sorted(missing))}: see minik8s status")
+            raise ClusterError(
+                f"nothing runs in the network of {', '.join(sorted(missing))}: "
+                f"see {advised_command(self.directory, 'status')}"
+            )
         first = msgspec.structs.replace(plan, tasks=[], networks=[], predecessor=state.supervisor, places=places)
         names = [name for task in plan.tasks for name in (task.module, *task.imports)]
         (self.directory / _STARTED_FILE).touch()
@@ -266,7 +273,7 @@ class _ControlPlaneUpgrade(MachineUpgrade):
     def __init__(self, cluster: Cluster, directory: Path, progress: StartupProgress, wait_s: float) -> None:
         super().__init__(directory, progress, wait_s)
         if cluster.is_rootless:
-            again = f"minik8s down --name {cluster.name}, then up again"
+            again = f"{advised_command(directory, 'down')}, then up again"
             raise ClusterError(f"cluster {cluster.name} runs in namespaces that end with its supervisor: {again}")
         self._cluster = with_known_members(resolve_settings(directory, RequestedSettings(name=cluster.name)), directory)
         self._certificates = ClusterCertificates(self._cluster, directory / "pki")

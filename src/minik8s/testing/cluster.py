@@ -22,6 +22,7 @@ from minik8s.cluster.processes.crashes import find_crashes
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.kit.data import ids
+from minik8s.kit.process.advice import advised_command
 from minik8s.kubectl.connection import kubeconfig
 from minik8s.testing import kubectl_fork_server
 from minik8s.testing.cluster_directories import directory_for
@@ -233,7 +234,7 @@ def existing(directory: Path) -> FaultInjection:
     """Return the running cluster in `directory`, which is left running. Raises ClusterError if none runs there."""
     record = load_cluster(directory)
     if record is None or not is_running(directory):
-        raise ClusterError(f"no cluster {directory.name} is running; start it: minik8s up --name {directory.name}")
+        raise ClusterError(f"no cluster {directory.name} is running; start it: {advised_command(directory, 'up')}")
     cluster = FaultInjection()
     file = directory / "test.kubeconfig"
     admin = ClusterCertificates(record, directory / "pki").admin_identity()

@@ -93,7 +93,7 @@ def test_deletion_that_fails_in_the_kubelet_root_dir_continues_there(
     (root / "pods/uid/stuck").touch()
     with monkeypatch.context() as patch:
         patch.setattr(os, "unlink", unlink_unless_stuck)
-        with pytest.raises(OSError, match="Resolve that, then: minik8s down --name a --delete"):
+        with pytest.raises(OSError, match=r"Resolve that, then: minik8s down --name a --data-dir .* --delete"):
             deletion.delete(cluster)
     deletion.delete(cluster)
     assert (root.exists(), cluster.exists()) == (False, False)

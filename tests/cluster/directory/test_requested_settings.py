@@ -163,7 +163,7 @@ def test_the_ipv6_network_of_pods_limits_the_number_of_nodes(tmp_path: Path) -> 
 
 def test_existing_cluster_cannot_grow_beyond_the_node_limit_of_its_pod_cidr(tmp_path: Path) -> None:
     assert resolve_settings(tmp_path / "a", wanted(nodes=250, engine="fake")).format == 1
-    with pytest.raises(ClusterError, match="cluster a has pod networks for 250 nodes, not 251: minik8s down"):
+    with pytest.raises(ClusterError, match=r"cluster a has pod networks for 250 nodes, not 251: .* minik8s down"):
         resolve_settings(tmp_path / "a", wanted(nodes=251))
     with pytest.raises(ClusterError, match="--nodes 251: from 0 to 250, or to 10000 with --engine fake"):
         resolve_settings(tmp_path / "b", wanted(nodes=251))
@@ -236,7 +236,7 @@ def test_control_plane_endpoint_must_be_host_or_host_port_and_needs_advertise_ad
 def test_no_cloud_flag_is_rejected_for_an_existing_cluster_or_with_advertise_address(tmp_path: Path) -> None:
     resolve_settings(tmp_path / "a", wanted())
     with pytest.raises(
-        ClusterError, match="cluster a was created with cloud controllers: minik8s down --name a --delete"
+        ClusterError, match=r"cluster a was created with cloud controllers: .* minik8s down --name a .* --delete"
     ):
         resolve_settings(tmp_path / "a", wanted(no_cloud=True))
     with pytest.raises(ClusterError, match="--advertise-address cannot be used with --no-cloud"):

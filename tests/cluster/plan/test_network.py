@@ -118,7 +118,9 @@ def test_a_cluster_keeps_its_ip_families(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", RequestedSettings(name="a", engine="fake", ip_families="ipv4,ipv6"))
     assert (made.has_ipv6, made.format) == (True, 2)
     assert resolve_settings(tmp_path / "a", RequestedSettings(name="a")) == made
-    with pytest.raises(ClusterError, match="cluster a has the IP families ipv4,ipv6, not ipv4: minik8s down --name a"):
+    with pytest.raises(
+        ClusterError, match=r"cluster a has the IP families ipv4,ipv6, not ipv4: .* minik8s down --name a"
+    ):
         resolve_settings(tmp_path / "a", RequestedSettings(name="a", ip_families="ipv4"))
 
 
@@ -137,7 +139,9 @@ def test_networks_routed_elsewhere_on_this_machine_are_skipped(tmp_path: Path) -
 def test_engine_of_an_existing_cluster_cannot_be_changed(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", RequestedSettings(name="a", engine="oci"))
     assert resolve_settings(tmp_path / "a", RequestedSettings(name="a")) == made
-    with pytest.raises(ClusterError, match="cluster a has the engine oci, not process: minik8s down --name a --delete"):
+    with pytest.raises(
+        ClusterError, match=r"cluster a has the engine oci, not process: .* minik8s down --name a .* --delete"
+    ):
         resolve_settings(tmp_path / "a", RequestedSettings(name="a", engine="process"))
 
 

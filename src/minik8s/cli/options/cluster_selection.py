@@ -3,7 +3,6 @@
 Used by all commands for existing clusters. `up` and `join` create clusters and need a name.
 """
 
-import shlex
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -22,6 +21,7 @@ from minik8s.cluster.directory.cluster import (
 )
 from minik8s.cluster.directory.latest_start import latest_started_name
 from minik8s.cluster.processes.supervisor_state import is_running, read_state
+from minik8s.kit.process.advice import advised_command
 from minik8s.kubectl.connection import kubeconfig
 
 DEFAULT = "default"
@@ -143,7 +143,7 @@ def select_cluster_to_delete(name: str | None, data_directory: Path | None, comm
         return select_cluster_directory(name, data_directory)
     if (latest := latest_started_name(parent)) in existing and is_running(parent / latest):
         return parent / latest
-    lines = _commands_with_names(command, existing, data_directory)
+    lines = _commands_with_names(command, existing, parent)
     raise ClusterError(
         f"cluster {DEFAULT} does not exist in {parent}, and nothing was deleted. To delete another one, name it:{lines}"
     )
@@ -159,13 +159,12 @@ def select_cluster_to_shrink(name: str | None, data_directory: Path | None, comm
     existing = _existing_cluster_names(directory.parent)
     if name or len(existing) == 1 or directory.name in (DEFAULT, latest_started_name(directory.parent)):
         return directory
-    lines = _commands_with_names(command, existing, data_directory)
+    lines = _commands_with_names(command, existing, directory.parent)
     raise ClusterError(f"there are several clusters in {directory.parent}, and nothing was removed. Name one:{lines}")
 
 
-def _commands_with_names(command: str, names: list[str], data_directory: Path | None) -> str:
-    where = f" --data-dir {shlex.quote(str(data_directory))}" if data_directory else ""
-    return "".join(f"\n  minik8s {command} --name {name}{where}" for name in names)
+def _commands_with_names(command: str, names: list[str], data_directory: Path) -> str:
+    return "".join(f"\n  {advised_command(data_directory / name, command)}" for name in names)
 
 
 def _existing_cluster_names(data_directory: Path) -> list[str]:

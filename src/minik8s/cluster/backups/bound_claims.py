@@ -36,7 +36,7 @@ def bound_claims(volumes: Iterable[Document], nodes: Collection[str], *, has_dis
     for volume in volumes:
         claim = volume["spec"].get("claimRef")
         if claim and phase_of(volume) == "Bound":
-            data = None if _is_on_other_machine(volume, nodes) else _data_path(volume, has_disks)
+            data = None if _is_on_other_machine(volume, nodes) else data_path(volume, has_disks)
             claims.add(BoundClaim(f"{claim['namespace']}/{claim['name']}", volume["metadata"]["name"], data))
     return claims
 
@@ -86,7 +86,7 @@ def _is_on_other_machine(volume: Document, nodes: Collection[str]) -> bool:
     return bool(hosts) and hosts.isdisjoint(nodes)
 
 
-def _data_path(volume: Document, has_disks: bool) -> PurePosixPath | None:
+def data_path(volume: Document, has_disks: bool) -> PurePosixPath | None:
     """Return the directory of a volume in the cluster's folder; None if it has none."""
     metadata = volume["metadata"]
     spec = volume["spec"]

@@ -29,6 +29,7 @@ from minik8s.cluster.directory.requested_settings import (
 )
 from minik8s.cluster.processes.supervisor_state import reserve_host_wide_name
 from minik8s.kit.crypto.tls import write_private_file
+from minik8s.kit.process.advice import advised_command
 
 Found = Callable[[BinaryIO, Sequence[Path], Sequence[Selector]], None]
 """Creates the data of a new store's members in these directories from a backup, without the selected keys. Raises
@@ -57,8 +58,12 @@ def restore_cluster(
     OSError."""
     with lock_cluster(directory, may_create=True), file.open("rb") as source:
         if load_cluster(directory) or node_record.load(directory):
-            again = f"give another --name, or delete that one first: minik8s down --name {directory.name} --delete"
-            raise ClusterError(f"there is a cluster {directory.name} already: {again}")
+            flags = ["--passphrase-file", "FILE"] if passphrase else []
+            replace_store = advised_command(directory, "restore", file.absolute(), "--store-only", *flags)
+            raise ClusterError(
+                f"there is a cluster {directory.name} already: give another --name. If the backup is of that cluster, "
+                f"you can run {replace_store} (objects go back to the time of the backup, and volumes keep their data)"
+            )
         read = contents.read_backup_contents(source, passphrase)
         cluster = restored_cluster_record(read.cluster, directory.name, options)
         _check_can_run_here(cluster)
@@ -123,6 +128,7 @@ def restored_cluster_record(old: Cluster, name: str, options: RestoreOptions) ->
         store_ip=address if address and not old.links else "127.0.0.1",
         is_rootless=old.engine == "oci" and os.getuid() != 0,
         token=new_store_token(),
+        uid="",
     )
     check_advertise_address(cluster, cluster.nodes)
     check_ip_families(cluster)

@@ -29,6 +29,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates, is_compo
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.processes.component_locks import audit_log_path
 from minik8s.kit.data import ids
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
 
 _WRITES = frozenset({"create", "update", "patch", "delete", "deletecollection"})
@@ -68,7 +69,8 @@ def read_logged_requests(cluster: Cluster, directory: Path, meant: RequestFilter
     """
     if not cluster.logs_requests:
         raise ClusterError(
-            f"cluster {cluster.name} does not log requests: stop it, and start it with minik8s up --history-limit 100Mi"
+            f"cluster {cluster.name} does not log requests: run {advised_command(directory, 'down')}, then "
+            f"{advised_command(directory, 'up --history-limit 100Mi')}"
         )
     logged = filter(meant.matches, read_requests_logged_so_far(cluster, directory))
     return [each for each in logged if meant.user or not is_component_user(each.user)]

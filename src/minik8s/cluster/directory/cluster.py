@@ -18,7 +18,7 @@ from minik8s.cluster.directory.access_errors import why_unreadable
 from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.net.ip_ranges import parse_ranges
 from minik8s.kit.process import format_versions
-from minik8s.kit.process.advice import find_default_data_directory
+from minik8s.kit.process.advice import advised_command, find_default_data_directory
 
 RECORD = "cluster.json"
 JOINED_RECORD = "node.json"  # the record of a machine that is a node of another machine's cluster (node_record.py)
@@ -113,6 +113,8 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
     machine: str = ""  # the name of this machine, if the cluster was created on another one
     gateway: str = ""  # the address of that other machine, through which its nodes are reached
     token: str = ""  # by which members of the store recognize each other
+    uid: str = ""  # "": it follows from the CA and the token (identity.py)
+    store_restores: int = 0  # how often its store was replaced by that of a backup
 
     @property
     def initial_store_members(self) -> list[str]:
@@ -396,7 +398,7 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
         nodes."""
         return f"127.{self._last_pod_network}.253.0/24"
 
-    def control_plane_join_fault(self) -> str:
+    def control_plane_join_fault(self, directory: Path | None = None) -> str:
         """Return why no other machine can join the control plane, and what to do; "" if one can."""
         if self.store:
             return "the cluster uses an external store: add members with its own tools"
@@ -406,9 +408,10 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
                 "were created with --advertise-address, without --fault-injection, by this or a later release can grow"
             )
         if len(self.store_names) > 1:
+            shrink = advised_command(directory or default_data_directory() / self.name, "up --stores 1")
             return (
                 f"{len(self.store_names)} of the store's members run on this machine, so losing it would stop the "
-                f"others, too: minik8s up --name {self.name} --stores 1 first, then each machine has one"
+                f"others, too: {shrink} first, then each machine has one"
             )
         return ""
 

@@ -21,6 +21,7 @@ from minik8s.cluster.directory.kubelet_directories import delete_custom_root_dir
 from minik8s.cluster.directory.ownership import CLAIM, DELETED_RECORD, has_only_leftovers, read_deleted_record
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.kit.linux.file_trees import Leftover, delete_tree
+from minik8s.kit.process.advice import advised_deletion
 from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import run_as_namespace_root
@@ -68,7 +69,7 @@ def delete_contents(directory: Path) -> list[str]:
     with_state = ownership.entries_with_state(directory, claim)
     for left in leftovers:
         if left.error.errno != errno.EBUSY or any(map(left.path.is_relative_to, with_state)):
-            again = f"minik8s down --name {directory.name} --delete"
+            again = advised_deletion(directory, "the rest")
             raise OSError(left.error.errno, f"not deleted: {left.reason}. Resolve that, then: {again}", str(left.path))
     notes += [f"kept {left}" for left in leftovers]
     if others := [name for name in names if not claim.covers(name)]:

@@ -7,6 +7,7 @@ import msgspec
 from minik8s.cluster.directory.cluster import JOINED_RECORD, ClusterError, read_versioned_record
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.crypto.tls import Identity, write_private_file
+from minik8s.kit.process.advice import advised_command
 
 RECORD = JOINED_RECORD
 
@@ -51,7 +52,7 @@ def update_extra_config(joined: NodeRecord, extra_config: dict[str, str], direct
     if extra_config == joined.extra_config:
         return joined
     if is_running(directory):
-        again = f"minik8s down --name {directory.name}, then join again"
+        again = f"{advised_command(directory, 'down')}, then join again"
         raise ClusterError(f"node {joined.node} is running; these flags take effect when it starts: {again}")
     configured = msgspec.structs.replace(joined, extra_config=extra_config)
     save(configured, directory)

@@ -8,6 +8,7 @@ directory and wrote no claim, so theirs is derived, and leaves out whatever may 
 import os
 import re
 import stat
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, Cl
 from minik8s.cluster.directory.node_record import NodeRecord
 from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.process import format_versions
+from minik8s.kit.process.advice import advised_deletion
 
 FORMAT = 1
 CLAIM = ".minik8s-claim"
@@ -99,6 +101,12 @@ def record_claim(directory: Path) -> None:
             _write_claim(directory, _derive_claim(directory))
 
 
+def disown(directory: Path, names: Iterable[str]) -> None:
+    """Leave these entries to the user, so that no deletion takes them. Raises ClusterError, OSError."""
+    claim = claim_of(directory)
+    _write_claim(directory, msgspec.structs.replace(claim, kept=sorted({*claim.kept, *names})))
+
+
 def claim_for_new_cluster(directory: Path) -> None:
     """Create a directory, or take one that `check_is_free` accepts. Raises ClusterError, OSError."""
     check_is_free(directory)
@@ -115,7 +123,7 @@ def check_is_free(directory: Path) -> None:
     It can have mounts and links for the cluster's data. It can have other files only if it was a cluster's before.
     """
     if has_only_leftovers(directory):
-        again = f"minik8s down --name {directory.name} --delete"
+        again = advised_deletion(directory)
         raise ClusterError(
             f"{directory} has data of a cluster, but no {RECORD}: restore that file, or delete everything: {again}"
         )

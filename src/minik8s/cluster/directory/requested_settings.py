@@ -45,6 +45,7 @@ from minik8s.cluster.directory.kubelet_directories import check_kubelet_director
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import is_running, read_state, reserve_host_wide_name
 from minik8s.kit.data import ids
+from minik8s.kit.process.advice import advised_command, advised_deletion
 
 ENGINES = ("process", "oci", "fake")
 POD_LIFECYCLES = ("full", "short")
@@ -112,7 +113,7 @@ def resolve_settings(
             cluster = _assign_addresses(previous, settings, size, kept, neighbours, rng, promises)
             needs_restart = previous and _settings_needing_restart(cluster) != _settings_needing_restart(previous)
             if needs_restart and is_running(directory):
-                again = f"minik8s down --name {settings.name}, then up again"
+                again = f"{advised_command(directory, 'down')}, then up again"
                 raise ClusterError(
                     f"cluster {settings.name} is running; these flags take effect when it starts: {again}"
                 )
@@ -174,7 +175,7 @@ def _check_against_record(directory: Path, settings: RequestedSettings) -> tuple
         size["stores"] = size["stores"] or len(previous.store_names)
     engine = settings.engine or (previous.engine if previous else "process")
     check_name_and_size(settings.name, directory, **size, engine=engine)
-    _check_immutable_settings(previous, settings)
+    _check_immutable_settings(previous, settings, directory)
     _check_pod_lifecycle(settings.pod_lifecycle, engine)
     _check_simulation(settings.simulation or (previous.simulation if previous else None), engine, size["nodes"])
     if previous:
@@ -340,11 +341,11 @@ def _new_cluster_record(settings: RequestedSettings, size: dict[str, int], netwo
     )
 
 
-def _check_immutable_settings(previous: Cluster | None, settings: RequestedSettings) -> None:
+def _check_immutable_settings(previous: Cluster | None, settings: RequestedSettings, directory: Path) -> None:
     """Check that the settings do not change what is fixed while the data exists. Raises ClusterError."""
     if previous is None:
         return
-    again = f"minik8s down --name {settings.name} --delete, then up again, creates a new one"
+    again = f"give another --name for a second cluster, or run {advised_deletion(directory)}, then up again"
     if previous.machine and settings.nodes:
         raise ClusterError(
             f"--nodes {settings.nodes}: this machine has joined the control plane of another one, whose nodes have the "

@@ -20,6 +20,7 @@ from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.processes.component_locks import clock_offset_directory
 from minik8s.cluster.processes.process_identity import Process, is_paused
 from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time import clock_offset
 from minik8s.kit.time.clock import SystemClock, rfc3339
 
@@ -55,8 +56,8 @@ def advance_clock(cluster: Cluster, directory: Path, by_s: float, step_s: float 
     api = admin_api(cluster, directory)
     if not _becomes_ready(api):
         raise FaultError(
-            f"no API server of cluster {cluster.name} is ready, so nothing would happen: minik8s status shows what is "
-            "missing"
+            f"no API server of cluster {cluster.name} is ready, so nothing would happen: "
+            f"{advised_command(directory, 'status')} shows what is missing"
         )
     step_s = step_s or max(STEP_S_MIN, by_s / STEPS_MAX)
     fault_log.append_fault(directory, fault_log.new_fault(f"moved the cluster's time forward by {by_s:g} s"))
@@ -131,7 +132,7 @@ class ClusterClock:
         """Return the processes that follow the cluster's time, by the name of their component."""
         state = read_state(self._directory)
         if state is None or not state.supervisor.is_alive():
-            raise FaultError(f"cluster {self._name} is not running: minik8s up")
+            raise FaultError(f"cluster {self._name} is not running: {advised_command(self._directory, 'up')}")
         processes = {task.process for task in state.tasks if task.process}
         following = {
             each for each in processes if clock_offset.offset_of(self._folder, each.pid) is not None and each.is_alive()

@@ -33,6 +33,7 @@ from minik8s.cluster.processes.leftover_resources import find_container_processe
 from minik8s.cluster.processes.process_identity import Process, is_paused
 from minik8s.cluster.processes.supervisor_state import TaskState, read_state
 from minik8s.kit.data import ids
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.process.network_fault_files import (
     InjectedFault,
     has_unread_notification,
@@ -258,7 +259,8 @@ class ClusterFaultInjector:
             raise FaultError(f"only a single store member can be damaged, and {target} is none")
         if len(self._cluster.store_names) < 3:
             raise FaultError(
-                "a damaged member can only be repaired in a store of at least three: minik8s up --stores 3"
+                "a damaged member can only be repaired in a store of at least three: "
+                f"{advised_command(self.directory, 'up --stores 3')}"
             )
         for member in self._probe.member_statuses():
             if problem := member.error or "; ".join(member.problems):
@@ -370,7 +372,8 @@ class ClusterFaultInjector:
     def _require_current_release(self) -> None:
         if not any("--injected-faults" in task.command for task in self._read_task_states()):
             raise FaultError(
-                f"cluster {self._cluster.name} runs an earlier release, which lacks this fault: minik8s upgrade"
+                f"cluster {self._cluster.name} runs an earlier release, which lacks this fault: "
+                f"{advised_command(self.directory, 'upgrade')}"
             )
 
     @contextmanager
@@ -421,7 +424,7 @@ class ClusterFaultInjector:
     def _read_task_states(self) -> list[TaskState]:
         state = read_state(self.directory)
         if state is None or not state.supervisor.is_alive():
-            raise FaultError(f"cluster {self._cluster.name} is not running: minik8s up")
+            raise FaultError(f"cluster {self._cluster.name} is not running: {advised_command(self.directory, 'up')}")
         return state.tasks
 
     def _is_down_paused_or_cut(self, task: TaskState) -> bool:

@@ -38,7 +38,10 @@ def last_error(directory: Path, task: TaskState) -> str:
 def append_remedy(error: str) -> str:
     """Add a remedy to an error of a component that does not know that it runs in a cluster."""
     if _PORT_IN_USE.search(error) and re.search(r"minik8s (kubelet|nodes): .*:10250\b", error):
-        return f"{error}\nAnother Kubernetes may run here. Stop it, or give --extra-config kubelet.port=10260."
+        return (
+            f"{error}\nAnother Kubernetes may run here. Stop it, or give --extra-config kubelet.port=10260. Repeat "
+            "the cluster's other --extra-config settings then, as the flag replaces all of them."
+        )
     if _PORT_IN_USE.search(error):
         return f"{error}\nThe ports of a cluster are fixed: stop the program that has this one (ss -ltnup shows it)."
     return error

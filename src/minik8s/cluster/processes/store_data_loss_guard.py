@@ -7,6 +7,8 @@ create an empty store. So a file outside of the member's directory records that 
 from contextlib import suppress
 from pathlib import Path
 
+from minik8s.kit.process.advice import advised_deletion, advised_member_recovery
+
 _FORKED = "forked"
 
 
@@ -29,7 +31,8 @@ def unsaved_fork_error(directory: Path, member: str) -> str:
         return ""
     return (
         f"cluster {directory.name} has lost its data: it is a fork, which only saves its data when it is stopped, "
-        f"and it was killed or lost power. Run minik8s down --name {directory.name} --delete, and fork it again"
+        "and it was killed, lost power, or could not write to its disk. "
+        f"Run {advised_deletion(directory, 'what is left of it')}, and fork it again"
     )
 
 
@@ -43,11 +46,7 @@ def data_loss_error(directory: Path, member: str) -> str:
     data = directory / member
     if _has_data(data) or not _marker_file(directory, member).exists():
         return ""
-    return (
-        f"{member} has lost its data: its log is missing in {data}. If most members are healthy: "
-        f"minik8s store member repair {member}. If only a few have data: minik8s up "
-        "--force-new-cluster. If none has: minik8s down --delete, then minik8s restore BACKUP or minik8s up"
-    )
+    return f"{member} has lost its data: its log is missing in {data}. {advised_member_recovery(data, member)}"
 
 
 def _has_data(data: Path) -> bool:

@@ -17,7 +17,7 @@ from typing import NoReturn
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import load_cluster, save_cluster
+from minik8s.cluster.directory.cluster import load_cluster, new_store_token, save_cluster
 from minik8s.cluster.plan.copies import OMITTED_COMMANDS
 from minik8s.cluster.processes.child import PR_SET_PDEATHSIG, prctl
 from minik8s.cluster.processes.component_locks import clock_offset_directory
@@ -120,7 +120,7 @@ def _write_cluster_state_files(loop: ForkableLoop, old: Path, new: Path) -> None
     assert cluster and own
     served = {name: loop.addresses.get(("127.0.0.1", port)) for name, port in cluster.ports.items()}
     ports = {name: address[1] for name, address in served.items() if address}
-    save_cluster(msgspec.structs.replace(cluster, name=new.name, ports=ports), new)
+    save_cluster(msgspec.structs.replace(cluster, name=new.name, ports=ports, token=new_store_token()), new)
     parts = [name for name in PARTS if not (cluster.is_copy and name in OMITTED_COMMANDS)]
     state = SupervisorState(supervisor=own, tasks=[TaskState(name=name, process=own) for name in ("store-0", *parts)])
     (new / STATE_FILE).write_bytes(msgspec.json.encode(state))

@@ -66,6 +66,7 @@ def take_snapshot(cluster: Cluster, directory: Path, target: Path) -> Cluster:
         is_compact=True,
         links=True,
         token=new_store_token(),
+        uid="",
     )
     # The ports are only names: each fork listens on free ones, and its components reach them by these.
     forked = msgspec.structs.replace(forked, ports={name: 1 + i for i, name in enumerate(forked.listeners())})

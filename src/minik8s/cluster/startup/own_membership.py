@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 from minik8s.cluster.clients.store_members import StoreCallError, call_any_member
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.kit.process.advice import advised_leave
 from minik8s.wire.etcd import rpc_pb2
 
 _ANSWER_S = 3.0
@@ -21,16 +22,16 @@ def removal_error(cluster: Cluster, directory: Path) -> str:
     if members is None:
         return ""
     own = {cluster.linked_url(f"{name}/peer") for name in cluster.store_names}
-    return "" if any(own.intersection(member.peerURLs) for member in members) else describe_removal(cluster)
+    return "" if any(own.intersection(member.peerURLs) for member in members) else describe_removal(cluster, directory)
 
 
-def describe_removal(cluster: Cluster) -> str:
+def describe_removal(cluster: Cluster, directory: Path) -> str:
     """Return the error for a machine that has no member of the store."""
     was_interrupted = cluster.changing or not cluster.store_names
     why = "its join or leave was interrupted" if was_interrupted else "it was removed"
     return (
         f"this machine is not part of the control plane of cluster {cluster.name}, as {why}. To use it again, run "
-        f"minik8s leave --name {cluster.name}, then join"
+        f"{advised_leave(directory)}, then join"
     )
 
 

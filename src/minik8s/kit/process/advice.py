@@ -33,6 +33,42 @@ def advised_deletion(directory: Path, loss: str = "its objects and volumes", com
     return f"{advised_command(directory, command)} (this deletes {loss})"
 
 
+def advised_leave(directory: Path) -> str:
+    """Return the command line with which this machine leaves a control plane, followed by what is lost then."""
+    return advised_deletion(directory, "the cluster's data on this machine, except for volumes", "leave")
+
+
+def advised_store_recovery(directory: Path) -> str:
+    """Return the sentences that say how a cluster continues whose store has lost its quorum for good."""
+    return (
+        f"If only a minority is intact, run {advised_command(directory, 'down')}, then "
+        f"{advised_command(directory, 'up --force-new-cluster')} (writes that only the others had are lost). "
+        f"Otherwise run {advised_command(directory, 'restore BACKUP --store-only')} (objects go back to the time of "
+        "the backup, and volumes keep their data)"
+    )
+
+
+def advised_member_repair(member_directory: Path, name: str) -> str:
+    """Return the command line that repairs a store member, which may also have been started by hand."""
+    member_directory = member_directory.absolute()
+    if _is_in_cluster(member_directory):
+        return advised_command(member_directory.parent, "store member repair", member_directory.name)
+    flags = ["--member-dir", str(member_directory), "--endpoints", "OTHER_MEMBERS"]
+    return shlex.join(["minik8s", "store", "member", "repair", name, *flags])
+
+
+def advised_member_recovery(member_directory: Path, name: str) -> str:
+    """Return the sentences that say what to do about a damaged store member, with the smallest loss first."""
+    repair = f"If most members are healthy, repair this one: {advised_member_repair(member_directory, name)}"
+    if _is_in_cluster(member_directory):
+        return f"{repair} (nothing is lost). {advised_store_recovery(member_directory.absolute().parent)}"
+    return f"{repair}. Otherwise restore a backup: minik8s store snapshot restore"
+
+
+def _is_in_cluster(member_directory: Path) -> bool:
+    return member_directory.name.startswith("store-") and os.path.lexists(member_directory.parent / "cluster.json")
+
+
 def find_default_data_directory() -> Path | None:
     """Return $XDG_DATA_HOME/minik8s, or ~/.local/share/minik8s; None if there is no home directory."""
     if data_home := os.environ.get("XDG_DATA_HOME"):

@@ -40,9 +40,11 @@ def check_backup(source: BinaryIO) -> tuple[int, int]:
     return mvcc.revision, mvcc.key_count
 
 
-def create_from_backup(source: BinaryIO, directories: Sequence[Path], without: Selectors) -> None:
+def create_from_backup(
+    source: BinaryIO, directories: Sequence[Path], without: Selectors, revision_min: int = 0
+) -> None:
     """Create the data of all members from a backup. Raises BackupUnreadable, FileExistsError, OSError."""
-    _write_new_cluster_data(backup.read(source), directories, without)
+    _write_new_cluster_data(backup.read(source), directories, without, revision_min)
 
 
 def create_from_stopped_members(
@@ -78,10 +80,12 @@ def delete_ranges(machine: StoreStateMachine, selectors: Selectors) -> None:
         machine.apply(commands.as_user(ROOT, commands.DELETE_RANGE + request.SerializeToString()))
 
 
-def _write_new_cluster_data(machine: StoreStateMachine, directories: Sequence[Path], without: Selectors) -> None:
+def _write_new_cluster_data(
+    machine: StoreStateMachine, directories: Sequence[Path], without: Selectors, revision_min: int = 0
+) -> None:
     machine.alarms.raised.clear()  # CORRUPT would forbid the deletions.
     delete_ranges(machine, without)
-    backup.clear_old_cluster_identity(machine, skipped_revisions=LEAP)
+    backup.clear_old_cluster_identity(machine, skipped_revisions=max(LEAP, revision_min - machine.space.mvcc.revision))
     for directory in directories:
         write_member_data(machine, directory)
 

@@ -7,13 +7,8 @@ class means that the command was not applied, and never will be.
 from collections.abc import Collection
 from pathlib import Path
 
+from minik8s.kit.process.advice import advised_member_recovery
 from minik8s.kit.process.run import StartError
-
-_REMEDY = (
-    "If most members are healthy, repair this one: minik8s store member repair {name}. Otherwise restore a backup: "
-    "minik8s down --delete, then minik8s restore FILE (for a store that you started yourself: minik8s store snapshot "
-    "restore)"
-)
 
 
 class RaftError(Exception):
@@ -99,7 +94,7 @@ class MemberDataLost(StartError):
     def __init__(self, name: str, data_dir: Path, witness: str) -> None:
         super().__init__(
             f"{name} has been part of this cluster, according to {witness}, but {data_dir} has no data of it: its log "
-            f"and votes are lost. {_REMEDY.format(name=name)}"
+            f"and votes are lost. {advised_member_recovery(data_dir, name)}"
         )
 
 
@@ -121,7 +116,8 @@ class LogCorrupt(StartError):
     """The log on disk has damage that no crash can cause. Continuing could lose acknowledged writes."""
 
     def __init__(self, path: Path, offset: int, why: str) -> None:
-        super().__init__(f"{path}: corrupt at byte {offset}: {why}. {_REMEDY.format(name='NAME')}")
+        folder = path if path.name in ("wal", "snap") else path.parent
+        super().__init__(f"{path}: corrupt at byte {offset}: {why}. {advised_member_recovery(folder.parent, 'NAME')}")
         self.path = path
         self.offset = offset
         self.why = why
@@ -131,7 +127,7 @@ class MemberDataDamaged(StartError):
     """The files of a member do not fit together, so it may have lost votes or entries that it has acknowledged."""
 
     def __init__(self, name: str, data_dir: Path, why: str) -> None:
-        super().__init__(f"{data_dir}: {why}. {_REMEDY.format(name=name)}")
+        super().__init__(f"{data_dir}: {why}. {advised_member_recovery(data_dir, name)}")
 
 
 class LogWriteFailed(StartError):

@@ -1,0 +1,76 @@
+"""Replaces only the store of an existing cluster by that of a backup (`restore --store-only`).
+
+    the whole backup is checked ─▶ the cluster stops ─▶ new members, as in force_new_cluster.py ─▶ cluster.json
+
+Volumes, certificates and settings stay as they are, and the data of the old members is kept.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import BinaryIO
+from urllib.parse import urlsplit
+
+import msgspec
+
+from minik8s.cluster.backups import contents, keys_dropped_on_restore
+from minik8s.cluster.backups.backup import BackupSummary, Check, verify_backup
+from minik8s.cluster.backups.keys_dropped_on_restore import Selector
+from minik8s.cluster.backups.restore import RestoreOptions
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, save_cluster
+from minik8s.cluster.directory.known_members import with_known_members
+from minik8s.cluster.force_new_cluster import ForceNewClusterResult, rebuild_store_locally, with_address
+from minik8s.cluster.processes.failure_diagnosis import full_disk_message
+from minik8s.cluster.teardown import stop_cluster
+
+# Each restore gets revisions of its own. Otherwise a second one would repeat those that clients saw after the first.
+_REVISIONS_PER_RESTORE = 100_000_000_000
+
+WriteMembers = Callable[[BinaryIO, Sequence[Path], Sequence[Selector], int], None]
+"""Creates the data of members from a backup, without the selected keys, and with at least this revision."""
+
+
+def restore_store(
+    file: Path, directory: Path, options: RestoreOptions, check: Check, write_members: WriteMembers, passphrase: str
+) -> tuple[BackupSummary, ForceNewClusterResult]:
+    """Stop the cluster in a locked directory, and give it the store of a backup. `up` can then start it.
+
+    Raises ClusterError, ArchiveError, OSError.
+    """
+    cluster = _load_cluster_with_store(directory)
+    address = options.advertise_address or ""
+    with_address(cluster, address or cluster.advertise_address)  # It refuses a wrong one while the cluster still runs.
+    others = with_known_members(cluster, directory).others
+    lost_nodes = keys_dropped_on_restore.node_keys_except(cluster.node_names) if options.forget_nodes else []
+    restores = cluster.store_restores + 1
+    with file.open("rb") as source:
+        saved = contents.read_backup_contents(source, passphrase)
+        # The CA decides and not the UID, as a restored cluster may go back to the backup from which it was created.
+        if saved.keys.get("ca.crt") != (directory / "pki/ca.crt").read_bytes():
+            raise ClusterError(
+                f"{file} is the backup of another cluster than the one in {directory}, and nothing was changed. That "
+                f"cluster was called {saved.cluster.name}: select it with --name and --data-dir. If it is gone, "
+                "restore it without --store-only, under a free --name"
+            )
+        summary = verify_backup(file, check, passphrase)
+        if error := full_disk_message(directory):
+            raise ClusterError(error)
+
+        def from_backup(
+            old_members: Mapping[str, Path], places: Sequence[Path], without: Sequence[Selector]
+        ) -> tuple[str, dict[str, str]]:
+            store = next(part for name, part in saved.parts if name == contents.STORE)
+            write_members(store, places, [*without, *lost_nodes], restores * _REVISIONS_PER_RESTORE)
+            return str(file), {name: urlsplit(member.peer).hostname or "" for name, member in others.items()}
+
+        stop_cluster(directory)
+        save_cluster(msgspec.structs.replace(cluster, store_restores=restores), directory)
+        return summary, rebuild_store_locally(directory, from_backup, address)
+
+
+def _load_cluster_with_store(directory: Path) -> Cluster:
+    cluster = load_cluster(directory)
+    if cluster is None:
+        raise ClusterError(f"--store-only needs an existing cluster, but {directory} has none")
+    if cluster.store:
+        raise ClusterError(f"cluster {directory.name} uses an external store: restore it with the tools of that store")
+    return cluster
