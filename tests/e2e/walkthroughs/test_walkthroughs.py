@@ -1,0 +1,106 @@
+"""Walk-throughs with real servers work for an ordinary user, or `minik8s why` says why they do not.
+
+Each engine has one cluster, in which the selected walk-throughs run side by side. To run a single one, use
+`-k "process and wget_service"`.
+"""
+
+import os
+import re
+import shutil
+import tempfile
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, wait
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from tests.e2e.harness import Cluster, find_kubectl, strays
+from tests.e2e.own_network import threads_in_own_network
+from tests.e2e.rootless_cluster import Rootless
+from tests.e2e.walkthroughs import first_steps, images
+from tests.e2e.walkthroughs.reader import Reader, StepFailed
+
+_MISSING = [program for program in ("runc", "nft", "ip", "newuidmap", "curl") if not shutil.which(program)]
+_MISSING += images.MISSING_PACKAGES
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.skipif(os.getuid() != 0, reason="needs root: becomes another user"),
+    pytest.mark.skipif(bool(_MISSING) or not find_kubectl(), reason=f"needs kubectl and {_MISSING}"),
+]
+
+WALKTHROUGHS = {steps.__name__: steps for steps in first_steps.WALKTHROUGHS}
+SIDE_BY_SIDE = 6
+LIMITS = {
+    "oci": {"load_balancer_at_port_80": "1024"},
+    "process": {
+        "postgres_password": "",
+        "wait_for_database": "",
+        "wget_service": "",
+        "nslookup_service": "",
+        "shell_starts_server": "",
+        "init_container_chowns_volume": "",
+        "sidecar_calls_localhost": "",
+        "security_context": "",
+        "network_policy": "",
+        "load_balancer_at_port_80": "1024",
+    },
+}
+"""The walk-throughs that do not work with an engine, and a pattern for the first line of `minik8s why`."""
+
+
+class Failure(NamedTuple):
+    seen: str
+    why: str
+
+
+Outcomes = dict[str, Future[Failure | None]]
+
+
+@pytest.fixture(scope="module", params=LIMITS)
+def engine(request: pytest.FixtureRequest) -> str:
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def outcomes(request: pytest.FixtureRequest, engine: str) -> Iterator[Outcomes]:
+    cases = [item.callspec.params for item in request.session.items if item.path == request.path]
+    names = [case["name"] for case in cases if case["engine"] == engine]
+    directory = Path(tempfile.mkdtemp(prefix="m8s-"))
+    cluster = Rootless(directory, has_ids=True)
+    with threads_in_own_network(SIDE_BY_SIDE, directory) as threads:
+        try:
+            threads.submit(cluster.up, f"--engine={engine}", "--stores=1", "--apiservers=1").result()
+            images.write_archive(directory / "images.tar")
+            threads.submit(cluster.minik8s, "image load", str(directory / "images.tar")).result()
+            futures = {name: threads.submit(follow, WALKTHROUGHS[name], cluster) for name in names}
+            yield futures
+            wait([future for future in futures.values() if not future.cancel()])
+        finally:
+            threads.submit(cluster.down, "--delete").result()
+            shutil.rmtree(directory, ignore_errors=True)
+    assert not strays(directory)
+
+
+def follow(steps: Callable[[Reader], None], cluster: Cluster) -> Failure | None:
+    reader = Reader(cluster, steps.__name__.replace("_", "-"))
+    reader.kubectl(f"create namespace {reader.namespace}")
+    reader.watch("serviceaccounts", bool)
+    try:
+        steps(reader)
+    except StepFailed as failure:
+        return Failure(str(failure), reader.why(failure.subject))
+    finally:
+        reader.kubectl(f"delete namespace {reader.namespace} --wait=false")
+    return None
+
+
+@pytest.mark.parametrize("name", WALKTHROUGHS)
+def test_walkthrough_works_or_why_names_the_limit(outcomes: Outcomes, engine: str, name: str) -> None:
+    failure = outcomes[name].result()
+    if name in LIMITS[engine]:
+        assert failure, "it works now: remove it from LIMITS"
+        print(failure.why)
+        assert re.search(LIMITS[engine][name], failure.why.partition("\n")[0]), "\n".join(failure)
+    else:
+        assert not failure, "\n".join(failure)
