@@ -1,10 +1,15 @@
 """The options of reads and writes, and leases by their ids."""
 
+import asyncio
+
 import pytest
 
-from minik8s.store.client import Delete, LeaseExpired, Put, StoreUnavailable
+from minik8s.store.client import Delete, LeaseExpired, OutcomeUnknown, PermissionDenied, Put, StoreUnavailable
+from minik8s.store.state import commands
+from minik8s.wire.etcd import rpc_pb2
 from tests.factories import scenario
-from tests.store.client.relay import relayed
+from tests.store.client.relay import intercept_writes, relayed
+from tests.store.users import enable_auth
 
 
 @pytest.mark.parametrize("descending", [False, True])
@@ -85,3 +90,58 @@ async def test_one_call_has_a_timeout_of_its_own():
             await client.get("key", timeout_s=0.05)
         with pytest.raises(ValueError, match="must be positive"):
             await client.get("key", timeout_s=0)
+
+
+def skip_time(client, seconds):
+    now_s = client._connection.now_s
+    client._connection.now_s = lambda: now_s() + seconds
+
+
+@pytest.mark.parametrize(("password", "result"), [("secret", type(None)), ("mistyped", PermissionDenied)])
+@scenario
+async def test_concurrent_calls_share_one_login(password, result):
+    async with relayed(user="root", password=password) as (service, [relay], client):
+        await enable_auth(service)
+        results = await asyncio.gather(*(client.get("key") for _ in range(20)), return_exceptions=True)
+        assert set(map(type, results)) == {result}
+        assert b"".join(relay.requests).count(password.encode()) == 1
+
+
+@scenario
+async def test_revocation_whose_response_is_lost_is_retried_and_unknown_after_the_timeout():
+    async def time_out():
+        skip_time(client, 60)
+
+    async with relayed() as (_, [relay], client):
+        first, second = [await client.grant_lease(600) for _ in range(2)]
+        relay.lose_response(rpc_pb2.LeaseRevokeRequest(ID=first).SerializeToString())
+        await client.revoke_lease(first)
+        assert relay.has_struck
+        relay.lose_response(rpc_pb2.LeaseRevokeRequest(ID=second).SerializeToString(), time_out)
+        with pytest.raises(OutcomeUnknown):
+            await client.revoke_lease(second)
+
+
+@scenario
+async def test_update_that_loses_each_race_does_not_blame_the_members():
+    def decide(kv):
+        service.machine.apply(commands.PUT + rpc_pb2.PutRequest(key=b"key").SerializeToString())
+        skip_time(client, 400)
+        return "mine"
+
+    async with relayed(timeout_s=1000) as (service, _, client):
+        with pytest.raises(StoreUnavailable, match="has written nothing; races lost to other writers: 2"):
+            await client.update("key", decide)
+
+
+@scenario
+async def test_key_gets_its_whole_ttl_after_a_slow_put():
+    async def take_long(command, propose):
+        skip_time(client, 5)
+        return await propose()
+
+    async with relayed() as (service, _, client):
+        await client.put("key", "")
+        intercept_writes(service, take_long)
+        await client.put("key", "", ttl_s=60)
+        assert [lease.renewals for lease in service.machine.space.leases] == [1]

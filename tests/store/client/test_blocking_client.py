@@ -154,3 +154,28 @@ def test_bad_settings_are_refused(endpoints, options, message):
 )
 def test_prefix_becomes_a_range(prefix, expected):
     assert key_range(None, None, prefix) == expected
+
+
+FORKING_ASYNCIO_PROGRAM = """
+import asyncio, multiprocessing, sys
+from minik8s.store.client import AsyncStoreClient, StoreClient
+
+async def main():
+    async with AsyncStoreClient(sys.argv[1]) as client, client.lock("lock") as lock:
+        for work in (lambda: asyncio.run(client.get("key")), lambda: StoreClient(sys.argv[1]).get("key")):
+            worker = multiprocessing.get_context("fork").Process(target=work, daemon=True)
+            worker.start()
+            await asyncio.to_thread(worker.join, 10)
+        await client.put("key", "parent", lock=lock)
+
+asyncio.run(main())
+"""
+
+
+@pytest.mark.long
+@scenario
+async def test_child_of_a_connected_asyncio_client_is_refused_and_its_parent_keeps_the_lock():
+    async with serving() as (_, server):
+        command = [sys.executable, "-c", FORKING_ASYNCIO_PROGRAM, server]
+        program = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, timeout=60)
+    assert (program.returncode, program.stderr.count("StoreError: this process was forked")) == (0, 2), program.stderr

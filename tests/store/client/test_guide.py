@@ -8,8 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.factories import scenario
 from tests.store.client.relay import relayed
+from tests.store.serving import serving
 
 DOCS = Path(__file__).parents[3] / "docs"
 
@@ -29,9 +31,9 @@ def test_examples_of_the_guide_run(minik8s_store, tmp_path):
 
 @pytest.mark.long
 @scenario
-async def test_program_with_plain_grpc_has_at_most_30_lines_and_applies_each_write_once():
+async def test_program_with_plain_grpc_has_at_most_45_lines_and_applies_each_write_once():
     program = DOCS / "examples/write_once.py"
-    assert len(program.read_text().splitlines()) <= 30
+    assert len(program.read_text().splitlines()) <= 45
     async with relayed(2) as (_, [first, second], client):
         first.lose_response(b"write 42")
         command = [sys.executable, program, first.address, second.address]
@@ -42,3 +44,15 @@ async def test_program_with_plain_grpc_has_at_most_30_lines_and_applies_each_wri
 
 def test_program_of_the_readme_has_at_most_25_lines():
     assert len((DOCS / "examples/watch_failover.py").read_text().splitlines()) <= 25
+
+
+@pytest.mark.long
+@scenario
+async def test_program_with_plain_grpc_takes_certificates_from_the_variables(tmp_path, monkeypatch):
+    authority = CertificateAuthority(tmp_path)
+    mine = authority.issue("client", user="nobody")
+    for name, file in {"CACERT": mine.ca_file, "CERT": mine.cert_file, "KEY": mine.key_file}.items():
+        monkeypatch.setenv(f"ETCDCTL_{name}", str(file))
+    async with serving(authority.issue("server", user="server", hosts=["127.0.0.1"])) as (_, server):
+        command = [sys.executable, DOCS / "examples/write_once.py", server]
+        assert await asyncio.to_thread(subprocess.check_output, command, timeout=60) == b"last revision: 101\n"

@@ -10,6 +10,7 @@ from minik8s.store.client import AsyncStoreClient, Compare, Put, StoreUnavailabl
 from minik8s.store.embedded import EmbeddedMember
 from minik8s.store.errors import NO_LEADER, EtcdError
 from tests.factories import scenario
+from tests.ports import free_port
 from tests.store.client.relay import intercept_writes, relay_in_use, relayed
 from tests.store.serving import serving
 from tests.waiting import until
@@ -129,12 +130,23 @@ async def test_member_of_another_store_is_not_used():
         used.reset()
         await client.put("key", "again")
         assert (await client.get("key")).version == 2
-        for relay in relays:
-            relay.target = stranger_address
-            relay.reset()
+        assert not stranger.mvcc.key_count
+
+
+@pytest.mark.long
+@scenario
+async def test_wrong_endpoint_is_not_used_while_the_store_is_down():
+    async with relayed(2, attempt_timeout_s=0.4) as (_, [right, wrong], client), serving() as (stranger, address):
+        await until(lambda: stranger.machine.cluster_id)
+        stranger.machine.cluster_id = 0xB2
+        wrong.freeze()
+        wrong.target = address
+        await client.put("key", "mine")
+        wrong.thaw()
+        right.target = f"127.0.0.1:{free_port()}"
+        right.reset()
         with pytest.raises(StoreUnavailable, match="it belongs to the store b2, but this client has begun with c1"):
             await client.get("key", timeout_s=1)
-        assert not stranger.mvcc.key_count
 
 
 @pytest.mark.filterwarnings("error")

@@ -5,9 +5,10 @@ import sys
 
 import pytest
 
-from minik8s.store.client import AsyncStoreClient, Compacted, PermissionDenied, Put, StoreUnavailable
+from minik8s.store.client import AsyncStoreClient, Compacted, PermissionDenied, Put, StoreClient, StoreUnavailable
 from minik8s.store.embedded import EmbeddedMember
 from tests.factories import scenario
+from tests.ports import free_port
 from tests.store.client.relay import relay_in_use, relayed
 from tests.store.serving import serving
 from tests.store.users import enable_auth
@@ -179,3 +180,12 @@ def test_progress_of_old_releases_is_not_trusted():
 
     versions = ["3.4.23", "3.4.31", "3.5.12", "3.5.13", "3.6.0-rc.1", ""]
     assert list(filter(has_exact_progress, versions)) == ["3.4.31", "3.5.13", "3.6.0-rc.1"]
+
+
+def test_watch_with_a_start_revision_can_be_created_before_the_store_runs():
+    endpoint = f"127.0.0.1:{free_port()}"
+    with StoreClient(endpoint, timeout_s=10) as client, client.watch("key", start_revision=1) as watch:
+        assert watch.poll(0) == []
+        with EmbeddedMember(endpoint=endpoint):
+            client.put("key", "first")
+            assert next(watch).kv.value == b"first"

@@ -171,7 +171,7 @@ async def test_without_sessions_a_refused_write_is_repeated_and_an_unanswered_on
         await client.put("key", "mine")
         relay.lose_response(b"mine")
         with pytest.raises(OutcomeUnknown, match="recognizes no repeated write"):
-            await client.put("key", "mine")
+            await client.txn(success=[Put("key", "mine")])
         assert [(kv.key, kv.version) for kv in await client.range(prefix="")] == [(b"key", 2)]
 
 

@@ -6,9 +6,11 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
 from typing import Generic, Self, TypeVar
 from weakref import WeakSet
 
+from minik8s.kit.data.ids import system_random
 from minik8s.kit.time.clock import MachineClock
-from minik8s.store.client.connection import Attempts, FailoverConnection
-from minik8s.store.client.errors import Compacted, LeaseExpired
+from minik8s.store.client.attempts import Attempts
+from minik8s.store.client.connection import FailoverConnection
+from minik8s.store.client.errors import Compacted, LeaseExpired, StoreError
 from minik8s.store.client.grpc_transports import AsyncioTransport
 from minik8s.store.client.lease import AsyncLease, grant_lease, renew_lease, revoke_lease
 from minik8s.store.client.lock import AsyncLeadership, AsyncLock, attempts_within_wait, observe_leaders, read_leader
@@ -19,7 +21,6 @@ from minik8s.store.client.operations import (
     LeaseReference,
     LockReference,
     Operation,
-    Put,
     SortField,
     Text,
     fill_put,
@@ -36,16 +37,17 @@ from minik8s.store.client.results import (
     decode_range,
     decode_status,
     decode_txn,
-    next_version,
 )
 from minik8s.store.client.settings import File, StoreTarget, TlsFiles, load_settings
 from minik8s.store.client.transport import ClientTransport
+from minik8s.store.client.update import update_key
 from minik8s.store.client.watch import AsyncWatch
 from minik8s.store.client.writer import StoreWriter
 from minik8s.wire.etcd import rpc_pb2
 
 _Resource = TypeVar("_Resource", bound=AbstractAsyncContextManager[object])
 _Lock = TypeVar("_Lock", bound=AsyncLock)
+_TTL_LOSS_MAX_S = 0.5  # If a put has used up more of its lease, as in a failover, the lease is renewed once.
 
 
 class AsyncStoreClient:
@@ -77,6 +79,7 @@ class AsyncStoreClient:
             settings, transport, MachineClock(), timeout_s=timeout_s, attempt_timeout_s=attempt_timeout_s
         )
         self._writer = StoreWriter(self._connection)
+        self._rng = system_random()
         self._leases: set[AsyncLease] = set()
         self._watches: WeakSet[AsyncWatch] = WeakSet()  # A watch that nobody can read ends by itself.
 
@@ -142,7 +145,12 @@ class AsyncStoreClient:
         while True:
             request.lease = (await grant_lease(self._connection, ttl_s, attempts)).ID
             with suppress(LeaseExpired):  # A failover has taken longer than the TTL.
-                return await self._put(request, lock, Attempts(attempts.deadline_s))
+                revision = await self._put(request, lock, Attempts(attempts.deadline_s))
+                break
+        if self._connection.now_s() - attempts.sent_s > _TTL_LOSS_MAX_S:
+            with suppress(StoreError):  # The key is written, so no error may say otherwise.
+                await self.renew_lease(request.lease, timeout_s=self._connection.attempt_timeout_s)
+        return revision
 
     async def delete(
         self,
@@ -182,16 +190,7 @@ class AsyncStoreClient:
         returns None to write nothing. The key keeps its lease.
         """
         deadline_s = self._connection.new_attempts(timeout_s).deadline_s
-        kv = await self.get(key, timeout_s=timeout_s)
-        while (value := decide(kv)) is not None:
-            is_unchanged = Compare.mod_revision(key, "==", kv.mod_revision if kv else 0)
-            put = Put(key, value, lease=kv.lease if kv else 0)
-            read = Get(key)
-            result = await self._txn([is_unchanged], [put], [read], None, Attempts(deadline_s))
-            if result.succeeded:
-                return next_version(kv, put.message.request_put, result.revision)
-            kv = next(iter(result.ranges[0]), None)
-        return kv
+        return await update_key(self._connection, self._writer, to_bytes(key), decide, deadline_s, self._rng)
 
     async def compact(self, revision: int, *, timeout_s: float | None = None) -> None:
         """Discard the history before a revision, unless that is already done."""
@@ -317,7 +316,7 @@ class AsyncStoreClient:
             raise ValueError("start_revision must not be negative")
         watch = AsyncWatch(self._connection, request, self._watches.discard)
         self._watches.add(watch)
-        return await watch._open(self._connection.new_attempts())
+        return await watch._open(self._connection.new_attempts(), may_defer=request.start_revision > 0)
 
     async def _grant(self, ttl_s: int, attempts: Attempts) -> AsyncLease:
         granted = await grant_lease(self._connection, ttl_s, attempts)

@@ -307,6 +307,7 @@ class Lock:
 
     def __init__(self, lock: AsyncLock) -> None:
         self.key, self.revision, self._lock = lock.key, lock.revision, lock
+        self._history = lock._history
 
     @property
     def is_held(self) -> bool:

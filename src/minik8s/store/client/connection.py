@@ -3,6 +3,9 @@
 The client stays with one member until a call fails there, and then takes the next. A killed member closes its
 connections. One that is cut off soon says that it has no leader, because calls ask for one. A frozen one is found by
 `member_links`. Until then, a call has all the time of its caller.
+
+A link is used after its member has confirmed that it belongs to the client's store. gRPC reconnects without notice, so
+the member confirms that again before each retry of a write, and thereby that it honours write ids.
 """
 
 import logging
@@ -12,19 +15,32 @@ from typing import Protocol, Self, TypeVar
 from google.protobuf.message import Message
 
 from minik8s.kit.time.clock import Clock
+from minik8s.store import write_ids
+from minik8s.store.client.attempts import Attempts
 from minik8s.store.client.errors import OutcomeUnknown, StoreError, StoreUnavailable
-from minik8s.store.client.failures import FailureKind, classify, to_error
-from minik8s.store.client.known_store import KnownStore
-from minik8s.store.client.member_links import NEEDS_LEADER, LinkUser, MemberLink, MemberLinks
+from minik8s.store.client.failures import (
+    CallUnsupported,
+    FailureKind,
+    SessionEnded,
+    StoreReplaced,
+    classify,
+    is_logged_outcome,
+    to_error,
+)
+from minik8s.store.client.known_store import KnownStore, StoreHistory
+from minik8s.store.client.login import LOGIN_PATH, SharedLogin, encode_login
+from minik8s.store.client.member_links import LinkUser, MemberLink, MemberLinks
 from minik8s.store.client.settings import ConnectionSettings
-from minik8s.store.client.transport import CallFailure, ClientTransport, Metadata
-from minik8s.store.errors import AUTH_NOT_ENABLED, PERMISSION_DENIED
+from minik8s.store.client.transport import NEEDS_LEADER, CallFailure, ClientTransport, Metadata
+from minik8s.store.errors import AUTH_NOT_ENABLED, LEASE_NOT_FOUND, PERMISSION_DENIED
 from minik8s.wire.etcd import rpc_pb2
 
 log = logging.getLogger(__name__)
 
 _PAUSE_FIRST_S = 0.02
 _PAUSE_MAX_S = 0.2
+_ASK_AGAIN_S = 10.0  # whether a store without write ids has been upgraded
+REVOKE_PATH = "/etcdserverpb.Lease/LeaseRevoke"
 
 
 class StoreResponse(Protocol):
@@ -38,24 +54,6 @@ class StoreResponse(Protocol):
 
 
 _Response = TypeVar("_Response", bound=StoreResponse)
-
-
-class Attempts:
-    """The time that is left for one operation of the client, and what has failed in it so far."""
-
-    sent_s = 0.0  # the start of the last attempt
-    address = ""  # of the last attempt
-    failure_count = 0
-    may_be_applied = False  # An attempt of a write got no response.
-    can_move = True
-
-    def __init__(self, deadline_s: float, timeout_s: float = math.inf) -> None:
-        self.deadline_s = deadline_s
-        self.timeout_s = timeout_s  # of the next attempt; it doubles when it runs out
-        self.reasons: dict[str, str] = {}  # the last failure of each member
-
-    def on_tick(self) -> None:
-        """A call has nothing to do while it waits."""
 
 
 class FailoverConnection:
@@ -78,18 +76,18 @@ class FailoverConnection:
         self.store = KnownStore()
         self._settings = settings
         self._links: MemberLinks | None = None
-        self._token: Metadata | None = None if settings.user else ()  # None: the client must authenticate
+        self._login = SharedLogin(transport, has_user=bool(settings.user))
 
     @property
     def links(self) -> MemberLinks:
         """A forked child, or another event loop, does not touch the connections that it finds."""
         if self._links is None or self._links.owner != self.transport.owner():
             links = MemberLinks(
-                self._settings.addresses,
+                self._settings,
                 self.transport,
                 self.store,
                 now_s=self.now_s,
-                token=lambda: self._token or (),
+                token=lambda: self._login.token or (),
                 silence_s=self.attempt_timeout_s,
             )
             if self._links is None or self._links.owner != links.owner:  # Another thread may have been faster.
@@ -102,7 +100,7 @@ class FailoverConnection:
         return Attempts(self.now_s() + (timeout_s or self.timeout_s))
 
     def stream_metadata(self) -> Metadata:
-        return NEEDS_LEADER + (self._token or ())
+        return NEEDS_LEADER + (self._login.token or ())
 
     async def range(self, request: rpc_pb2.RangeRequest, attempts: Attempts | None = None) -> rpc_pb2.RangeResponse:
         is_current = not request.serializable
@@ -123,55 +121,109 @@ class FailoverConnection:
         attempts: Attempts | None = None,
         *,
         write_id: Metadata | None = None,
+        is_idempotent: bool = False,
         needs_leader: bool = True,
         is_current: bool = False,
     ) -> _Response:
         """Return the response of a member. `method` is one of etcd's, or a whole path. Raises StoreError.
 
-        A call that must not be applied twice has a `write_id`, which is empty if the store knows no ids. Only such a
-        call raises OutcomeUnknown. With `is_current`, the response has the store's latest revision.
+        A call that changes keys has a `write_id`, and only such a call raises OutcomeUnknown. If the id is empty, the
+        call is retried only after a refusal, unless it `is_idempotent`. With `is_current`, the response has the
+        store's latest revision.
         """
         attempts = attempts or self.new_attempts()
         path = method if method[0] == "/" else "/etcdserverpb." + method
         encoded = request.SerializeToString()
+        can_retry = write_id != () or is_idempotent
         history = self.store.history
         earlier_revision = history.revision
         has_new_token = False
-        while True:
-            try:
-                if (token := self._token) is None:
-                    token = await self._authenticate(attempts)
+        try:
+            while True:
+                if (token := self._login.token) is None:
+                    token = await self._wait_for_token(attempts)
                     has_new_token = True
-                attempts.can_move = needs_leader and write_id != ()
+                attempts.can_move = needs_leader and can_retry
+                metadata = NEEDS_LEADER + token if needs_leader else token
                 link = await self.take_link(attempts, attempts)
-            except StoreError as error:
-                if attempts.may_be_applied:
-                    raise _unknown_outcome(str(error)) from None
-                raise
-            metadata = (NEEDS_LEADER if needs_leader else ()) + token + (write_id or ())
-            try:
-                response = await self._attempt(link, path, encoded, metadata, response_type, attempts)
-            except CallFailure as failure:
-                await self._judge(link, failure, attempts, write_id, token=token, has_new_token=has_new_token)
-                continue
-            if is_current and self.store.note_revision(response.header.revision, history, earlier_revision):
-                log.warning("the store was restored: it has gone back from revision %d", earlier_revision)
-            return response
+                sent_id = None
+                try:
+                    if link.history is not history or history.has_ended or attempts.may_be_applied:
+                        await self.confirm_store(link, metadata, attempts)
+                    if attempts.required_history and attempts.required_history.has_ended:
+                        raise StoreReplaced
+                    if history.has_ended:
+                        _check_move_to_new_store(attempts, write_id)
+                        history = self.store.history
+                        earlier_revision = history.revision
+                        continue
+                    if write_id and not history.incarnation:  # Another thread has just noticed a restore.
+                        raise SessionEnded
+                    sent_id = write_id
+                    metadata += write_id or ()
+                    response = await self._attempt(link, path, encoded, metadata, response_type, attempts)
+                except CallFailure as failure:
+                    kind = _note_failure(failure, attempts, path, sent_id)
+                    await self._prepare_retry(link, failure, kind, attempts, token, has_new_token=has_new_token)
+                    if attempts.may_be_applied and not can_retry:
+                        reason = f"{link.address}: {attempts.reasons[link.address]}"
+                        raise StoreError(f"{reason}; this store recognizes no repeated write") from None
+                    continue
+                finally:
+                    link.users.discard(attempts)
+                if not history.has_ended:
+                    break
+                if write_id is not None:  # Either store may have sent the response.
+                    attempts.may_be_applied = True
+                    raise StoreReplaced
+        except StoreError as error:
+            raise attempts.error_for_caller(error) from None
+        if is_current:
+            revision = response.header.revision
+            if revision < earlier_revision:
+                self._end_history(history, f"it has gone back from revision {earlier_revision}")
+                history = self.store.history
+            history.revision = max(history.revision, revision)
+        attempts.history = history
+        return response
+
+    async def identify(self, attempts: Attempts) -> StoreHistory:
+        """Return the present history, with its incarnation if the store honours write ids. Raises StoreError."""
+        history = self.store.history
+        if history.incarnation or self.now_s() < history.lacks_ids_until_s:
+            return history
+        try:
+            request = rpc_pb2.StatusRequest()  # It is empty.
+            identity = await self.call(write_ids.IDENTIFY_PATH, request, rpc_pb2.LeaseGrantResponse, attempts)
+        except CallUnsupported as refusal:
+            history = self.store.history
+            if history.lacks_ids_until_s == -math.inf:
+                is_upgrading = str(refusal).startswith("minik8s store: sessions")
+                log.log(logging.WARNING if is_upgrading else logging.INFO, "writes have no ids: %s", refusal)
+            history.lacks_ids_until_s = self.now_s() + _ASK_AGAIN_S
+            return history
+        attempts.history.incarnation = attempts.history.incarnation or identity.ID
+        return attempts.history
+
+    async def confirm_store(self, link: MemberLink, metadata: Metadata, attempts: Attempts) -> None:
+        """Ask a member whether the present history is its own, and end that if not. Raises CallFailure."""
+        history = self.store.history
+        if self.store.cluster_id and link.cluster_id not in (0, self.store.cluster_id):
+            await self.links.ping(link, self._time_for_attempt_s(attempts))
+        if history.incarnation and await self._ask_incarnation(link, metadata, attempts) != history.incarnation:
+            # A member that is left over from before a restore has no leader, and must not end the new history.
+            incarnation = await self._ask_incarnation(link, self.stream_metadata(), attempts)
+            self._end_history(history, "it has another incarnation", incarnation)
+        link.history = history
 
     async def take_link(self, attempts: Attempts, user: LinkUser) -> MemberLink:
         """Return a link to a member that answers. The user must remove itself from it. Raises StoreError."""
         links = self.links
-        while not self.closed.is_set():
-            attempts.sent_s = self.now_s()
-            left_s = attempts.deadline_s - attempts.sent_s
-            if left_s <= 0:
-                reasons = (attempts.reasons | links.list_failures()).items()
-                described = "; ".join(f"{address}: {reason}" for address, reason in reasons)
-                raise StoreUnavailable(f"no member has served the call in time: {described}")
+        while True:
+            left_s = self._begin_attempt(attempts)
             if link := links.take(user) or await links.wait_and_take(user, left_s):
                 attempts.address = link.address
                 return link
-        raise StoreError("the client is closed")
 
     async def leave_member(self, link: MemberLink, attempts: Attempts, failure: CallFailure) -> None:
         """Turn from the member of a failed attempt to the next one. Pauses when all have failed in turn."""
@@ -189,6 +241,36 @@ class FailoverConnection:
         await self.links.close()
         await self.transport.close()
 
+    def _begin_attempt(self, attempts: Attempts) -> float:
+        """Return the time that is left. Raises StoreError if there is none."""
+        if self.closed.is_set():
+            raise StoreError("the client is closed")
+        attempts.sent_s = self.now_s()
+        if attempts.sent_s >= attempts.deadline_s:
+            reasons = (attempts.reasons | self.links.list_failures()).items()
+            described = "; ".join(f"{address}: {reason}" for address, reason in reasons)
+            raise StoreUnavailable(f"no member has served the call in time: {described or 'it was not sent yet'}")
+        return attempts.deadline_s - attempts.sent_s
+
+    def _time_for_attempt_s(self, attempts: Attempts) -> float:
+        return min(attempts.timeout_s, attempts.deadline_s - self.now_s())
+
+    def _end_history(self, history: StoreHistory, reason: str, next_incarnation: int = 0) -> None:
+        if self.store.end_history(history):
+            self.store.history.incarnation = next_incarnation
+            log.warning("the store was restored: %s", reason)
+
+    async def _ask_incarnation(self, link: MemberLink, metadata: Metadata, attempts: Attempts) -> int:
+        """Return 0 if the member honours no write ids. Raises CallFailure."""
+        path = write_ids.IDENTIFY_PATH
+        try:
+            return (await self._attempt(link, path, b"", metadata, rpc_pb2.LeaseGrantResponse, attempts)).ID
+        except CallFailure as failure:
+            if failure.code != "UNIMPLEMENTED":
+                raise
+        await self.links.ping(link, self._time_for_attempt_s(attempts))  # The refusal has no cluster id.
+        return 0
+
     async def _attempt(
         self,
         link: MemberLink,
@@ -198,7 +280,7 @@ class FailoverConnection:
         response_type: type[_Response],
         attempts: Attempts,
     ) -> _Response:
-        timeout_s = min(attempts.timeout_s, attempts.deadline_s - attempts.sent_s)
+        timeout_s = self._time_for_attempt_s(attempts)
         try:
             response = response_type.FromString(await link.channel.call(path, request, metadata, timeout_s))
         except CallFailure:
@@ -206,68 +288,80 @@ class FailoverConnection:
         except BaseException:
             self.links.abandon(link, self.now_s() - attempts.sent_s)
             raise
-        finally:
-            link.users.discard(attempts)
         link.was_heard = True
         link.refusing_since_s = math.inf
-        if (cluster_id := response.header.cluster_id) != self.store.cluster_id:
-            self.store.check_member(cluster_id)
+        cluster_id = response.header.cluster_id
+        if not cluster_id == link.cluster_id == self.store.cluster_id:
             if response_type is not rpc_pb2.StatusResponse:  # A member that is still joining reports a provisional id.
                 self.store.cluster_id = self.store.cluster_id or cluster_id
+            self.links.check_member(link, cluster_id)
         return response
 
-    async def _judge(
+    async def _prepare_retry(
         self,
         link: MemberLink,
         failure: CallFailure,
+        kind: FailureKind,
         attempts: Attempts,
-        write_id: Metadata | None,
-        *,
         token: Metadata,
+        *,
         has_new_token: bool,
     ) -> None:
-        """Prepare the next attempt. Raises StoreError if there must be none."""
-        kind = classify(failure, is_write=write_id is not None)
+        """Raises StoreError if another attempt would be of no use."""
         may_log_in = self._settings.user and not has_new_token
         if failure.text == PERMISSION_DENIED.text and may_log_in and not token:
             kind = FailureKind.NEEDS_TOKEN  # Authentication was enabled, and a certificate named another user.
+        if kind is FailureKind.NEEDS_SESSION or failure.code == "UNIMPLEMENTED":
+            link.history = None  # The reason may be a restore.
         if kind is FailureKind.NEEDS_TOKEN and self._settings.user:
-            self._token = None
+            self._login.drop(token)
             if not has_new_token:
                 return
         elif kind is FailureKind.APPLIED:
-            raise OutcomeUnknown(f"the write was applied, but its result is lost: {failure.text}") from None
-        elif kind in (FailureKind.NEEDS_TOKEN, FailureKind.NEEDS_SESSION) and attempts.may_be_applied:
-            raise _unknown_outcome(failure.text) from None
+            raise OutcomeUnknown(f"the write was applied, but its result is lost: {failure.text}")
         elif kind not in (FailureKind.NOT_ACCEPTED, FailureKind.UNANSWERED):
-            raise to_error(failure) from None
+            raise to_error(failure)
         await self.leave_member(link, attempts, failure)
-        if kind is FailureKind.UNANSWERED and write_id is not None:
-            attempts.may_be_applied = True
-            if not write_id:
-                reason = attempts.reasons[link.address]
-                raise _unknown_outcome(f"{link.address}: {reason}; this store recognizes no repeated write") from None
 
-    async def _authenticate(self, attempts: Attempts) -> Metadata:
-        request = rpc_pb2.AuthenticateRequest(name=self._settings.user, password=self._settings.password)
-        path = "/etcdserverpb.Auth/Authenticate"
-        encoded = request.SerializeToString()
-        token: Metadata | None = None
-        while token is None:
-            link = await self.take_link(attempts, attempts)
-            try:
-                login = await self._attempt(link, path, encoded, NEEDS_LEADER, rpc_pb2.AuthenticateResponse, attempts)
-                token = (("token", login.token),)
-            except CallFailure as failure:
-                if failure.text == AUTH_NOT_ENABLED.text:
-                    token = ()
-                elif classify(failure, is_write=False) is FailureKind.REJECTED:
-                    raise to_error(failure) from None
-                else:
-                    await self.leave_member(link, attempts, failure)
-        self._token = token
+    async def _wait_for_token(self, attempts: Attempts) -> Metadata:
+        while (token := self._login.token) is None:
+            await self._login.renew(lambda: self._log_in(attempts), self._begin_attempt(attempts))
         return token
 
+    async def _log_in(self, attempts: Attempts) -> Metadata:
+        request = encode_login(self._settings)
+        while True:
+            link = await self.take_link(attempts, attempts)
+            try:
+                login = await self._attempt(
+                    link, LOGIN_PATH, request, NEEDS_LEADER, rpc_pb2.AuthenticateResponse, attempts
+                )
+                return (("token", login.token),)
+            except CallFailure as failure:
+                if failure.text == AUTH_NOT_ENABLED.text:
+                    return ()
+                if classify(failure, is_write=False) is FailureKind.REJECTED:
+                    raise to_error(failure) from None
+                await self.leave_member(link, attempts, failure)
+            finally:
+                link.users.discard(attempts)
 
-def _unknown_outcome(reason: str) -> OutcomeUnknown:
-    return OutcomeUnknown(f"the write got no response, and may be applied: {reason}")
+
+def _check_move_to_new_store(attempts: Attempts, write_id: Metadata | None) -> None:
+    """Raise StoreError unless a call can go on in the store that has replaced the one in which it has begun."""
+    if attempts.may_be_applied:
+        raise StoreReplaced
+    if write_id:
+        raise SessionEnded
+
+
+def _note_failure(failure: CallFailure, attempts: Attempts, path: str, sent_id: Metadata | None) -> FailureKind:
+    """Note what a failure proves about a write. `sent_id` is None if the failed call was no write."""
+    kind = classify(failure, is_write=sent_id is not None)
+    if sent_id is not None and kind in (FailureKind.UNANSWERED, FailureKind.APPLIED):
+        attempts.may_be_applied = True
+    elif sent_id and kind is FailureKind.REJECTED and is_logged_outcome(failure):
+        attempts.may_be_applied = False
+    elif path == REVOKE_PATH and failure.text == LEASE_NOT_FOUND.text:
+        attempts.may_be_applied = False  # The lease has ended, which is all that a revocation promises.
+    return kind

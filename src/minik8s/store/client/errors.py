@@ -10,7 +10,7 @@ class OutcomeUnknown(StoreError):
 
 
 class StoreUnavailable(StoreError):
-    """No member has served the call within the client's timeout."""
+    """The timeout has passed: no member has served the call, or `update` has lost each race for its key."""
 
 
 class PermissionDenied(StoreError):

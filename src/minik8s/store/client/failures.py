@@ -26,6 +26,17 @@ class CallUnsupported(StoreError):
     """The store does not have a call."""
 
 
+class RequestTooLarge(StoreError):
+    """A request exceeds the store's limit."""
+
+
+class StoreReplaced(StoreError):
+    """An operation cannot go on, because it has begun in another store."""
+
+    def __init__(self) -> None:
+        super().__init__("the store was restored or replaced")
+
+
 _NEEDS_TOKEN = (etcd.INVALID_AUTH_TOKEN.text, etcd.USER_EMPTY.text, "etcdserver: revision of auth store is old")
 _NOT_ACCEPTED = (
     etcd.NO_LEADER.text,
@@ -45,12 +56,15 @@ _REJECTING_CODES = {
     "UNIMPLEMENTED",
 }
 _RESPONSE_TOO_LARGE = "grpc: trying to send message larger than max"
+_MEMBER_PREFIXES = ("etcdserver: ", "minik8s store: ", "auth: ")
+_ABOUT_THE_ID = (etcd.WRITE_SUPERSEDED.text, etcd.WRITE_ID_REUSED.text, etcd.INVALID_WRITE_ID.text)
 _ERRORS: dict[str, type[StoreError]] = {
     etcd.COMPACTED.text: Compacted,
     etcd.LEASE_NOT_FOUND.text: LeaseExpired,
     etcd.PERMISSION_DENIED.text: PermissionDenied,
     etcd.AUTH_FAILED.text: PermissionDenied,
     etcd.NO_PASSWORD_USER.text: PermissionDenied,
+    etcd.REQUEST_TOO_LARGE.text: RequestTooLarge,
     etcd.SESSION_NOT_FOUND.text: SessionEnded,
     **dict.fromkeys(_NEEDS_TOKEN, PermissionDenied),
 }
@@ -73,7 +87,12 @@ def classify(failure: CallFailure, *, is_write: bool) -> FailureKind:
 
 def is_from_member(failure: CallFailure) -> bool:
     """Whether a member has sent this status, and not gRPC or a proxy in its place."""
-    return failure.code in _REJECTING_CODES or failure.text.startswith(("etcdserver: ", "minik8s store: ", "auth: "))
+    return failure.code in _REJECTING_CODES or failure.text.startswith(_MEMBER_PREFIXES)
+
+
+def is_logged_outcome(rejection: CallFailure) -> bool:
+    """Whether the rejection of a write with an id comes from the log, and so holds for all of its attempts."""
+    return rejection.text.startswith(_MEMBER_PREFIXES) and rejection.text not in _ABOUT_THE_ID
 
 
 def to_error(failure: CallFailure) -> StoreError:

@@ -7,9 +7,11 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from queue import Empty, SimpleQueue
 from types import ModuleType
+from weakref import WeakSet
 
 import grpc
 
+from minik8s.store.client.errors import StoreError
 from minik8s.store.client.settings import TlsFiles
 from minik8s.store.client.transport import (
     CallFailure,
@@ -35,6 +37,11 @@ _ENDED = "the stream has ended"
 _CLOSED = "the connection was closed"
 
 _Start = Callable[[Coroutine[None, None, object]], None]
+
+# grpc.aio does not survive a fork. A child that uses gRPC can crash, or take the responses of its parent.
+_open_asyncio_channels: "WeakSet[_AsyncioChannel]" = WeakSet()
+_inherited_asyncio_channels: "list[_AsyncioChannel]" = []  # The child must not even free them.
+os.register_at_fork(after_in_child=lambda: _inherited_asyncio_channels.extend(_open_asyncio_channels))
 
 
 class BlockingTransport:
@@ -174,6 +181,7 @@ class _AsyncioChannel:
         self._methods: dict[str, grpc.aio.UnaryUnaryMultiCallable] = {}
         self._streams: set[grpc.aio.StreamStreamCall] = set()
         self._is_closed = False
+        _open_asyncio_channels.add(self)
 
     async def call(self, path: str, request: bytes, metadata: Metadata, timeout_s: float) -> bytes:
         if self._is_closed:
@@ -200,6 +208,7 @@ class _AsyncioChannel:
 
     async def close(self) -> None:
         self._is_closed = True
+        _open_asyncio_channels.discard(self)
         for call in list(self._streams):  # grpc.aio ends only the calls with one response.
             call.cancel()
         await self._channel.close()
@@ -261,6 +270,11 @@ class _AsyncioSignal(_Flag):
 
 def _open_channel(api: ModuleType, address: str, tls: TlsFiles | None, ping_timeout_s: float) -> grpc.Channel:
     """`api` is `grpc` or `grpc.aio`."""
+    if _inherited_asyncio_channels:
+        raise StoreError(
+            "this process was forked while an AsyncStoreClient was connected, so it cannot use gRPC: "
+            'start it with multiprocessing.get_context("spawn"), or fork before the first call'
+        )
     target = f"dns:///{address}"  # Otherwise a host named "unix" would be taken for a scheme.
     timeout_ms = int(1000 * min(max(ping_timeout_s, 1.0), _KEEPALIVE_TIMEOUT_MAX_S))
     options = (*_OPTIONS, ("grpc.keepalive_timeout_ms", timeout_ms), ("grpc.http2.ping_timeout_ms", timeout_ms))

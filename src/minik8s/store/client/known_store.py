@@ -1,36 +1,67 @@
-"""What the client knows of its store, by which it notices another store or a restored one. Pure."""
+"""What the client knows of its store, and when it follows one that has replaced it. Pure."""
 
-from dataclasses import dataclass
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
 
-from minik8s.store.client.transport import CallFailure
+from minik8s.store.client.transport import WakeupSignal
 
 
 @dataclass(slots=True, eq=False)
 class StoreHistory:
-    """The revisions of a store between two restores. `revision` is one that it has reached."""
+    """A store until it is restored or replaced. Revisions, sessions, watches, leases and locks belong to one."""
 
-    revision: int = 0
+    revision: int = 0  # one that it has reached
+    incarnation: int = 0  # 0 until a member has named it, which only those do that honour write ids
+    lacks_ids_until_s: float = -math.inf  # Then the client asks again, as the store may have been upgraded.
+    has_ended: bool = False
+    end_signals: list[WakeupSignal] = field(default_factory=list)
+
+
+class EndpointReport(NamedTuple):
+    """What answers at an endpoint. `cluster_id` is 0 if the member does not tell it."""
+
+    address: str
+    cluster_id: int
+    has_quorum: bool
 
 
 class KnownStore:
-    """The store that has served the client's first call. After a restore, `history` is another object."""
+    """The store that the client uses. At first, it is the one that serves the first call."""
 
     def __init__(self) -> None:
         self.cluster_id = 0
+        self.addresses: set[str] = set()  # at which its members have answered
         self.history = StoreHistory()
 
-    def check_member(self, cluster_id: int) -> None:
-        """Raise CallFailure if a response comes from another store."""
-        if cluster_id and self.cluster_id and cluster_id != self.cluster_id:
-            text = f"it belongs to the store {cluster_id:x}, but this client has begun with {self.cluster_id:x}"
-            raise CallFailure("UNKNOWN", text)
+    def end_history(self, history: StoreHistory) -> bool:
+        """Begin another history, unless a concurrent call has already ended this one. Returns whether it is news."""
+        if history is not self.history:
+            return False
+        self.history = StoreHistory()
+        history.has_ended = True
+        for signal in list(history.end_signals):
+            signal.set()
+        return True
 
-    def note_revision(self, revision: int, history: StoreHistory, earlier_revision: int) -> bool:
-        """Note the revision of a linearizable call, given what was known before it. Returns whether that is news of a
-        restore."""
-        if revision >= earlier_revision:
-            history.revision = max(history.revision, revision)
-        elif history is self.history:
-            self.history = StoreHistory(revision)
-            return True
-        return False
+    def note_survey(self, reports: Sequence[EndpointReport]) -> bool:
+        """Take in what all endpoints have reported. Returns whether the client now follows another store."""
+        if successor := self._find_successor(reports):
+            self.end_history(self.history)
+            self.cluster_id = successor
+            self.addresses = set()
+        self.addresses.update(report.address for report in reports if report.cluster_id == self.cluster_id)
+        return bool(successor)
+
+    def _find_successor(self, reports: Sequence[EndpointReport]) -> int:
+        """A successor serves where a member was. So a wrong endpoint is never used, not even during an outage."""
+        remaining = [report for report in reports if report.cluster_id in (0, self.cluster_id)]
+        if any(report.has_quorum for report in remaining):
+            return 0
+        for candidate in reports:
+            size = sum(report.cluster_id == candidate.cluster_id for report in reports)
+            # If more of the old members remain, they may just be electing a leader.
+            if candidate.has_quorum and candidate.address in self.addresses and size >= len(remaining):
+                return candidate.cluster_id
+        return 0

@@ -12,8 +12,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Self
 
-from minik8s.store.client.connection import Attempts, FailoverConnection
+from minik8s.store.client.attempts import Attempts
+from minik8s.store.client.connection import REVOKE_PATH, FailoverConnection
 from minik8s.store.client.errors import LeaseExpired, StoreError
+from minik8s.store.client.failures import StoreReplaced
 from minik8s.wire.etcd import rpc_pb2
 
 log = logging.getLogger(__name__)
@@ -43,12 +45,14 @@ class AsyncLease:
         self._is_given_up = False
         self._has_begun_revoking = False
         self._pid = os.getpid()
+        self._history = connection.store.history
+        self._history.end_signals.append(self._ended)
         connection.transport.start(self._keep_alive())
 
     @property
     def is_alive(self) -> bool:
         """Whether the lease was renewed within its TTL, and is not known to be revoked. Once false, it stays so."""
-        if self._connection.now_s() >= self._expires_s:
+        if self._connection.now_s() >= self._expires_s or self._history.has_ended:
             self._ended.set()
         return not self._ended.is_set()
 
@@ -109,12 +113,16 @@ class AsyncLease:
         try:
             while not await self.wait_until_lost(self._time_until_renewal_s()):
                 attempts = self._new_attempts(self._expires_s)
+                attempts.required_history = self._history
                 ttl_s = await renew_lease(self._connection, self.id, attempts)
                 self._expires_s = attempts.sent_s + ttl_s
+            if self._history.has_ended:
+                raise StoreReplaced
         except StoreError as error:
             reason = str(error)
         finally:
             self._ended.set()
+            self._history.end_signals.remove(self._ended)
             if not self._has_begun_revoking:
                 self._on_end(self)
         if not self._is_given_up:
@@ -133,7 +141,11 @@ async def grant_lease(connection: FailoverConnection, ttl_s: float, attempts: At
     if not isinstance(ttl_s, int) or ttl_s < 1:
         raise ValueError(f"ttl_s must be a positive whole number of seconds, not {ttl_s!r}")
     request = rpc_pb2.LeaseGrantRequest(TTL=ttl_s)
-    return await connection.call("Lease/LeaseGrant", request, rpc_pb2.LeaseGrantResponse, attempts)
+    while True:
+        history = await connection.identify(attempts)  # Otherwise the holder could miss a restore.
+        granted = await connection.call("Lease/LeaseGrant", request, rpc_pb2.LeaseGrantResponse, attempts)
+        if not history.has_ended:
+            return granted
 
 
 async def renew_lease(connection: FailoverConnection, lease_id: int, attempts: Attempts) -> int:
@@ -148,4 +160,6 @@ async def renew_lease(connection: FailoverConnection, lease_id: int, attempts: A
 async def revoke_lease(connection: FailoverConnection, lease_id: int, attempts: Attempts) -> None:
     with suppress(LeaseExpired):
         request = rpc_pb2.LeaseRevokeRequest(ID=lease_id)
-        await connection.call("Lease/LeaseRevoke", request, rpc_pb2.LeaseRevokeResponse, attempts)
+        await connection.call(
+            REVOKE_PATH, request, rpc_pb2.LeaseRevokeResponse, attempts, write_id=(), is_idempotent=True
+        )

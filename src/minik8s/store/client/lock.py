@@ -11,7 +11,8 @@ from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from typing import Self
 
-from minik8s.store.client.connection import Attempts, FailoverConnection
+from minik8s.store.client.attempts import Attempts
+from minik8s.store.client.connection import FailoverConnection
 from minik8s.store.client.errors import Compacted, LeaseExpired, LockLost, LockTimeout, StoreError, StoreUnavailable
 from minik8s.store.client.lease import AsyncLease
 from minik8s.store.client.operations import Compare, Get, Put, Text
@@ -38,6 +39,7 @@ class AsyncLock:
     def __init__(self, connection: FailoverConnection, writer: StoreWriter, lease: AsyncLease, name: bytes) -> None:
         self.key, self.revision = b"%s/%x" % (name, lease.id), 0
         self._connection, self._writer, self._lease, self._name = connection, writer, lease, name
+        self._history = lease._history
         self._deadline_s = math.inf  # of the wait for the lock
 
     @property

@@ -14,20 +14,28 @@ The age of a call decides nothing. An idle connection has no task, and is pinged
 import logging
 import math
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Protocol
 
 from minik8s.store.client.failures import is_from_member
-from minik8s.store.client.known_store import KnownStore
-from minik8s.store.client.transport import CallFailure, ClientTransport, MemberChannel, Metadata, WakeupSignal
+from minik8s.store.client.known_store import KnownStore, StoreHistory
+from minik8s.store.client.settings import ConnectionSettings
+from minik8s.store.client.survey import STATUS_PATH, EndpointSurvey
+from minik8s.store.client.transport import (
+    NEEDS_LEADER,
+    CallFailure,
+    ClientTransport,
+    MemberChannel,
+    Metadata,
+    WakeupSignal,
+)
 from minik8s.store.errors import NO_LEADER
 from minik8s.wire.etcd import rpc_pb2
 
 log = logging.getLogger(__name__)
 
-NEEDS_LEADER: Metadata = (("hasleader", "true"),)
 SILENT = "it does not answer pings"
 _TICKS = 4  # within `silence_s`
 _PAUSE_STEP_S = 0.02  # for each failure to reach an address
@@ -69,6 +77,8 @@ class MemberLink:
     is_doubted: bool = False  # A call was given up without a response.
     refusing_since_s: float = math.inf
     version: str = ""  # of etcd's API
+    cluster_id: int = 0  # of the last response
+    history: StoreHistory | None = None  # to which the member has confirmed to belong, since the last greeting
     close_reason: str = ""
 
 
@@ -88,7 +98,7 @@ class MemberLinks:
 
     def __init__(
         self,
-        addresses: Sequence[str],
+        settings: ConnectionSettings,
         transport: ClientTransport,
         store: KnownStore,
         *,
@@ -103,8 +113,9 @@ class MemberLinks:
         self._token = token
         self._silence_s = silence_s
         self._tick_s = silence_s / _TICKS
-        self._addresses = list(addresses)  # in the order in which they are tried
-        self._records = {address: _AddressRecord() for address in addresses}
+        self._addresses = list(settings.addresses)  # in the order in which they are tried
+        self._records = {address: _AddressRecord() for address in settings.addresses}
+        self._survey = EndpointSurvey(settings, transport, store, token, silence_s)
         self._usable: dict[str, MemberLink] = {}  # for new calls
         self._open: set[MemberLink] = set()
         self._changed = transport.new_signal()
@@ -158,10 +169,28 @@ class MemberLinks:
             reasons = {link.address: SILENT for link in self._open if link.state is LinkState.GREETING}
         return reasons | {address: record.reason for address, record in self._records.items() if record.reason}
 
+    def are_all_unreachable(self) -> bool:
+        return all(record.failures for record in self._records.values())
+
+    def check_member(self, link: MemberLink, cluster_id: int) -> None:
+        """Raise CallFailure if a response comes from another store. A survey decides whether to follow that one."""
+        store = self._store
+        link.cluster_id = cluster_id
+        if not cluster_id or not store.cluster_id:
+            return
+        if cluster_id == store.cluster_id:
+            store.addresses.add(link.address)
+            return
+        text = f"it belongs to the store {cluster_id:x}, but this client has begun with {store.cluster_id:x}"
+        link.history = None
+        if link.address in store.addresses:
+            self._survey.start()
+        raise CallFailure("UNKNOWN", text)
+
     async def ping(self, link: MemberLink, timeout_s: float, metadata: Metadata = ()) -> str:
         """Return the text with which the member refuses a ping, if any. Raises CallFailure unless it answers."""
         try:
-            link.version = (await self._ask_status(link.channel, timeout_s, metadata)).version
+            link.version = (await self._ask_status(link, timeout_s, metadata)).version
         except CallFailure as failure:
             if not is_from_member(failure):
                 raise
@@ -171,6 +200,7 @@ class MemberLinks:
     async def close(self) -> None:
         with self._lock:
             self._is_closed = True
+        self._survey.stop()
         for link in list(self._open):
             await self._close(link, "the client is closed")
         self._announce_change()
@@ -206,6 +236,7 @@ class MemberLinks:
         self._transport.start(self._attend(link))  # First, so that an interrupt leaves no link without its task.
         link.state = LinkState.GREETING
         link.greeted_s = self._now_s()
+        link.history = None  # gRPC may have connected to another process meanwhile.
         self._usable[link.address] = link
         self._open.add(link)
 
@@ -243,6 +274,7 @@ class MemberLinks:
         """Return why the link must be closed; nothing if it is merely idle."""
         idle_ticks = leaderless_pings = 0
         while not await link.closed.wait(self._tick_s):
+            self._survey.start_first()  # Only now, so that a short-lived client needs one connection.
             for user in list(link.users):
                 user.on_tick()
             if link.was_heard:
@@ -302,12 +334,12 @@ class MemberLinks:
             await link.channel.close()
         return True
 
-    async def _ask_status(self, channel: MemberChannel, timeout_s: float, metadata: Metadata) -> rpc_pb2.StatusResponse:
-        history = self._store.history
-        encoded = await channel.call("/etcdserverpb.Maintenance/Status", b"", metadata + self._token(), timeout_s)
+    async def _ask_status(self, link: MemberLink, timeout_s: float, metadata: Metadata) -> rpc_pb2.StatusResponse:
+        history = link.history
+        encoded = await link.channel.call(STATUS_PATH, b"", metadata + self._token(), timeout_s)
         status = rpc_pb2.StatusResponse.FromString(encoded)
-        self._store.check_member(status.header.cluster_id)
-        if self._store.cluster_id:
+        self.check_member(link, status.header.cluster_id)
+        if history and self._store.cluster_id:
             history.revision = max(history.revision, status.header.revision)
         return status
 

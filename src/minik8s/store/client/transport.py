@@ -9,6 +9,7 @@ from typing import Protocol, TypeVar
 
 _T = TypeVar("_T")
 Metadata = tuple[tuple[str, str], ...]
+NEEDS_LEADER: Metadata = (("hasleader", "true"),)
 
 
 class CallFailure(Exception):

@@ -10,11 +10,14 @@ import weakref
 from collections.abc import Callable
 from typing import Self
 
-from minik8s.store.client.connection import Attempts, FailoverConnection
+from minik8s.store.client.attempts import Attempts
+from minik8s.store.client.connection import FailoverConnection
 from minik8s.store.client.errors import Compacted, StoreError
 from minik8s.store.client.results import Event, decode_event
 from minik8s.store.client.watch_feed import EventBatch, WatchFeed
 from minik8s.wire.etcd import rpc_pb2
+
+_LOOK_EVERY_S = 0.02  # whether any member can be reached
 
 
 class AsyncWatch:
@@ -34,6 +37,7 @@ class AsyncWatch:
         reader = weakref.ref(self)
         self._feed = WatchFeed(connection, request, lambda: reader() is not None)
         self._taken = 0
+        self._is_deferred = False  # It was returned before a member had created it, and is not read yet.
 
     @property
     def resume_revision(self) -> int:
@@ -67,15 +71,24 @@ class AsyncWatch:
     async def __aexit__(self, *error: object) -> None:
         self.close()
 
-    async def _open(self, attempts: Attempts) -> Self:
-        """Wait until a member has created the watch. Raises StoreError, but leaves Compacted to the reader."""
+    async def _open(self, attempts: Attempts, *, may_defer: bool = False) -> Self:
+        """Wait until a member has created the watch. Raises StoreError, but leaves Compacted to the reader.
+
+        With `may_defer`, do not wait for a store that is down. The watch then opens in the background.
+        """
         feed = self._feed
+        connection = self._connection
+        patient_until_s = connection.now_s() + connection.attempt_timeout_s
         try:
             feed.start(attempts)
             while not feed.has_opened and not isinstance(feed.failure, Compacted):
+                is_down = feed.outage or connection.links.are_all_unreachable() or connection.now_s() > patient_until_s
+                if may_defer and is_down and not feed.failure:
+                    self._is_deferred = True
+                    break
                 if error := feed.failure or feed.outage:
                     raise error
-                await feed.changed.wait(math.inf)
+                await feed.changed.wait(_LOOK_EVERY_S if may_defer else math.inf)
                 feed.changed.clear()
         except BaseException:
             self.close()
@@ -101,6 +114,9 @@ class AsyncWatch:
         while not feed.is_stopped:
             if feed.pid != os.getpid():
                 raise StoreError("the watch belongs to the parent process: open another one")
+            if self._is_deferred:
+                self._is_deferred = False
+                feed.restart_timeout()
             feed.changed.clear()
             failure = feed.failure  # First, as it follows the last batch.
             while feed.batches and feed.batches[0].start + len(feed.batches[0].events) <= self._taken:

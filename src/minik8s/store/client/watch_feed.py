@@ -12,10 +12,10 @@ from collections import deque
 from collections.abc import Callable
 from typing import NamedTuple
 
-from minik8s.store import write_ids
-from minik8s.store.client.connection import Attempts, FailoverConnection
+from minik8s.store.client.attempts import Attempts
+from minik8s.store.client.connection import FailoverConnection
 from minik8s.store.client.errors import Compacted, StoreError, StoreUnavailable
-from minik8s.store.client.failures import CallUnsupported, FailureKind, classify, to_error
+from minik8s.store.client.failures import FailureKind, classify, to_error
 from minik8s.store.client.member_links import MemberLink
 from minik8s.store.client.transport import CallFailure, MessageStream
 from minik8s.wire.etcd import kv_pb2, rpc_pb2
@@ -54,7 +54,7 @@ class WatchFeed:
         self._request = request
         self._has_reader = has_reader
         self._history = connection.store.history
-        self._incarnation = 0
+        self._is_for_any_store = request.start_revision <= 1  # A later revision comes from the present history.
         self._attempts = Attempts(0.0)
         self._stream: MessageStream | None = None
         self._link: MemberLink | None = None  # while the feed waits for a response of an open stream
@@ -67,6 +67,10 @@ class WatchFeed:
     def start(self, attempts: Attempts) -> None:
         self._attempts = attempts
         self._connection.transport.start(self._run())
+
+    def restart_timeout(self) -> None:
+        self._attempts.deadline_s = self._connection.new_attempts().deadline_s
+        self.outage = None
 
     def stop(self) -> None:
         self.is_stopped = True
@@ -90,6 +94,8 @@ class WatchFeed:
         now_s = connection.now_s()
         if not self._has_reader():
             self.stop()
+        elif stream and self._history.has_ended:
+            stream.cancel()
         elif not stream or not link or now_s - self._asked_s < _PROGRESS_EVERY * connection.attempt_timeout_s:
             return
         elif now_s > self._overdue_s:  # A proxy can send the pings to another member than the stream.
@@ -145,11 +151,13 @@ class WatchFeed:
         """Make a linearizable read, which finds a member that serves, renews the token, and can reveal a restore."""
         request = rpc_pb2.RangeRequest(key=self._request.key, count_only=True)
         revision = (await self._connection.range(request, self._attempts)).header.revision
-        if not self.next_revision:  # A member's own "now" can lie before a write that has already returned.
-            self.next_revision = revision + 1
-            self._history = self._connection.store.history
-        if self._history is not self._connection.store.history:
+        if not self.has_opened and self._is_for_any_store:
+            self._history = self._attempts.history
+            # A member's own "now" can lie before a write that has already returned.
+            self.next_revision = 1 if self.next_revision == 1 else revision + 1
+        if self._history.has_ended:
             raise _restored(revision)
+        await self._connection.identify(self._attempts)
 
     async def _open_stream(self, link: MemberLink) -> MessageStream:
         connection = self._connection
@@ -162,23 +170,12 @@ class WatchFeed:
         stream.send(rpc_pb2.WatchRequest(create_request=self._request).SerializeToString())
         self._overdue_s = connection.now_s() + self._patience_s
         created, size_bytes = await self._receive(stream, link)
-        connection.store.check_member(created.header.cluster_id)
+        connection.links.check_member(link, created.header.cluster_id)
+        await connection.confirm_store(link, connection.stream_metadata(), self._attempts)
+        if self._history.has_ended:
+            raise CallFailure("UNAVAILABLE", "its store was restored or replaced")
         self._process(created, size_bytes)
-        await self._check_incarnation()
         return stream
-
-    async def _check_incarnation(self) -> None:
-        """Raise Compacted if the store was restored, even if its revision has since passed the old one."""
-        try:
-            request = rpc_pb2.StatusRequest()  # It is empty.
-            identity = await self._connection.call(
-                write_ids.IDENTIFY_PATH, request, rpc_pb2.LeaseGrantResponse, self._attempts
-            )
-        except CallUnsupported:
-            return
-        if self._incarnation not in (0, identity.ID):
-            raise _restored(identity.header.revision)
-        self._incarnation = identity.ID
 
     async def _wait_for_room(self) -> bool:
         """Returns whether the feed is to go on."""
@@ -227,4 +224,4 @@ def has_exact_progress(version: str) -> bool:
 
 
 def _restored(revision: int) -> Compacted:
-    return Compacted("the store was restored from a backup, so the history of the watch is gone", revision)
+    return Compacted("the store was restored from a backup or replaced, so the history of the watch is gone", revision)

@@ -1,31 +1,34 @@
 """Applies each write once. It gets an id, by which the store recognizes it if `connection` has to repeat it.
 
 An id is a session of the store and a number. A session has one write at a time, so concurrent writes take theirs from a
-pool. etcd and members of older releases have no sessions. There, a write is repeated only if a member has refused it.
+pool. etcd and members of older releases have no sessions. There, a put is a `conditional_put`, and any other write is
+repeated only if a member has refused it.
 """
 
-import math
 import os
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from google.protobuf.message import Message
 
 from minik8s.store import write_ids
-from minik8s.store.client.connection import Attempts, FailoverConnection, StoreResponse
+from minik8s.store.client.attempts import Attempts
+from minik8s.store.client.conditional_put import put_conditionally
+from minik8s.store.client.connection import FailoverConnection, StoreResponse
 from minik8s.store.client.errors import LockLost
-from minik8s.store.client.failures import CallUnsupported, SessionEnded
+from minik8s.store.client.failures import CallUnsupported, SessionEnded, StoreReplaced
+from minik8s.store.client.known_store import StoreHistory
 from minik8s.store.client.operations import Compare, LockReference, check_lock, has_writes
 from minik8s.store.client.results import TxnResult, decode_txn
 from minik8s.wire.etcd import rpc_pb2
 
 _Response = TypeVar("_Response", bound=StoreResponse)
-_ASK_AGAIN_S = 10.0  # whether a store without sessions has been upgraded
 
 
 @dataclass(slots=True)
 class _WriteSession:
+    history: StoreHistory
     id: int
     ttl_s: int
     used_s: float  # The store counts the TTL from this time or a later one.
@@ -39,7 +42,6 @@ class StoreWriter:
         self._connection = connection
         self._sessions: list[_WriteSession] = []  # those without an open write
         self._pid = os.getpid()
-        self._ask_again_s = -math.inf
         self.on_lock_lost: dict[bytes, Callable[[], None]] = {}  # by the key of each lock that is held
 
     async def write(
@@ -55,7 +57,7 @@ class StoreWriter:
             now_s = self._connection.now_s()
             session = _take_fresh_session(sessions, now_s) or await self._open_session(attempts)
             if session is None:
-                return await call(method, request, response_type, attempts, write_id=(), is_current=True)
+                return await self._write_without_id(method, request, response_type, attempts)
             session.number += 1
             write_id = ((write_ids.METADATA_KEY, f"{session.id}-{session.number}"),)
             try:
@@ -78,7 +80,11 @@ class StoreWriter:
         guarded = rpc_pb2.TxnRequest(success=[rpc_pb2.RequestOp(request_txn=txn)]) if is_nested else txn
         guarded.compare.append(Compare.create_revision(lock.key, "==", lock.revision).message)
         guarded.failure.append(rpc_pb2.RequestOp(request_range=rpc_pb2.RangeRequest(key=lock.key, keys_only=True)))
-        response = await self.write("KV/Txn", guarded, rpc_pb2.TxnResponse, attempts)
+        attempts.required_history = getattr(lock, "_history", None)  # A backup can contain the key of a lost lock.
+        try:
+            response = await self.write("KV/Txn", guarded, rpc_pb2.TxnResponse, attempts)
+        except StoreReplaced as error:
+            raise LockLost(f"{error}, so the client has lost {lock.key!r}, and nothing was written") from None
         if response.succeeded:
             return decode_txn(response.responses[0].response_txn if is_nested else response, response.header.revision)
         if any(kv.create_revision == lock.revision for kv in response.responses.pop().response_range.kvs):
@@ -87,18 +93,28 @@ class StoreWriter:
             give_up()
         raise LockLost(f"the client does not hold {lock.key!r} any more, so nothing was written")
 
+    async def _write_without_id(
+        self, method: str, request: Message, response_type: type[_Response], attempts: Attempts
+    ) -> _Response:
+        connection = self._connection
+        if isinstance(request, rpc_pb2.PutRequest):
+            revision = await put_conditionally(connection, request, attempts.deadline_s)
+            if revision:
+                return cast(_Response, rpc_pb2.PutResponse(header=rpc_pb2.ResponseHeader(revision=revision)))
+        return await connection.call(method, request, response_type, attempts, write_id=(), is_current=True)
+
     async def _open_session(self, attempts: Attempts) -> _WriteSession | None:
         """Return None if the store has no sessions."""
-        now_s = self._connection.now_s()
-        if now_s < self._ask_again_s:
-            return None
-        try:
-            request = rpc_pb2.StatusRequest()  # It is empty.
-            opened = await self._connection.call(write_ids.OPEN_PATH, request, rpc_pb2.LeaseGrantResponse, attempts)
-        except CallUnsupported:
-            self._ask_again_s = self._connection.now_s() + _ASK_AGAIN_S
-            return None
-        return _WriteSession(opened.ID, opened.TTL, now_s)
+        connection = self._connection
+        request = rpc_pb2.StatusRequest()  # It is empty.
+        while (history := await connection.identify(attempts)).incarnation:
+            try:
+                opened = await connection.call(write_ids.OPEN_PATH, request, rpc_pb2.LeaseGrantResponse, attempts)
+            except CallUnsupported:
+                break
+            if not history.has_ended:
+                return _WriteSession(history, opened.ID, opened.TTL, attempts.sent_s)
+        return None
 
 
 def _take_fresh_session(sessions: list[_WriteSession], now_s: float) -> _WriteSession | None:
@@ -108,5 +124,5 @@ def _take_fresh_session(sessions: list[_WriteSession], now_s: float) -> _WriteSe
             session = sessions.pop()
         except IndexError:
             return None
-        if now_s - session.used_s < session.ttl_s / 2:
+        if now_s - session.used_s < session.ttl_s / 2 and not session.history.has_ended:
             return session
