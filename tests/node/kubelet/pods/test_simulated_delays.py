@@ -34,7 +34,7 @@ def probe(seconds):
 def test_container_is_ready_after_its_startup_time_and_the_delays_of_its_probes(container, annotations, ready_s):
     [result] = delayed(annotations, containers=[{"name": "c"} | container]).spec.containers
     probes = [each for each in (result.startupProbe, result.readinessProbe) if each]
-    assert sum(each.initialDelaySeconds for each in probes) == ready_s
+    assert max(each.initialDelaySeconds for each in probes) == ready_s
     assert not any(each.tcpSocket for each in probes)
 
 

@@ -8,10 +8,11 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from minik8s.api.core_v1 import Container, Probe
+from minik8s.api.core_v1 import Container, ExecAction, Probe
 from minik8s.kit.time import cluster_timers
 from minik8s.node.kubelet.probes.handlers import HandlerResult, HandlerTargetContainer
 from minik8s.node.kubelet.probes.probes import ContainerHealth, ProbeThresholdCounter, run_container_probes
+from tests.sim.control.steered import in_virtual_time
 from tests.waiting import until
 
 
@@ -62,3 +63,31 @@ def test_initial_delay_of_a_simulated_readiness_probe_follows_cluster_clock_skip
             watching.cancel()
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("startup_result", "expected_s"),
+    [("success", {"startup": 12, "readiness": 12, "liveness": 20}), ("failure", {"startup": 12})],
+)
+@in_virtual_time
+async def test_initial_delays_count_from_the_start_of_the_container(startup_result, expected_s):
+    now_s = asyncio.get_running_loop().time
+    begun_s = now_s()
+    first_checks_s: dict[str, int] = {}
+
+    async def run_probe(probe: Probe, _: Any) -> HandlerResult:
+        first_checks_s.setdefault(probe.exec.command[0], round(now_s() - begun_s))
+        return HandlerResult(startup_result)
+
+    probes = {
+        f"{kind}Probe": Probe(exec=ExecAction([kind]), initialDelaySeconds=delay_s)
+        for kind, delay_s in {"startup": 12, "readiness": 5, "liveness": 20}.items()
+    }
+    target = HandlerTargetContainer(Container("c", **probes), "c0", "")
+    handlers = SimpleNamespace(run_probe=run_probe)
+    probing = asyncio.create_task(
+        run_container_probes(target, ContainerHealth(), handlers, running_s=0, on_change=Mock(), report=Mock())
+    )
+    await asyncio.wait([probing], timeout=100)
+    assert (first_checks_s, probing.done()) == (expected_s, startup_result == "failure")
+    probing.cancel()

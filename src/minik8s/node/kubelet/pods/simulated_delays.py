@@ -78,8 +78,7 @@ def _with_start_delay(container: Container, original: Container, annotations: Ma
     return replace(
         container,
         startupProbe=original.startupProbe and Probe(initialDelaySeconds=started_s, periodSeconds=DAY_S),
-        # Its delay begins when the startup probe has succeeded.
-        readinessProbe=Probe(initialDelaySeconds=ready_s - started_s, periodSeconds=DAY_S),
+        readinessProbe=Probe(initialDelaySeconds=ready_s, periodSeconds=DAY_S),
     )
 
 

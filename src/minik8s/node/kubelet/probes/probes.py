@@ -1,11 +1,12 @@
 """Runs the startup, liveness and readiness probes of a container. Results go to `ContainerHealth`.
 
 As upstream, liveness and readiness probes wait for the startup probe; a result changes after successThreshold or
-failureThreshold equal results in a row; a container is not ready before the first success.
+failureThreshold equal results in a row; a container is not ready before the first success. Each initialDelaySeconds
+counts from the start of the container.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from minik8s.api.core_v1 import Container, Probe
@@ -94,6 +95,7 @@ async def run_container_probes(
     While its pod `is_ending` only the readiness probe matters.
     """
     container, container_id = target.container, target.container_id
+    has_started = asyncio.Event()
 
     def on_check(kind: str, result: HandlerResult) -> None:
         health.count_probe_result(container.name, kind, result)
@@ -109,7 +111,8 @@ async def run_container_probes(
             on_change()
             return False
 
-        await _run_probe(probe, "Startup", target, handlers, running_s, on_result, on_check, is_over=is_ending)
+        await _wait_initial_delay(probe, running_s)
+        await _run_probe(probe, "Startup", target, handlers, on_result, on_check, is_over=is_ending)
         return health.started.get(container_id, False)
 
     async def liveness(probe: Probe) -> None:
@@ -120,7 +123,7 @@ async def run_container_probes(
             on_change()
             return False
 
-        await _run_probe(probe, "Liveness", target, handlers, running_s, on_result, on_check, is_over=is_ending)
+        await _run_probe(probe, "Liveness", target, handlers, on_result, on_check, is_over=is_ending)
 
     async def readiness(probe: Probe) -> None:
         def on_result(answer: bool, message: str) -> bool:
@@ -129,15 +132,28 @@ async def run_container_probes(
             return True
 
         verdict = health.ready.get(container_id)
-        await _run_probe(probe, "Readiness", target, handlers, running_s, on_result, on_check, verdict=verdict or None)
+        await _run_probe(probe, "Readiness", target, handlers, on_result, on_check, verdict=verdict or None)
 
-    if container.startupProbe and not health.started.get(container_id) and not await startup(container.startupProbe):
-        return
+    async def after_startup(run: Callable[[Probe], Awaitable[None]], probe: Probe) -> None:
+        await _wait_initial_delay(probe, running_s)
+        await has_started.wait()
+        await run(probe)
+
     async with asyncio.TaskGroup() as group:
-        if container.livenessProbe:
-            group.create_task(liveness(container.livenessProbe))
-        if container.readinessProbe:
-            group.create_task(readiness(container.readinessProbe))
+        later = ((liveness, container.livenessProbe), (readiness, container.readinessProbe))
+        waiting = [group.create_task(after_startup(run, probe)) for run, probe in later if probe]
+        if not container.startupProbe or health.started.get(container_id) or await startup(container.startupProbe):
+            has_started.set()
+        else:
+            for task in waiting:
+                task.cancel()
+
+
+async def _wait_initial_delay(probe: Probe, running_s: float) -> None:
+    asks_program = probe.exec or probe.httpGet or probe.tcpSocket or probe.grpc
+    # Probes of programs use the machine's clock; without a program only the cluster's time counts.
+    sleep = asyncio.sleep if asks_program else cluster_timers.sleep
+    await sleep(max(0.0, (probe.initialDelaySeconds or 0) - running_s))
 
 
 async def _run_probe(
@@ -145,7 +161,6 @@ async def _run_probe(
     kind: str,
     target: HandlerTargetContainer,
     handlers: HandlerRunner,
-    running_s: float,
     on_result: Callable[[bool, str], bool],
     on_check: Callable[[str, HandlerResult], None],
     *,
@@ -154,10 +169,6 @@ async def _run_probe(
 ) -> None:
     """Checks every periodSeconds. `on_result` is called when the verdict changes, and returns whether to continue."""
     tally = ProbeThresholdCounter(probe, verdict=verdict)
-    asks_program = probe.exec or probe.httpGet or probe.tcpSocket or probe.grpc
-    # Probes of programs use the machine's clock; without a program only the cluster's time counts.
-    sleep = asyncio.sleep if asks_program else cluster_timers.sleep
-    await sleep(max(0.0, (probe.initialDelaySeconds or 0) - running_s))
     now_s = asyncio.get_running_loop().time
     next_s = now_s()
     while not is_over():
