@@ -242,7 +242,7 @@ async def test_ambiguous_or_oversized_request_is_rejected(request_: bytes):
     async with program("a") as a, proxying(EVERYTHING, web=[a]) as port:
         head, _, rest = request_.partition(b"\r\n\r\n")
         status, _ = await say(port, head + b"\r\nConnection: close\r\n\r\n" + rest)
-        assert status == 400
+        assert status == (414 if request_.startswith(b"GET /aaaa") else 400)
         assert (await ask(port))["name"] == "a"
 
 

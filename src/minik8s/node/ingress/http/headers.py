@@ -20,7 +20,7 @@ OWN_HEADERS = frozenset(
     ]
 )
 """What only the proxy tells a backend. CGI and WSGI take `X_Real_IP` for `X-Real-IP`, so such spellings are removed."""
-_IS_AUTHORITY = re.compile(r"([a-z0-9_-][a-z0-9._-]{0,252}|\[[0-9a-f:.]{2,45}\])(?::[0-9]{1,5})?", re.ASCII)
+_IS_AUTHORITY = re.compile(r"([a-z0-9_-][a-z0-9._-]{0,252}|\[[0-9a-f:.]{2,45}\])(?::[0-9]{0,5})?", re.ASCII)
 _CONNECTION_LENGTH = len("connection")
 _NONE: frozenset[str] = frozenset()
 

@@ -70,6 +70,8 @@ async def write_response(writer: ResponseWriter, response: ProxyResponse, method
 
 def _send_head(writer: ResponseWriter, response: ProxyResponse, method: str) -> bool:
     """Sends the head of a response. Returns whether a body follows."""
+    if response.status == 204:  # RFC 9110 §8.6 forbids a length, and clients of HTTP/2 refuse it.
+        response.headers.popall("Content-Length", None)
     has_body = method != "HEAD" and response.status not in (204, 304) and response.body != b""
     writer.send_response(response, is_last=not has_body)
     return has_body

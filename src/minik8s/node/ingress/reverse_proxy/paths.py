@@ -94,6 +94,7 @@ def escape(path: str) -> str:
 
 
 _needs_resolving = re.compile(r"[%\0]|/[./]").search
+_has_invalid_escape = re.compile(r"%(?![0-9A-Fa-f]{2})").search
 
 
 def normalize(raw_path: str) -> str:
@@ -104,6 +105,8 @@ def normalize(raw_path: str) -> str:
     """
     if raw_path[:1] == "/" and not _needs_resolving(raw_path):
         return raw_path
+    if _has_invalid_escape(raw_path):
+        raise ValueError("an invalid percent escape")
     path = unescape(raw_path)
     if not path.startswith("/") or "\0" in path:
         raise ValueError("not a path")

@@ -1,6 +1,7 @@
 """The proxy reads generated and damaged messages as h11 does, and refuses all that h11 refuses."""
 
 import random
+import re
 
 import h11
 import pytest
@@ -161,7 +162,9 @@ def test_chunks_end_where_h11_ends_them_however_they_arrive(seed: int):
         found = chunks_in_pieces(data, rng.choice([1, 2, 7, 1000]))
         # Unlike h11, the proxy refuses a carriage return within an extension, where others see the end of the line.
         has_bare_return = b";" in data and b"\r" in data.replace(b"\r\n", b"")
-        assert found == chunks_by_h11(data) or (found is None and has_bare_return), data
+        # h11 refuses blanks before an extension, which RFC 9112 §7.1.1 allows.
+        expected = chunks_by_h11(data) or chunks_by_h11(re.sub(rb"(?m)^([0-9A-Fa-f]+)[ \t]+;", rb"\1;", data))
+        assert found == expected or (found is None and has_bare_return), data
         accepted += found is not None
     assert MESSAGES / 10 < accepted < MESSAGES * 0.9
 

@@ -8,13 +8,14 @@ import pytest
 from h2.settings import SettingCodes
 
 from minik8s.kit.rpc import frames
+from minik8s.kit.rpc.header_cache import HeaderDecoder
 from minik8s.node.ingress.http.connection import BackendAddress
 from minik8s.node.ingress.http.http2.client import Http2Client
 from minik8s.node.ingress.http.http2.connection import STREAMS_MAX
 from tests.control.apiserver.harness import scenario
 from tests.node.ingress.http.http2.peers import GET, POST, Client, block, h2_backend, received
 from tests.node.ingress.peers import OK, backend, connection, exchange, forwarding, head, request
-from tests.node.ingress.programs import EVERYTHING, IP, program, proxying
+from tests.node.ingress.programs import EVERYTHING, IP, program, proxying, saying
 
 
 @contextlib.asynccontextmanager
@@ -192,3 +193,15 @@ async def test_second_backend_connection_is_opened_at_max_concurrent_streams():
                 await asyncio.sleep(0)
             assert await client.connect(address, 60) is not await first
             assert client.reuse_connection(address) is None
+
+
+@scenario
+async def test_response_without_content_loses_its_length():
+    async with (
+        saying(b"HTTP/1.1 204 No Content\r\nContent-Length: 4\r\n\r\n") as endpoint,
+        forwarding(endpoint) as port,
+        connection(port) as (reader, writer),
+    ):
+        Client(reader, writer).send(1, GET)
+        payload = await anext(payload async for kind, _, _, payload in received(reader) if kind == frames.HEADERS)
+        assert HeaderDecoder(dict).decode(payload) == {":status": "204"}

@@ -11,7 +11,7 @@ from minik8s.node.ingress.http.http1.messages import has_long_whitespace_run
 
 _LINES_BYTES_MAX = 16 * 1024  # for the line before a chunk, and for the trailers
 _STEPS_MAX = 1024  # in one call of `take`: thousands of small chunks must not block other connections
-_match_chunk_line = re.compile(rb"([0-9A-Fa-f]{1,20})(?:;[^\r\n]*|[ \t]*)\r\n").fullmatch
+_match_chunk_line = re.compile(rb"([0-9A-Fa-f]{1,20})[ \t]*(?:;[^\r\n]*)?\r\n").fullmatch
 
 
 class BodyReader:

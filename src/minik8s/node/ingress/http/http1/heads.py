@@ -128,6 +128,11 @@ def _encode_headers(headers: CIMultiDict[str]) -> bytes:
     return "\r\n".join([*map(": ".join, headers.items()), "\r\n"]).encode(errors="surrogateescape")
 
 
+def has_long_request_line(data: bytes | bytearray) -> bool:
+    """Returns whether the first line of a request, which may be incomplete, is too long."""
+    return len(data) > _LINE_BYTES_MAX and data.find(b"\n", 0, _LINE_BYTES_MAX + 1) < 0
+
+
 def _check_request_lines(head: bytes) -> None:
     """Raises ValueError for too many, too long or folded lines, which nginx refuses, too."""
     has_long_line = len(head) > _LINE_BYTES_MAX and max(map(len, head.split(b"\n"))) > _LINE_BYTES_MAX

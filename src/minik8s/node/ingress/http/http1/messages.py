@@ -42,7 +42,7 @@ def response_head(status: int, fields: RawFields, reason: str = "") -> h11.Respo
 
 def check_unambiguous_head(head: h11.Request | h11.Response | h11.InformationalResponse) -> None:
     """Raises ValueError for a head that h11 accepts, although another program could read its message differently."""
-    if head.http_version not in (b"1.0", b"1.1"):
+    if not head.http_version.startswith(b"1."):  # Later minor versions are read as 1.1 (RFC 9110 §2.5).
         raise ValueError("unsupported version of HTTP")
     if isinstance(head, h11.Request) and head.method == b"CONNECT":
         raise ValueError("CONNECT is not supported")

@@ -20,12 +20,17 @@ from minik8s.node.ingress.http.http1.heads import (
     asks_to_close,
     declared_length,
     encode_response_head,
+    has_long_request_line,
     parse_request_head,
 )
 from minik8s.node.ingress.http.responding import response_or_500, write_response
 
 _CLOCK = MachineClock()
 _HEAD_BYTES_MAX = 64 * 1024
+
+
+class _TargetTooLong(ValueError):
+    """The first line of a request exceeds its limit."""
 
 
 class Http1ServerConnection(Http1Connection):
@@ -113,7 +118,8 @@ class Http1ServerConnection(Http1Connection):
             request = await self._read_request()
         except ValueError as error:
             self._is_leaving = True
-            await write_response(self, refusal_response(400, f"{error!s:.200}"), "GET")
+            status = 414 if isinstance(error, _TargetTooLong) else 400
+            await write_response(self, refusal_response(status, f"{error!s:.200}"), "GET")
             return
         self._set_idle_timer(None)
         response = await response_or_500(request, self._serve)
@@ -129,10 +135,14 @@ class Http1ServerConnection(Http1Connection):
                 self._input = self._input.lstrip(b"\r\n")
             if self._input:
                 self._is_between_requests = False
+                if has_long_request_line(self._input):
+                    raise _TargetTooLong("the limit is 8 KiB")
                 if data := self._take_head(_HEAD_BYTES_MAX):
                     break
             await self._more_input()
         head = self._head = parse_request_head(data)
+        if head.is_http10:
+            head.headers.setdefault("Host", "_")  # No rule can have this host. ingress-nginx uses it, too.
         self._reader = body_reader(head.length)
         self._is_leaving |= head.is_http10 or asks_to_close(head.headers)
         content = self if head.length else None
