@@ -10,25 +10,20 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
-import msgspec
 import pytest
 
-from minik8s.api.core_v1 import Service
-from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import Ingress
 from minik8s.kit.crypto.tls import CertificateAuthority, server_context, unverified_context
-from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.ingresses.nginx_configuration import IngressPorts, render_ingresses, unsupported_features
 from minik8s.node.ingress.ingresses.proxy import ReverseProxy
 from minik8s.node.ingress.ingresses.routing_table import RoutingTable, build_routing_table
-from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.certificates import HostCertificates
 from minik8s.node.ingress.reverse_proxy.nginx.process import NginxProcess
 from minik8s.node.ingress.reverse_proxy.server import listen_on_ports, serve_on_ports
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.node.ingress import peers
 from tests.node.ingress.factories import NGINX as PREFIX
-from tests.node.ingress.factories import backend, backends, ingress, service_document, slice_document
+from tests.node.ingress.factories import backend, backends, ingress, services_with
 from tests.node.ingress.nginx_program import NGINX, with_nginx
 from tests.node.ingress.programs import IP, program
 from tests.ports import free_port
@@ -97,14 +92,6 @@ def generated_request(rng: random.Random) -> bytes:
     framing, body = rng.choice(BODIES) if method == "POST" else ("Accept: */*", b"")
     lines = [f"{method} {rng.choice(TARGETS)} HTTP/1.1", f"Host: {rng.choice(HOSTS)}", rng.choice(HEADERS), framing]
     return "\r\n".join([*lines, "Connection: close", "", ""]).encode() + body
-
-
-def services_with(**endpoints: list[ServiceEndpoint]) -> IngressBackends:
-    documents = []
-    for name, listed in endpoints.items():
-        documents += [slice_document(name, endpoint) for endpoint in listed]
-    services = msgspec.convert([service_document(name) for name in endpoints], list[Service])
-    return IngressBackends(services, msgspec.convert(documents, list[EndpointSlice]))
 
 
 @contextlib.asynccontextmanager
@@ -218,3 +205,23 @@ def test_zone_of_a_source_range_does_not_get_into_the_configuration():
         build_routing_table([made], backends("web")), IngressPorts(IP, 80, 443), {"": b"-"}
     )
     assert "{ fe80::/64 1; }" in configuration.text
+
+
+@scenario
+@with_nginx
+async def test_both_proxies_accept_and_refuse_the_same_unusual_requests():
+    expected = {
+        b"GET / HTTP/1.0\r\n\r\n": "200",
+        b"GET / HTTP/1.2\r\nHost: h\r\n\r\n": "200",
+        b"GET / HTTP/1.1\r\nHost: h:\r\n\r\n": "200",
+        peers.request("PUT", "/", "Transfer-Encoding: chunked") + b"1 ;a\r\nx\r\n0\r\n\r\n": "200",
+        peers.request("GET", "/" + "a" * 9000): "414",
+        peers.request("GET", "/100%"): "400",
+        peers.request("GET", "/%zz"): "400",
+        peers.request("GET", "/?100%"): "200",
+    }
+    async with program("web") as web:
+        table = build_routing_table([ingress(("", "/", "web"))], services_with(web=[web]))
+        async with both_proxies(table) as proxies:
+            for ports in proxies:
+                assert [(await answer(ports, request))["status"] for request in expected] == list(expected.values())

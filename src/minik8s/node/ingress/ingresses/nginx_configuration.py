@@ -16,7 +16,9 @@ from minik8s.node.ingress.ingresses.routing_table import EVERY_HOST, IngressRout
 from minik8s.node.ingress.reverse_proxy.nginx.directives import (
     ANY,
     REQUEST_HEADERS,
+    UNAVAILABLE,
     ConfigurationBuilder,
+    NginxBackend,
     NginxConfiguration,
     UnsupportedByNginx,
     quote_argument,
@@ -98,7 +100,7 @@ def _location(builder: ConfigurationBuilder, route: IngressRoute, https_url: str
     lines = [f"client_max_body_size {min(options.proxy_body_size, sys.maxsize)};"]
     preflight, cors = _cors_directives(builder, options) if options.enable_cors else ("", "")
     if options.is_closed:
-        lines.append('return 503 "503 Service Unavailable\\n";')
+        lines.append(UNAVAILABLE)
     elif https_url:
         lines.append(f'return 308 "{https_url}";')
     else:
@@ -128,21 +130,19 @@ def _forwarding_directives(builder: ConfigurationBuilder, route: IngressRoute) -
         lines.append(f'if ({_is_client_in(builder, allowed)} = "") {{ return 403; }}')
     if route.rewrite_target and not _is_plain_rewrite_target(route.rewrite_target):
         raise UnsupportedByNginx("a rewrite-target that is not a plain path")
-    if not route.endpoints:
-        return [*lines, 'return 503 "503 Service Unavailable\\n";']
+    # The router buffers a body so that the endpoint is chosen afterwards, and the balancer so that it can try another.
+    buffering = f"proxy_request_buffering {'on' if options.proxy_request_buffering else 'off'};"
+    directives = (
+        f"{buffering} proxy_connect_timeout {options.proxy_connect_timeout:.0f}s; "
+        f"proxy_read_timeout {options.proxy_read_timeout:.0f}s; proxy_send_timeout {options.proxy_read_timeout:.0f}s;"
+    )
+    backend = NginxBackend(dict.fromkeys(route.endpoints, 1), options.backend_protocol.lower(), directives)
+    lines += [buffering, builder.pass_to(f"{route.backend_name} {route.changes_requests}", backend)]
     if route.rewrite_target:
         lines.append(f"rewrite {_argument(_path_regex(route.rule))} {_argument(route.rewrite_target)} break;")
     headers = {"Host": options.upstream_vhost, "X-Forwarded-Prefix": options.x_forwarded_prefix}
     changed = {name: value for name, value in headers.items() if value and _argument(value)}
-    scheme = options.backend_protocol.lower()
-    return [
-        *lines,
-        *request_header_directives(REQUEST_HEADERS | changed),
-        f"proxy_request_buffering {'on' if options.proxy_request_buffering else 'off'};",
-        f"proxy_connect_timeout {options.proxy_connect_timeout:.0f}s;",
-        f"proxy_read_timeout {options.proxy_read_timeout:.0f}s; proxy_send_timeout {options.proxy_read_timeout:.0f}s;",
-        builder.pass_to(dict.fromkeys(route.endpoints, 1), scheme, route.backend_name),
-    ]
+    return [*lines, *request_header_directives(REQUEST_HEADERS | changed)]
 
 
 def _is_client_in(builder: ConfigurationBuilder, networks: Networks) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 from multidict import CIMultiDict
 
+from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.http.exchange import (
     ClientRequest,
     ProxyResponse,
@@ -85,12 +86,20 @@ class ReverseProxy:
                 return _redirect_response(302, target)
         if not route.endpoints:
             return refusal_response(503)
+        table = self._table()
+
+        def current_endpoints() -> tuple[ServiceEndpoint, ...]:
+            current = route if self._table() is table else self._table().find_route(parse_host_header(authority), path)
+            # The request has passed the checks of its own route, so it must not get to another backend.
+            return current.endpoints if current and current.backend_name == route.backend_name else route.endpoints
+
         backend = BackendTarget(
             route.endpoints,
             _PROTOCOLS[options.backend_protocol],
             options.proxy_connect_timeout,
             options.proxy_read_timeout,
             name=route.backend_name,
+            current_endpoints=current_endpoints,
         )
         request = build_backend_request(client, options.upstream_vhost or authority, target, options.proxy_body_size)
         if options.x_forwarded_prefix:

@@ -35,6 +35,11 @@ class IngressRoute(msgspec.Struct, frozen=True):
         target = self.options.rewrite_target
         return target if self.rule.is_regex and target != self.rule.path else ""
 
+    @property
+    def changes_requests(self) -> bool:
+        """Whether the backend gets another host or path than the client has sent."""
+        return bool(self.options.upstream_vhost or self.rewrite_target)
+
 
 class RoutingTable(msgspec.Struct, frozen=True):
     """The routes and certificates of all hosts for the proxy, and the configuration errors of Ingresses."""
@@ -161,8 +166,7 @@ class _IngressRuleReader(msgspec.Struct, frozen=True):
         selected = endpoints.selected
         route = IngressRoute(rule, selected, self.options, endpoints.name, self.key)
         # An unchanged request would come back to this route, until the controller has no files left.
-        is_changed = self.options.upstream_vhost or route.rewrite_target
-        if not is_changed and (loops := [endpoint for endpoint in selected if endpoint in self.own]):
+        if not route.changes_requests and (loops := [endpoint for endpoint in selected if endpoint in self.own]):
             self.errors.append(f"the endpoint {loops[0]} is the ingress controller itself, and is skipped")
             return msgspec.structs.replace(route, endpoints=tuple(each for each in selected if each not in loops))
         return route

@@ -5,7 +5,7 @@ from minik8s.node.ingress.http.backend_call import BackendRequest
 from minik8s.node.ingress.http.body import PAUSE_S, RequestBody
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse, refusal_response
 from minik8s.node.ingress.http.headers import headers_for_backend, headers_for_client, requested_upgrade_protocol
-from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget, UpstreamClient
+from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget, NoEndpointsLeft, UpstreamClient
 
 log = get_logger(__name__)
 
@@ -46,6 +46,8 @@ async def forward(
         if request.body and buffers_body:
             request.headers["Content-Length"] = str(await request.body.buffer())
         response = await upstream.send_request(target, request, client.inform)
+    except NoEndpointsLeft:
+        return refusal_response(503)
     except (OSError, ValueError) as error:
         if request.body and request.body.error_status:
             return refusal_response(request.body.error_status)

@@ -7,6 +7,7 @@ method is POST, PATCH or LOCK.
 
 import functools
 import ssl
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -49,6 +50,12 @@ class BackendTarget(msgspec.Struct, frozen=True):
     """Targets with the same name take their endpoints in one turn."""
     draining: tuple[ServiceEndpoint, ...] = ()
     """Further endpoints, which only keep their UDP flows."""
+    current_endpoints: Callable[[], tuple[ServiceEndpoint, ...]] | None = None
+    """Replaces `endpoints` at each attempt, as a slow upload or a timeout can outlast the pods of its beginning."""
+
+
+class NoEndpointsLeft(OSError):
+    """A backend has lost its endpoints while a request was arriving."""
 
 
 class UpstreamClient:
@@ -76,9 +83,14 @@ class UpstreamClient:
         Each request starts with another endpoint. Raises OSError, also TimeoutError, or ValueError for invalid headers.
         """
         rotation = self.rotations.of(target.name)
-        endpoints = rotation.next_order(target.endpoints)[:TRIES_MAX]
+        endpoints = _current_endpoints(target)
+        untried = rotation.next_order(endpoints)
+        if not untried:
+            raise NoEndpointsLeft("no endpoints")
+        tried = []
         while True:
-            endpoint = endpoints.pop(0)
+            endpoint = untried.pop(0)
+            tried.append(endpoint)
             try:
                 return await self._send_to_endpoint(await self.resolve_endpoint(endpoint), target, request, inform)
             except OSError as error:
@@ -87,7 +99,10 @@ class UpstreamClient:
                     rotation.record_failure(endpoint)
                 # The time limit of a route is the answer to a slow backend.
                 is_late = isinstance(error, TimeoutError) and bool(target.total_timeout_s) and not is_unreachable
-                if is_late or not endpoints or not _can_retry_request(request, error):
+                if (current := _current_endpoints(target)) != endpoints:
+                    endpoints = current
+                    untried = [other for other in rotation.next_order(endpoints) if other not in tried]
+                if is_late or not untried or len(tried) == TRIES_MAX or not _can_retry_request(request, error):
                     raise
 
     async def resolve_endpoint(self, endpoint: ServiceEndpoint) -> ServiceEndpoint:
@@ -116,6 +131,10 @@ class UpstreamClient:
                     raise
         stream = await client.connect(address, target.connect_timeout_s)
         return await _call(stream, target).fetch_response(request, inform)
+
+
+def _current_endpoints(target: BackendTarget) -> tuple[ServiceEndpoint, ...]:
+    return target.current_endpoints() if target.current_endpoints else target.endpoints
 
 
 def _call(stream: BackendStream, target: BackendTarget) -> BackendCall:

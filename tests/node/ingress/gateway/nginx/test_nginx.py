@@ -26,7 +26,7 @@ from minik8s.node.ingress.gateway.nginx.configuration import (
 from minik8s.node.ingress.gateway.proxy import GatewayProxy
 from minik8s.node.ingress.gateway.routing_table import PortRoutes
 from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
-from minik8s.node.ingress.reverse_proxy.nginx.directives import NginxConfiguration
+from minik8s.node.ingress.reverse_proxy.nginx.directives import NginxConfiguration, render_balancer
 from minik8s.node.ingress.reverse_proxy.nginx.process import NginxProcess
 from minik8s.node.ingress.reverse_proxy.server import listening_socket, serve_on_sockets
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
@@ -314,11 +314,11 @@ async def test_workers_of_a_killed_nginx_end_after_the_next_change() -> None:
         async with contextlib.aclosing(NginxProcess(NGINX or "")) as nginx:
             await nginx.serve(configuration, [listening])
             assert (await ask(port, "h", "/"))["status"] == "404"
-            killed = nginx._current
-            killed.kill()
-            await until(lambda: killed.returncode is not None)
+            killed = nginx._router
+            killed.process.kill()
+            await until(lambda: killed.process.returncode is not None)
             await nginx.serve(configuration, [listening])
-            await until(lambda: killed not in nginx._tasks)  # Each worker has closed its log.
+            await until(killed.ended.done)  # Each worker has closed its log.
             assert (await ask(port, "h", "/"))["status"] == "404"
 
 
@@ -361,7 +361,7 @@ async def test_a_configuration_that_nginx_refuses_is_an_error() -> None:
             ],
             "the header \\$x",
         ),
-        ([route("r", rule(to=["v1", "missing"]))], "without endpoints"),
+        ([route("r", rule(to=["v1", "missing"]))], "invalid backends"),
         ([route("r", rule("/a%0Ab", to="v1"))], "control characters"),
         ([route("r", rule(to=["v1", "v2"]))], ""),
     ],
@@ -382,10 +382,20 @@ def test_weights_of_backends_become_weights_of_their_endpoints() -> None:
         ],
     )
     split = rule(to=[{"name": "one", "weight": 1}, {"name": "three", "weight": 2}])
-    text = render_configuration(
-        World(gateway("front", listener()), route("r", split), services=services).table, {}
-    ).text
+    world = World(gateway("front", listener()), route("r", split), services=services)
+    text = render_balancer(render_configuration(world.table, {}).backends, "/socket").text
     assert re.findall(r"server (\S+):8080 weight=(\d+)", text) == [
         ("10.0.0.1", "3"),
         *((endpoint.ip, "2") for endpoint in many),
     ]
+
+
+@scenario
+@with_nginx
+async def test_nginx_keeps_a_rule_when_one_of_its_backends_has_no_endpoints() -> None:
+    port = free_port(IP)
+    async with (
+        worlds(gateway("front", listener()), route("r", rule(to=["v1", "idle"]))) as world,
+        nginx_serving(world, port),
+    ):
+        assert {(await ask(port, "h", "/"))["status"] for _ in range(60)} == {"200", "503"}

@@ -19,6 +19,7 @@ from minik8s.node.ingress.reverse_proxy.nginx.directives import (
     ANY,
     REQUEST_HEADERS,
     ConfigurationBuilder,
+    NginxBackend,
     NginxConfiguration,
     UnsupportedByNginx,
     quote_argument,
@@ -131,11 +132,8 @@ class _ConfigurationWriter:
             raise UnsupportedByNginx("filters of backends")
         if not any(backend.is_valid for backend in backends):
             return ['return 500 "500 Internal Server Error\\n";']
-        if not any(backend.target.endpoints for backend in backends):
-            return ['return 503 "503 Service Unavailable\\n";']
-        names = " ".join(backend.target.name for backend in backends)
-        destination = self.builder.pass_to(_endpoint_weights(backends), "http", names)
-        return [*_header_directives(filters), destination]
+        identity = " ".join(f"{backend.target.name}={backend.weight}" for backend in backends)
+        return [*_header_directives(filters), self.builder.pass_to(identity, _merge_backends(backends))]
 
 
 def _server_locations(entries: list[RouteTableEntry]) -> Iterator[tuple[str, HttpRule]]:
@@ -164,13 +162,20 @@ def _server_locations(entries: list[RouteTableEntry]) -> Iterator[tuple[str, Htt
         yield place, next(entry.rule for entry in possible if entry.match.path.matches(example))
 
 
+def _merge_backends(backends: Sequence[WeightedBackend]) -> NginxBackend:
+    """Returns one backend for those of a rule. Raises UnsupportedByNginx, but never because of their endpoints."""
+    if not all(backend.is_valid for backend in backends):
+        raise UnsupportedByNginx("invalid backends beside others")
+    if any(backend.target.protocol != "HTTP" for backend in backends):
+        raise UnsupportedByNginx("HTTP/2 and TLS to backends")
+    available = [backend for backend in backends if backend.target.endpoints]
+    share = sum(backend.weight for backend in available) / sum(backend.weight for backend in backends)
+    return NginxBackend(_endpoint_weights(available), unavailable_share=1 - share)
+
+
 def _endpoint_weights(backends: Sequence[WeightedBackend]) -> dict[ServiceEndpoint, int]:
     """Returns the endpoints of backends. nginx has weights for endpoints alone."""
     endpoints: dict[ServiceEndpoint, int] = {}
-    if not all(backend.is_valid and backend.target.endpoints for backend in backends):
-        raise UnsupportedByNginx("backends without endpoints beside others")
-    if any(backend.target.protocol != "HTTP" for backend in backends):
-        raise UnsupportedByNginx("HTTP/2 and TLS to backends")
     shared = lcm(*(len(backend.target.endpoints) for backend in backends))
     for backend in backends:
         for endpoint in backend.target.endpoints:

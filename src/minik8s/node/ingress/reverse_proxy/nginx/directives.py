@@ -1,5 +1,12 @@
-"""What the configurations of nginx for Ingresses and for Gateways have in common. Pure."""
+"""What the configurations of nginx for Ingresses and for Gateways have in common. Pure.
 
+    client ─▶ router: hosts, paths, TLS ─ unix socket ─▶ balancer: endpoints ─▶ pod
+
+Each is an nginx. The router's configuration has no endpoints, so a rollout replaces only the balancer, and clients keep
+their connections.
+"""
+
+import hashlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import product
@@ -42,7 +49,13 @@ REQUEST_HEADERS = {
 }
 """The headers that backends get from the built-in proxy, too."""
 
-_MAIN = f"""\
+BALANCER_SOCKET = "balancer.sock"
+"""The name of the balancer's socket, beside the working directories of all processes."""
+
+# Between router and balancer, `Host` names the backend. This header has no hyphen, and so only one spelling.
+_HOST_FOR_POD = "Minik8sHost"
+
+_COMMON = f"""\
 daemon off;
 error_log stderr notice;
 worker_processes auto;
@@ -63,7 +76,6 @@ proxy_headers_hash_bucket_size 512;
 underscores_in_headers on;
 client_max_body_size 0;
 client_header_buffer_size 8k;
-large_client_header_buffers 8 8k;
 reset_timedout_connection on;
 tcp_nodelay on;
 keepalive_requests 1000000;
@@ -80,10 +92,32 @@ proxy_next_upstream_tries {TRIES_MAX};
 proxy_pass_header Date;
 proxy_pass_header Server;
 proxy_ignore_headers X-Accel-Redirect X-Accel-Expires X-Accel-Limit-Rate X-Accel-Buffering X-Accel-Charset;
-map "$host $http_host" $authority {{ "~*^(\\S+) \\1\\.?(:\\d+)?$" $http_host; default $host; }}
 map $http_upgrade $protocol {{ "~*^h2c$" ""; default $http_upgrade; }}
 map $protocol $connection_option {{ "" ""; default upgrade; }}
-{"".join(f'proxy_set_header {name} "{value}";' + chr(10) for name, value in REQUEST_HEADERS.items())}"""
+"""
+
+# A balancer that ends closes its idle connections. So only requests that nginx can send again use those.
+_ROUTER = f"""\
+large_client_header_buffers 8 8k;
+map "$host $http_host" $authority {{ " " _; "~*^(\\S+) \\1\\.?(:\\d*)?$" $http_host; default $host; }}
+map $host $backend {{ default ""; }}
+map $request_method$content_length$http_transfer_encoding $balancer {{ GET reused; HEAD reused; default single_use; }}
+upstream reused {{ server unix:../{BALANCER_SOCKET}; keepalive 256; keepalive_requests 1000000; }}
+upstream single_use {{ server unix:../{BALANCER_SOCKET}; }}
+"""
+
+# The router has added headers, and may have made the path longer.
+_BALANCER = f"""\
+large_client_header_buffers 8 32k;
+client_body_timeout 1d;
+send_timeout 1d;
+proxy_set_header Host $http_{_HOST_FOR_POD.lower()};
+proxy_set_header {_HOST_FOR_POD} "";
+proxy_set_header Connection $connection_option;
+proxy_set_header Upgrade $protocol;
+"""
+
+UNAVAILABLE = 'return 503 "503 Service Unavailable\\n";'
 
 
 class UnsupportedByNginx(Exception):
@@ -96,6 +130,18 @@ class NginxConfiguration(msgspec.Struct, frozen=True):
     text: str
     files: tuple[bytes, ...] = ()
     """Certificates with their keys (PEM)."""
+    backends: Mapping[str, "NginxBackend"] = {}
+    """What the balancer has to serve for this configuration, by the name that the text has for it."""
+
+
+class NginxBackend(msgspec.Struct, frozen=True):
+    """The endpoints to which the balancer forwards some requests, and how it does that."""
+
+    weights: Mapping[ServiceEndpoint, int]
+    scheme: str = "http"
+    directives: str = ""
+    unavailable_share: float = 0.0
+    """The part of the requests that is for Services without endpoints."""
 
 
 def file_placeholder(number: int) -> str:
@@ -115,11 +161,13 @@ class ConfigurationBuilder:
         self._blocks: dict[tuple[str, str], str] = {}
         """The names of the blocks beside the servers, by their kind and content."""
         self._files: dict[bytes, int] = {}
+        self._backends: dict[str, NginxBackend] = {}
 
     def build(self, servers: Iterable[str]) -> NginxConfiguration:
         """Returns the configuration with the lines of these servers."""
         blocks = [f"{kind} {name} {content}" for (kind, content), name in self._blocks.items()]
-        return NginxConfiguration(_MAIN + "\n".join([*blocks, *servers, "}", ""]), tuple(self._files))
+        lines = [*_set_headers(REQUEST_HEADERS), *blocks, *servers, "}", ""]
+        return NginxConfiguration(_COMMON + _ROUTER + "\n".join(lines), tuple(self._files), self._backends)
 
     def add_block(self, kind: str, content: str, prefix: str) -> str:
         """Adds a block, unless there is an equal one. Returns its name."""
@@ -130,25 +178,49 @@ class ConfigurationBuilder:
         path = file_placeholder(self._files.setdefault(pem, len(self._files)))
         return f"ssl_certificate {path}; ssl_certificate_key {path};"
 
-    def pass_to(self, weights: Mapping[ServiceEndpoint, int], scheme: str, backend: str) -> str:
-        """Returns the directive that forwards to endpoints. Each `backend` has its turn. Raises UnsupportedByNginx."""
-        servers = []
-        for endpoint, weight in weights.items():
-            if endpoint.is_name:
-                raise UnsupportedByNginx("names outside of the cluster")
+    def pass_to(self, identity: str, backend: NginxBackend) -> str:
+        """Returns the directives that forward to a backend. They must precede a `break`. Raises UnsupportedByNginx.
+
+        Backends with the same `identity` have the same endpoints. It must not change when those do.
+        """
+        if any(endpoint.is_name for endpoint in backend.weights):
+            raise UnsupportedByNginx("names outside of the cluster")
+        name = "b" + hashlib.sha256(f"{identity} {backend.scheme} {backend.directives}".encode()).hexdigest()[:24]
+        self._backends[name] = backend
+        return f"set $backend {name}; proxy_pass http://$balancer;"
+
+
+def render_balancer(backends: Mapping[str, NginxBackend], socket_path: str) -> NginxConfiguration:
+    """Returns the configuration of the balancer, whose socket was bound to `socket_path`."""
+    listen = f"listen {quote_argument(f'unix:{socket_path}')}"
+    lines = [f"server {{ {listen} default_server backlog=65535; {UNAVAILABLE} }}"]
+    for name, backend in sorted(backends.items()):
+        if not backend.weights:
+            continue
+        lines.append(f"upstream {name} {{")
+        for endpoint, weight in backend.weights.items():
             address = join_host_port(endpoint.ip, reachable_port(endpoint.ip, endpoint.port))
-            servers.append(f"server {address} weight={weight} max_fails=0;")
-        connections = "keepalive 256; keepalive_timeout 15s; keepalive_requests 1000000;"
-        # The comment keeps equal endpoints apart. nginx would also reuse a connection with TLS for a request without.
-        content = f"{{ # {scheme} {backend[:1024]!a}\n{' '.join(servers)} {connections} }}"
-        return f"proxy_pass {scheme}://{self.add_block('upstream', content, 'backend')};"
+            lines.append(f"server {address} weight={weight} max_fails=0;")
+        lines.append("keepalive 256; keepalive_timeout 15s; keepalive_requests 1000000; }")
+        location = f"{backend.directives} proxy_pass {backend.scheme}://{name};"
+        if percent := round(100 * backend.unavailable_share, 2):
+            lines.append(f'split_clients $request_id ${name} {{ {percent:.2f}% 1; * ""; }}')
+            location += f" if (${name}) {{ {UNAVAILABLE} }}"
+        lines.append(f"server {{ {listen}; server_name {name}; location / {{ {location} }} }}")
+    return NginxConfiguration(_COMMON + _BALANCER + "\n".join([*lines, "}", ""]))
 
 
 def request_header_directives(headers: Mapping[str, str]) -> list[str]:
     """Returns the directives that set these headers in place of REQUEST_HEADERS."""
     if headers == REQUEST_HEADERS:
         return []  # nginx then uses those of the whole configuration.
-    return [f"proxy_set_header {name} {quote_argument(value)};" for name, value in headers.items()]
+    return _set_headers(headers)
+
+
+def _set_headers(headers: Mapping[str, str]) -> list[str]:
+    sent = {name: value for name, value in headers.items() if name.lower() != _HOST_FOR_POD.lower()}
+    sent |= {"Host": "$backend", _HOST_FOR_POD: headers["Host"]}
+    return [f"proxy_set_header {name} {quote_argument(value)};" for name, value in sent.items()]
 
 
 def quote_argument(text: str) -> str:
