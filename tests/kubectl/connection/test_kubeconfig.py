@@ -1,6 +1,7 @@
 """Kubeconfig files: entries go in and out, everything else stays."""
 
 import base64
+import os
 import stat
 import subprocess
 import sys
@@ -217,3 +218,20 @@ def test_file_stays_if_its_new_text_does_not_read_back_the_same(tmp_path: Path, 
     with pytest.raises(KubeconfigError, match=message):
         kubeconfig.edit_file(path, lambda document: document | {"extensions": [value]})
     assert path.read_text() == "current-context: a"
+
+
+@pytest.mark.long
+@pytest.mark.skipif(os.getuid() != 0, reason="needs root")
+@pytest.mark.parametrize("content", [other("a"), {}], ids=["written", "emptied"])
+def test_null_device_is_neither_replaced_nor_deleted(tmp_path: Path, content: dict) -> None:
+    device = tmp_path / "null"
+    os.mknod(device, stat.S_IFCHR | 0o666, os.makedev(1, 3))
+    kubeconfig.edit_file(device, lambda document: content)
+    assert device.is_char_device()
+
+
+def test_pipe_is_refused_and_stays(tmp_path: Path, added: dict) -> None:
+    os.mkfifo(tmp_path / "pipe")
+    with pytest.raises(KubeconfigError, match="not a regular file"):
+        kubeconfig.edit_file(tmp_path / "pipe", lambda document: added)
+    assert (tmp_path / "pipe").is_fifo()

@@ -154,6 +154,11 @@ def edit_file(path: Path, edited: Callable[[Document], Document]) -> None:
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         target = path.resolve()  # keep a symbolic link
+        if path.is_char_device() and path.stat().st_rdev == Path(os.devnull).stat().st_rdev:
+            edited({})  # As with kubectl, a wrong change is reported, and a right one is discarded.
+            return
+        if path.exists() and not (path.is_file() or path.is_dir()):
+            raise KubeconfigError(f"cannot change {path}: it is not a regular file: give --kubeconfig FILE")
         if target.exists() and not os.access(target, os.W_OK):  # Replacing the file would ignore its mode.
             raise KubeconfigError(f"cannot change {path}: it is read-only")
         with _lock_file(target):
