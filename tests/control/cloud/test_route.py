@@ -3,6 +3,7 @@
 import pytest
 
 from minik8s.api.core_v1 import EVENTS, NODES, Node
+from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.control.cloud.provider import CloudError, Provider, Route
 from minik8s.control.cloud.providers import PROVIDERS
 from minik8s.control.cloud.route import is_desired_route, network_condition, routes_to_delete, wanted_routes
@@ -21,6 +22,7 @@ def node_with_cidr(**status) -> Node:
 def test_pod_cidr_of_a_node_gets_a_route_to_that_node():
     assert wanted_routes(node_with_cidr(addresses=[{"type": "InternalIP", "address": "192.0.2.1"}])) == [WANTED]
     assert wanted_routes(make_node("a")) == []
+    assert wanted_routes(Node(metadata=ObjectMeta(name="a"))) == []
 
 
 @pytest.mark.parametrize(

@@ -83,7 +83,8 @@ def wanted_routes(node: Node) -> list[Route]:
     addresses = tuple(
         (address.type or "", address.address or "") for address in (node.status and node.status.addresses) or ()
     )
-    return [Route(cidr, node.metadata.name, addresses) for cidr in node.spec.podCIDRs or ()]
+    cidrs = getattr(node.spec, "podCIDRs", None)  # A Node that a program has built may have no spec.
+    return [Route(cidr, node.metadata.name, addresses) for cidr in cidrs or ()]
 
 
 class Routes(Protocol):
