@@ -186,3 +186,19 @@ def test_restored_objects_are_not_reconciled_with_the_undone_state_of_another_ki
         assert seen == [["default/restored", "default/restored"]]
 
     run(main())
+
+
+def test_cancelled_error_of_a_reconcile_costs_no_worker():
+    async def main():
+        failures = [asyncio.CancelledError] * 5
+
+        async def reconcile(informer, key, writes):
+            if failures:
+                raise failures.pop()
+
+        async with controller(reconcile, Faults(request_lost=0, reply_lost=0, late=0, broken=0)) as (made, _):
+            made.queue.add("k")
+            await asyncio.sleep(60)
+            assert made.faults == 5
+
+    run(main())

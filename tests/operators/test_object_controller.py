@@ -1,5 +1,6 @@
 """A user's controller over a true API, in virtual time: children, status, finalizer, and what it prints."""
 
+import asyncio
 import contextlib
 import logging
 import random
@@ -13,7 +14,7 @@ import yaml
 
 import minik8s
 from minik8s.api import errors
-from minik8s.api.core_v1 import CONFIGMAPS, NODES, SECRETS, SERVICES
+from minik8s.api.core_v1 import CONFIGMAPS, NAMESPACES, NODES, SECRETS, SERVICES
 from minik8s.api.request import Request
 from minik8s.client.client import Client
 from minik8s.client.leader import LeaderElection
@@ -94,7 +95,7 @@ async def scene_with(*websites: str, has_status: bool = True) -> AsyncIterator[S
 
 def printed(caplog) -> list[str]:
     """Returns the lines that Python's default handler prints."""
-    records = [record for record in caplog.records if record.name.startswith("minik8s.client")]
+    records = [record for record in caplog.records if record.name.startswith(("minik8s.client", "minik8s.operators"))]
     return [record.getMessage() for record in records if record.levelno >= logging.WARNING]
 
 
@@ -271,6 +272,10 @@ async def return_the_status(website, cluster):
     return {"phase": "Ready"}
 
 
+async def return_nan(website, cluster):
+    return float("nan")
+
+
 async def write_an_unknown_field(website, cluster):
     await cluster.set_status({"url": "x"})
 
@@ -296,6 +301,7 @@ class Site(msgspec.Struct):
     [
         ({"reconcile": misspell_an_attribute}, "AttributeError: 'WebsiteSpec' object has no attribute 'txt'"),
         ({"reconcile": return_the_status}, "must return None or a number of seconds, not a dict"),
+        ({"reconcile": return_nan}, "must return None or a number of seconds, not nan"),
         ({"reconcile": lambda website, cluster: None}, "must be defined with `async def`"),
         ({"reconcile": write_an_unknown_field}, 'unknown field "status.url"'),
         ({"reconcile": apply_an_unwatched_kind}, "secrets are not watched: add their Kind to `owns`"),
@@ -359,3 +365,131 @@ async def test_only_the_leader_reconciles_and_its_successor_takes_over():
 def test_arguments_that_cannot_work_are_refused(arguments, message):
     with pytest.raises(ValueError, match=message):
         ControllerDefinition(**{"kind": WEBSITES, "reconcile": publish} | arguments)
+
+
+async def await_a_cancelled_task(cluster):
+    task = asyncio.create_task(asyncio.Event().wait())
+    task.cancel()
+    await task
+
+
+async def cancel_itself(cluster):
+    asyncio.current_task().cancel()
+    await settle()
+
+
+async def raise_a_base_exception(cluster):
+    raise BaseExceptionGroup("", [BaseException("stop")])
+
+
+async def write_into_a_terminating_namespace(cluster):
+    await cluster.client.create(CONFIGMAPS, {"metadata": {"name": "a"}}, namespace="team")
+
+
+@pytest.mark.parametrize(
+    ("fail", "cause"),
+    [
+        (await_a_cancelled_task, "CancelledError"),
+        (cancel_itself, "CancelledError"),
+        (raise_a_base_exception, "BaseException: stop"),
+        (write_into_a_terminating_namespace, "being terminated"),
+    ],
+)
+@in_virtual_time
+async def test_each_end_of_a_function_is_printed_and_retried(caplog, fail, cause):
+    failures = [fail] * 5  # more than there are workers
+
+    async def reconcile(website, cluster):
+        if failures:
+            await failures.pop()(cluster)
+        await publish(website, cluster)
+
+    async with scene_with("home") as scene:
+        await scene.client.create(NAMESPACES, {"metadata": {"name": "team"}})
+        await scene.client.delete(NAMESPACES, "team")
+        async with scene.run(reconcile):
+            await settle(120)
+        assert await scene.pages() == {"home-page": "Welcome"}
+    failure, end = printed(caplog)
+    assert cause in failure
+    assert "no longer fails" in end
+
+
+@pytest.mark.parametrize("error", [None, OSError("in the clean-up")], ids=["swallowed", "replaced"])
+@in_virtual_time
+async def test_former_leader_stops_although_its_function_hides_the_cancellation(error):
+    calls = []
+
+    async def reconcile(website, cluster):
+        calls.append(website)
+        try:
+            await settle(600)
+        except asyncio.CancelledError:
+            if len(calls) > 1:
+                raise
+            if error:
+                raise error from None
+        return 1
+
+    async with scene_with("home") as scene, scene.run(reconcile, identity="a"):
+        await settle()
+        scene.refuse("patch", "leases", errors.forbidden("leases", "", "", "cannot patch"))
+        await settle(60)
+        assert len(calls) == 1
+
+
+@pytest.mark.parametrize("identity", ["", "leader"])
+@in_virtual_time
+async def test_blocked_event_loop_is_named_and_the_api_server_is_not_blamed(caplog, identity):
+    blocks_s = [11]
+
+    async def reconcile(website, cluster):
+        if blocks_s:
+            asyncio.get_running_loop()._virtual.now_s += blocks_s.pop()
+
+    async with scene_with("home") as scene:
+        scene.transport.before = lambda request: settle(0.05)
+        async with scene.run(reconcile, identity=identity):
+            await settle(60)
+    output = "\n".join(printed(caplog))
+    assert "the event loop was blocked" in output
+    assert "asyncio.to_thread" in output
+    assert "did not respond" not in output
+
+
+@pytest.mark.parametrize(("name", "is_kept"), [("", True), ("dns", False)])
+@in_virtual_time
+async def test_controller_without_finalize_removes_only_a_finalizer_of_its_given_name(caplog, name, is_kept):
+    async with scene_with("home") as scene:
+        async with scene.run(finalize=publish, name=name):
+            await settle()
+        await scene.client.delete(WEBSITES, "home", **HERE)
+        async with scene.run(name=name):
+            await settle(60)
+        assert len((await scene.client.list(WEBSITES, **HERE)).items) == is_kept
+    assert [FINALIZER in line for line in printed(caplog)] == [True] * is_kept
+
+
+@pytest.mark.parametrize("lagging", ["nothing", "configmaps"])
+@in_virtual_time
+async def test_child_that_somebody_else_has_deleted_is_not_read_again(lagging):
+    names = ["once"]
+    resources = []
+
+    async def reconcile(website, cluster):
+        if names:
+            await cluster.apply(CONFIGMAPS, {"metadata": {"name": names.pop()}})
+        await cluster.children(CONFIGMAPS)
+        return 1
+
+    async def note(request):
+        resources.append(request.resource)
+
+    async with scene_with("home") as scene, scene.run(reconcile):
+        with scene.transport.lagging(lagging):
+            await settle()
+            await scene.client.delete(CONFIGMAPS, "once", **HERE)
+            await settle()
+            scene.transport.before = note
+            await settle()
+    assert set(resources) == {"websites"}

@@ -186,7 +186,10 @@ class Controller:
         except TimeoutError as error:  # as from `Informer.reach`, if a watch lags
             self._retry(key).warn("reconcile timed out", str(error) or "TimeoutError")
             return
-        except Exception as error:
+        except (Exception, asyncio.CancelledError) as error:
+            worker = asyncio.current_task()
+            if isinstance(error, asyncio.CancelledError) and worker and worker.cancelling():
+                raise  # Any other CancelledError is that of a task which `reconcile` has awaited.
             self.faults += 1
             self._retry(key).report_exception("reconcile raised an exception", error)
             return

@@ -40,7 +40,7 @@ class FailureLog:
                 return
         self.warn(message, error.message, reason=error.reason)
 
-    def report_exception(self, message: str, error: Exception) -> None:
+    def report_exception(self, message: str, error: BaseException) -> None:
         """Log the exception that is being handled with its traceback, unless the same lines have raised it before."""
         lines = [(frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__)]
         if self._is_new(f"{type(error)} {lines}"):

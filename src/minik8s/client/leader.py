@@ -31,6 +31,7 @@ from minik8s.kit.time.clock import Clock, clock_without_offset, micro_timestamp
 log = get_library_logger(__name__)
 
 _JUST_AFTER_S = 0.01  # A candidate tries when a Lease has just expired, however long its retry period is.
+_BLOCKED_S = 1.0  # If timers are this late, a timeout says nothing about the API server.
 _STALE = "minik8s.io/stale-watches"
 _SUCCESSOR = "minik8s.io/successor"
 _RENEWAL_S = 2.0  # as upstream
@@ -188,21 +189,24 @@ class LeaderElection:
         # Leaders on the same machine renew at the same moment, so that the store writes their Leases together.
         pause_s = seconds_until_next_tick(self._timer.monotonic_s(), self._timing.renewal_s)
         while (left_s := deadline_s - self._timer.monotonic_s()) > 0:
+            due_s = self._timer.monotonic_s() + min(left_s, pause_s)
             await sleep(min(left_s, pause_s))
             asked_s = self._timer.monotonic_s()
             if _has_annotation(self._held, _SUCCESSOR):
                 log.warning("releasing the lease", lease=self._name, error=self._stale_watches())
                 return
             # A call to a frozen server must end early enough for another one to another server.
-            if await self._try_acquire_or_renew(min(self._timing.attempt_s, max(deadline_s - asked_s, 0.01))):
+            timeout_s = min(self._timing.attempt_s, max(deadline_s - asked_s, 0.01))
+            if await self._try_acquire_or_renew(timeout_s, late_s=asked_s - due_s):
                 # Counted from before the request: other candidates count from its arrival, which is later.
                 deadline_s = asked_s + self._timing.renew_deadline_s
                 pause_s = seconds_until_next_tick(self._timer.monotonic_s(), self._timing.renewal_s)
             else:
                 pause_s = self._timing.retry_period_s / 5
 
-    async def _try_acquire_or_renew(self, timeout_s: float) -> bool:
-        """Take or renew the Lease. Returns whether this candidate holds it now."""
+    async def _try_acquire_or_renew(self, timeout_s: float, *, late_s: float = 0.0) -> bool:
+        """Take or renew the Lease, `late_s` after this was due. Returns whether this candidate holds it now."""
+        planned_end_s = self._timer.monotonic_s() - late_s + timeout_s
         try:
             async with asyncio.timeout(timeout_s):
                 if self._held is not None:
@@ -211,7 +215,10 @@ class LeaderElection:
                     return True
                 is_held = await self._acquire_or_renew_lease()
         except TimeoutError:
-            self._failures.warn("cannot acquire the lease", "the API server did not respond in time")
+            cause = "the API server did not respond in time"
+            if self._timer.monotonic_s() > planned_end_s + _BLOCKED_S:
+                cause = "the event loop was blocked, or the process was paused"
+            self._failures.warn("cannot acquire the lease", cause)
             return False
         except StatusError as error:
             if error.reason not in ("Conflict", "AlreadyExists"):

@@ -7,15 +7,15 @@ which over REST could take a minute, and an object that does not fit its class f
 """
 
 import asyncio
-import inspect
 import random
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 import msgspec
 
-from minik8s.api.kind import Kind, T
+from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import controller_of, key_of, split_key
 from minik8s.client.client import Client
 from minik8s.client.controller import Controller, ReconcileError, Writes
@@ -26,9 +26,7 @@ from minik8s.client.workqueue import WorkQueue
 from minik8s.kit.time.clock import Clock
 from minik8s.operators.live_objects import LiveObject, read_object
 from minik8s.operators.reconciliation import BY_OWNER, AppliedChildren, Reconciliation
-
-ObjectHandler = Callable[[T, Reconciliation], Awaitable[float | None]]
-"""Returns the seconds after which it is called again without a change, or None."""
+from minik8s.operators.user_functions import ObjectHandler, call_handler, report_blocked_loop
 
 
 @dataclass(slots=True)
@@ -42,6 +40,7 @@ class ControllerDefinition:
     name: str = ""
     namespace: str = ""
     workers: int = 4
+    has_default_name: bool = field(init=False)
 
     def __post_init__(self) -> None:
         if not isinstance(self.owns, Sequence):
@@ -56,6 +55,7 @@ class ControllerDefinition:
                 raise ValueError(f"{self.kind.plural} cannot own {kind.plural}, which have no namespace")
         if self.workers < 1:
             raise ValueError("workers must be at least 1")
+        self.has_default_name = not self.name
         self.name = self.name or f"{self.kind.plural}-controller"
 
     @property
@@ -80,7 +80,8 @@ class ObjectController:
         self._owners = new_informer(definition.kind)
         self._owners.add_handler(lambda change, old, new: self._queue.add(key_of(new)))
         self._children = {kind: new_informer(kind) for kind in definition.owns}
-        for informer in self._children.values():
+        for kind, informer in self._children.items():
+            informer.add_handler(partial(self._forget_deleted_child, kind))
             informer.add_index(BY_OWNER, self._owner_keys)
             informer.add_handler(self._enqueue_owners)
         self._informers = (self._owners, *self._children.values())
@@ -88,6 +89,7 @@ class ObjectController:
     async def run(self, election: LeaderElection | None = None) -> None:
         """Reconcile until cancelled; with an election, only as its leader."""
         async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(report_blocked_loop(self._definition.name))
             for informer in self._informers:
                 tasks.create_task(informer.run())
             for informer in self._informers:  # An instance that cannot work must not take the Lease.
@@ -120,10 +122,16 @@ class ObjectController:
             if finalize and finalizer not in owner.finalizers:
                 await owner.set_finalizers([*owner.finalizers, finalizer], self._definition.name)
                 obj = owner.decode()
-            return await _call(self._definition.reconcile, obj, reconciliation)
+            return await call_handler(self._definition.reconcile, obj, reconciliation)
         if finalizer not in owner.finalizers:
             return None
-        again_s = await _call(finalize, owner.decode(), reconciliation) if finalize else None
+        if not finalize and self._definition.has_default_name:  # All such controllers of the kind share the name.
+            raise ReconcileError(
+                f"the finalizer {finalizer} stays, because this controller has no `finalize`. If it belongs to another "
+                "controller, give this one its own `name`. If it is left from an earlier version of this one, pass "
+                f'name="{self._definition.name}"'
+            )
+        again_s = await call_handler(finalize, owner.decode(), reconciliation) if finalize else None
         if again_s is None:
             await self._remove_finalizer(owner)
         return again_s
@@ -144,17 +152,15 @@ class ObjectController:
             for key in self._owner_keys(child):
                 self._queue.add(key)
 
+    def _forget_deleted_child(self, kind: Kind[Any], change: str, old: object, child: PartialObject) -> None:
+        if change != "DELETED":
+            return
+        place = (kind, child.metadata.namespace or "", child.metadata.name)
+        for key in self._owner_keys(child):
+            applied = self._applied.get(key, {})
+            if place in applied and applied[place].uid == child.metadata.uid:
+                del applied[place]
+
     def _enqueue_all(self) -> None:
         for key in self._owners.items:
             self._queue.add(key)
-
-
-async def _call(handler: ObjectHandler[Any], obj: Any, reconciliation: Reconciliation) -> float | None:
-    name = getattr(handler, "__name__", "the function")
-    call = handler(obj, reconciliation)
-    if not inspect.isawaitable(call):
-        raise ReconcileError(f"{name} must be defined with `async def`")
-    again_s = await call
-    if again_s is not None and type(again_s) not in (int, float):
-        raise ReconcileError(f"{name} must return None or a number of seconds, not a {type(again_s).__name__}")
-    return again_s

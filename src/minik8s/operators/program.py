@@ -16,7 +16,8 @@ from minik8s.kubectl.api_client import connect
 from minik8s.kubectl.connection.clientconfig import resolve_server_access
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS
-from minik8s.operators.object_controller import ControllerDefinition, ObjectController, ObjectHandler
+from minik8s.operators.object_controller import ControllerDefinition, ObjectController
+from minik8s.operators.user_functions import ObjectHandler
 
 
 def run_controller(

@@ -120,7 +120,9 @@ class Reconciliation:
         children = []
         for namespace, name in sorted(places):
             live = await read_object(self.client, kind, name, namespace)
-            if live and self._is_child(live, None):
+            if live is None:
+                self._applied.pop((kind, namespace, name), None)
+            elif self._is_child(live, None):
                 children.append(live.decode())
         return children
 
