@@ -14,6 +14,7 @@ from minik8s.node.kubelet.spec.env import env_file_value
         ("A='$(x) \\n \"'", '$(x) \\n "'),
         ("A='one\ntwo\n'\nB='2'", "one\ntwo\n"),
         ("A= '1'\nA='2'", ""),
+        ("B= '1'\nA='2'", "2"),
         ("B='1'", ""),
         ("", ""),
         ("A='1'\nB=2", "1"),

@@ -33,6 +33,7 @@ def context(of: Pod) -> cri.LinuxContainerSecurityContext:
 def test_container_security_context_overrides_that_of_the_pod():
     both = secured_pod({"runAsUser": 1, "runAsGroup": 2, "fsGroup": 3, "supplementalGroups": [4]}, {"runAsUser": 0})
     found = context(both)
+    assert found.HasField("run_as_user")  # An unset field also reads as 0.
     assert (found.run_as_user.value, found.run_as_group.value) == (0, 2)
     assert list(found.supplemental_groups) == [3, 4]
     assert not context(secured_pod()).HasField("run_as_user")
