@@ -27,6 +27,9 @@ sys.dont_write_bytecode = False
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 # Tests run kubectl thousands of times. With Go's default, it spends a fifth of its CPU time on garbage collection.
 os.environ.setdefault("GOGC", "400")
+# These are meant for the clusters of the developer and for this run, not for those that tests start.
+os.environ.pop("MINIK8S_ENGINE", None)
+os.environ.pop("PYTEST_ADDOPTS", None)
 
 pytest_plugins = ["tests.root", "tests.skips"]
 # By itself, pytest shows the values of a failed assertion only in test files.

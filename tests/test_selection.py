@@ -1,12 +1,11 @@
-"""`scripts/test` takes source files, and installs only what the selected tests need."""
+"""`scripts/test` takes source files, and runs their tests."""
 
 from pathlib import Path
 
 import pytest
 
-from tests.selection import pytest_arguments, setup_option
+from tests.selection import pytest_arguments
 
-_WHICH = "shutil." + "which"  # In one piece, this file would seem to need a browser itself.
 _FILES = {
     "src/minik8s/dns/server.py": "",
     "src/minik8s/dns/parts/zones.py": "",
@@ -14,11 +13,6 @@ _FILES = {
     "tests/dns/test_other.py": "from minik8s.dns import server_pool",
     "tests/test_by_module.py": "from minik8s.dns import (\n    records,\n    server,\n)",
     "tests/test_by_name.py": "import minik8s.dns.parts.zones\ndef test():\n    from minik8s.dns.server import Server",
-    "tests/etcd.py": f'{_WHICH}("etcd")',
-    "tests/helper.py": "from tests import etcd",
-    "tests/test_by_helper.py": "from tests.helper import start",
-    "tests/ui/conftest.py": f'{_WHICH}("chromium")',
-    "tests/ui/test_page.py": "",
 }
 
 
@@ -45,25 +39,3 @@ def test_source_is_replaced_by_its_own_tests_and_those_that_import_it(root, sour
 def test_misspelt_source_is_refused(root):
     with pytest.raises(FileNotFoundError, match=r"src/minik8s/dns/sever\.py does not exist"):
         pytest_arguments(["src/minik8s/dns/sever.py"], root)
-
-
-@pytest.mark.parametrize(
-    ("arguments", "option"),
-    [
-        (["tests/dns", "-x"], "--python"),
-        (["tests/dns", "tests/test_by_helper.py::test"], "--no-browser"),
-        (["tests/ui/test_page.py"], ""),
-        (["tests"], ""),
-        (["-k", "dns"], ""),
-    ],
-)
-def test_programs_are_installed_only_for_tests_that_look_for_them(root, arguments, option):
-    assert setup_option(arguments, root) == option
-
-
-@pytest.mark.parametrize(
-    ("test", "option"),
-    [("store/state/test_mvcc.py", "--python"), ("conformance/etcd/test_etcdctl.py", "--no-browser"), ("ui", "")],
-)
-def test_needs_of_real_tests_are_recognized(test, option):
-    assert setup_option([f"tests/{test}"]) == option

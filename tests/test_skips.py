@@ -14,7 +14,7 @@ import pytest
 @pytest.mark.skip(reason="needs etcd")
 def test_marked(): ...
 
-def test_called(): pytest.skip("needs nginx")
+def test_called(): pytest.skip("needs root")
 
 def test_expected(): pytest.skip("root has all ids")
 """
@@ -26,6 +26,11 @@ def test_unexpected_skips_fail_in_ci_only(ci: str, summary: str, tmp_path: Path)
     (tmp_path / "test_some.py").write_text(_TESTS)
     (tmp_path / "test_module.py").write_text("import pytest\npytest.importorskip('missing')")
     line = [sys.executable, "-m", "pytest", "-q", "-p", "tests.skips", "--continue-on-collection-errors"]
+    line.append("--skipped-files=skipped")
     environment = os.environ | {"CI": ci, "PYTHONPATH": str(_ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     done = subprocess.run(line, cwd=tmp_path, env=environment, capture_output=True, text=True)
     assert summary in done.stdout
+    assert ("Skipped: 1 tests that need root or namespaces, and 2 others." in done.stdout) == (not ci)
+    assert (tmp_path / "skipped").read_text().split() == (
+        ["test_some.py"] if ci else ["test_module.py", "test_some.py"]
+    )
