@@ -8,7 +8,6 @@ import asyncio
 import contextlib
 import itertools
 import random
-import shutil
 import threading
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -45,6 +44,7 @@ from tests.node.disks.driver import DEVICE, USE, Driver, needs_loops
 from tests.node.disks.machine import DiskMachine, disk_machine
 from tests.node.kubelet.world import World, is_gone
 from tests.node.runtime.process import running_runtime, runtime_in_process
+from tests.programs import missing_programs
 from tests.thorough import IS_THOROUGH
 from tests.waiting import until
 
@@ -366,7 +366,7 @@ RUNS = [*itertools.product(("process", "oci"), range(len(FAULTS)))] if IS_THOROU
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(("engine", "seed"), RUNS)
 def test_each_acknowledged_record_stays_in_its_own_volume(tmp_path_factory, monkeypatch, engine, seed):
-    if engine == "oci" and not (shutil.which("runc") and shutil.which("busybox")):
+    if engine == "oci" and missing_programs("runc", "busybox"):
         pytest.skip("needs runc and busybox")
     home = tmp_path_factory.mktemp("life")
     (home / "m").mkdir()

@@ -3,18 +3,18 @@
 import errno
 import re
 import shlex
-import shutil
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.main import main
+from tests.programs import missing_programs
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs/images.md").read_text()
 
 
-@pytest.mark.skipif(not shutil.which("busybox"), reason="needs Debian's busybox-static")
+@pytest.mark.skipif(missing_programs("busybox"), reason="needs Debian's busybox-static")
 def test_documented_commands_work(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "html").mkdir()

@@ -37,8 +37,6 @@ def directory() -> Iterator[Path]:
 def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """A running cluster of the default size, on the store that the parameter names."""
     kind, _, endpoints = request.param.partition(":")
-    if find_kubectl() is None:
-        pytest.skip("needs kubectl")
     if kind == "etcd" and shutil.which("etcd") is None:
         pytest.skip("needs etcd (Debian: etcd-server)")
     data_directory = Path(tempfile.mkdtemp(prefix="m8s-"))

@@ -116,9 +116,10 @@ class Cluster:
         return done
 
     def kubectl_line(self, *args: str) -> list[str]:
+        """Return the command line for the stock kubectl, or for ours on a machine that has none."""
         kubectl = find_kubectl()
-        assert kubectl is not None
-        return [kubectl, "--kubeconfig", str(self.kubeconfig), *args]
+        program = [kubectl] if kubectl else [MINIK8S, "kubectl"]
+        return [*program, "--kubeconfig", str(self.kubeconfig), *args]
 
     def get(self, *args: str) -> dict:
         said = self.kubectl("get", *args, "-o", "json")

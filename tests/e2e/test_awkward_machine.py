@@ -3,7 +3,6 @@
 import json
 import os
 import shlex
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,6 +11,7 @@ import pytest
 from tests import tutorials
 from tests.e2e.awkward_machine import AwkwardMachine
 from tests.e2e.harness import interpreter_of_anyone, strays
+from tests.programs import missing_programs
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.long
@@ -34,7 +34,7 @@ echo $(id -u):$(id -g) $(umask) $(cat /etc/app/config/word) $WORD; echo finished
 def machine(directory: Path) -> Iterator[AwkwardMachine]:
     if os.geteuid() or not interpreter_of_anyone():
         pytest.skip("needs root, and packages that another user can read")
-    if not all(map(shutil.which, ("busybox", "curl", "newuidmap"))) or not Path("/usr/share/i18n/locales").exists():
+    if missing_programs("busybox", "curl", "newuidmap") or not Path("/usr/share/i18n/locales").exists():
         pytest.skip("needs busybox, curl, uidmap and locales")
     machine = AwkwardMachine(directory)
     yield machine

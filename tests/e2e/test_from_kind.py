@@ -16,10 +16,11 @@ from cryptography import x509
 from tests import tutorials
 from tests.e2e.harness import AS_NOBODY, NOBODY, ROOT, below, granting_ids, interpreter_of_anyone, strays
 from tests.ports import free_port
+from tests.programs import missing_programs
 from tests.waiting import wait_until
 
 PAGE = ROOT / "docs/from-kind.md"
-_MISSING = [program for program in ("busybox", "curl") if not shutil.which(program)]
+_MISSING = missing_programs("busybox", "curl")
 _MISSING_FOR_OCI = [program for program in ("runc", "nft", "conntrack", "ip", "newuidmap") if not shutil.which(program)]
 
 pytestmark = [

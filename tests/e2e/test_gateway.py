@@ -25,12 +25,11 @@ def test_gateway_commands_from_the_docs_serve_an_http_request(cluster: Cluster, 
     block = re.search(r"\n## Gateways\n.*?```\n(.*?)```", (ROOT / "docs/ingress.md").read_text(), re.S)
     assert block is not None
     before, _, ask = block[1].rpartition("curl ")
-    kubectl = find_kubectl()
-    assert kubectl is not None
+    kubectl = find_kubectl() or pytest.skip("needs kubectl")
     (tmp_path / "kubectl").symlink_to(kubectl)
     own = shlex.join(["--name", cluster.name, "--data-dir", str(cluster.data_directory)])
     up = tmp_path / "minik8s"
-    up.write_text(f'#!/bin/sh\nexec {MINIK8S} "$@" {own} --kubeconfig {cluster.kubeconfig}\n')
+    up.write_text(f'#!/bin/sh\nexec {shlex.quote(MINIK8S)} "$@" {own} --kubeconfig {cluster.kubeconfig}\n')
     up.chmod(0o755)
     cluster.kubectl("create", "namespace", "gateways")
     config = tmp_path / "config"

@@ -14,9 +14,10 @@ from tests.e2e.harness import MINIK8S, Cluster, run, strays
 from tests.e2e.rootless_cluster import Rootless
 from tests.node.runtime import intrusion
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
+from tests.programs import missing_programs
 from tests.waiting import wait_until
 
-_MISSING = [program for program in ("nft", "ip", "busybox", "curl") if not shutil.which(program)]
+_MISSING = missing_programs("nft", "ip", "busybox", "curl")
 
 pytestmark = [
     pytest.mark.long,

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -30,14 +31,14 @@ def typed() -> list[str]:
 
 @pytest.mark.skipif(not shutil.which("curl") or not shutil.which("openssl"), reason="needs curl and openssl")
 def test_ingress_commands_from_the_docs_reach_the_backend_pods(cluster: Cluster, tmp_path: Path) -> None:
-    kubectl = find_kubectl()
-    assert kubectl is not None
+    kubectl = find_kubectl() or pytest.skip("needs kubectl")
     (tmp_path / "kubectl").symlink_to(kubectl)
     cluster.kubectl("create", "namespace", "pages")
     config = tmp_path / "config"
     shutil.copy(cluster.kubeconfig, config)
     environment = cluster.environment | {"KUBECONFIG": str(config), "PATH": f"{tmp_path}:{os.environ['PATH']}"}
-    web = f"kubectl apply -f {ROOT}/scripts/demo.d/web.yaml && kubectl rollout status deployment/web"
+    manifest = shlex.quote(str(ROOT / "scripts/demo.d/web.yaml"))
+    web = f"kubectl apply -f {manifest} && kubectl rollout status deployment/web"
     script = ["set -e", "kubectl config set-context --current --namespace=pages", web, *typed()]
     done = subprocess.run(
         ["bash", "-c", "\n".join(script)], env=environment, cwd=tmp_path, capture_output=True, text=True, timeout=120

@@ -4,7 +4,6 @@ import base64
 import json
 import os
 import secrets
-import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -13,9 +12,10 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.harness import MINIK8S, Cluster, run
+from tests.programs import missing_programs
 from tests.waiting import wait_until
 
-_MISSING = [name for name in ("runc", "nft", "conntrack", "ip", "busybox", "setpriv") if not shutil.which(name)]
+_MISSING = missing_programs("runc", "nft", "conntrack", "ip", "busybox", "setpriv")
 
 pytestmark = [
     pytest.mark.long,

@@ -14,13 +14,11 @@ import pytest
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from tests.conformance.containerd.image import write_busybox
 from tests.node.runtime.process import Runtime
+from tests.programs import missing_programs
 from tests.waiting import until
 
 IMAGE = "test.local/busybox:1"
-_PROGRAMS = ("containerd", "ctr", "runc", "busybox", "nsenter", "ip")
-_MISSING = [program for program in _PROGRAMS if not shutil.which(program)]
-if "busybox" not in _MISSING and b"ld-linux" in Path(shutil.which("busybox") or "").read_bytes()[:4096]:
-    _MISSING.append("a static busybox")  # Of a dynamic one, the first page names the loader it needs.
+_MISSING = missing_programs("containerd", "ctr", "runc", "busybox", "nsenter", "ip")
 needs_containerd = pytest.mark.skipif(
     os.getuid() != 0 or bool(_MISSING),
     reason=f"containerd needs root and Debian's containerd, busybox-static and iproute2 (missing: {_MISSING})",

@@ -101,6 +101,7 @@ def test_a_changed_pod_of_a_large_service_is_compared_with_few_slices():
     assert calls_among(1000) < 1.2 * calls_among(300)
 
 
+@pytest.mark.long
 def test_endpoint_slices_of_a_large_service_stay_correct_under_pod_churn():
     async def main():
         rng, api = random.Random(1), PlainApi()
@@ -128,6 +129,7 @@ def test_endpoint_slices_of_a_large_service_stay_correct_under_pod_churn():
     run(main())
 
 
+@pytest.mark.long
 def test_cost_of_replacing_a_pod_does_not_grow_with_the_replicaset_size():
     def calls_among(count):
         def prepare(api, pods):

@@ -27,6 +27,7 @@ async def pass_cleanup_interval(**options) -> None:
     task.cancel()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("new_blocks_max", "is_freed"),
     [pytest.param(10**9, True, id="small process"), pytest.param(-(10**9), False, id="large process")],

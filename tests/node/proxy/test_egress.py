@@ -3,6 +3,7 @@
 import asyncio
 import socket
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -13,7 +14,9 @@ from tests.factories import scenario
 
 
 @scenario
-async def test_accept_resets_a_client_that_was_not_redirected() -> None:
+async def test_accept_resets_a_client_that_was_not_redirected(monkeypatch: pytest.MonkeyPatch) -> None:
+    # The real forwarder needs root, and would load its rules into the network of this machine.
+    monkeypatch.setattr("minik8s.node.proxy.egress.UdpEgressForwarder", Mock())
     is_running = asyncio.Event()
 
     async def supervise_program() -> None:

@@ -29,6 +29,7 @@ from minik8s.cluster.processes.supervisor_state import (
 )
 from minik8s.kit.rootless.userspace_network import CARRIERS
 from tests.e2e.harness import NOBODY, ROOT, granting_ids, interpreter_of_anyone
+from tests.programs import missing_programs
 from tests.waiting import wait_until
 
 WORLD = "198.18.0.9"
@@ -53,9 +54,7 @@ exec sleep infinity
 pytestmark = [
     pytest.mark.long,
     pytest.mark.skipif(os.getuid() != 0, reason="needs root: becomes another user"),
-    pytest.mark.skipif(
-        not all(map(shutil.which, ("ip", "nft", "busybox"))), reason="needs what scripts/setup installs"
-    ),
+    pytest.mark.skipif(missing_programs("ip", "nft", "busybox"), reason="needs what scripts/setup installs"),
 ]
 
 

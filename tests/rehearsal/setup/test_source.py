@@ -175,7 +175,7 @@ def test_a_chart_that_insists_on_an_object_finds_it(
 def wrap_helm(directory: Path, monkeypatch: pytest.MonkeyPatch, script: str) -> None:
     """Let some lines of the shell precede each call of the real Helm."""
     use_helm(monkeypatch)
-    (directory / "helm").write_text(f'#!/bin/sh\n{script}\nexec {shutil.which("helm")} "$@"\n')
+    (directory / "helm").write_text(f'#!/bin/sh\n{script}\nexec "{shutil.which("helm")}" "$@"\n')
     (directory / "helm").chmod(0o755)
     monkeypatch.setenv("PATH", str(directory), prepend=":")
 

@@ -103,6 +103,7 @@ def test_maintenance_snapshot_stream_is_consistent_despite_concurrent_writes():
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_backup_with_a_revision_of_more_than_64_mib_is_readable():
     machine = StoreStateMachine()
     puts = [{"request_put": {"key": b"%d" % number, "value": bytes(1 << 20)}} for number in range(65)]

@@ -9,6 +9,7 @@ from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.build import build_image, parse_host_path_argument
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
+from tests.programs import missing_programs
 
 
 def built(home, *items: str, command=()) -> Image:
@@ -50,7 +51,7 @@ def test_directory_of_an_added_binary_is_appended_to_the_image_path_variable(tmp
     assert environment == (f"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{program.parent}",)
 
 
-@pytest.mark.skipif(not shutil.which("busybox"), reason="needs Debian's busybox-static")
+@pytest.mark.skipif(missing_programs("busybox"), reason="needs Debian's busybox-static")
 def test_image_built_from_busybox_has_symlinks_for_its_applets(tmp_path):
     layer = built(tmp_path, "busybox").layers[0]
     assert (layer / "usr/bin/sh").readlink() == (layer / "usr/bin/wget").readlink()
@@ -64,7 +65,7 @@ def test_build_rejects_a_missing_binary_or_an_image_name_with_a_digest(tmp_path)
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.skipif(not shutil.which("busybox"), reason="needs Debian's busybox-static")
+@pytest.mark.skipif(missing_programs("busybox"), reason="needs Debian's busybox-static")
 @pytest.mark.parametrize("own_file", ["data", "bin/tool", "usr/bin/tool"])
 @pytest.mark.parametrize("busybox", ["busybox:/usr/bin/busybox", "busybox:/bin/busybox"])
 def test_image_with_a_root_directory_and_busybox_has_bin_sh(tmp_path, own_file, busybox):
@@ -79,7 +80,7 @@ def test_image_with_a_root_directory_and_busybox_has_bin_sh(tmp_path, own_file, 
     assert layer.stat().st_mode & 0o005 == 0o005
 
 
-@pytest.mark.skipif(not shutil.which("busybox"), reason="needs Debian's busybox-static")
+@pytest.mark.skipif(missing_programs("busybox"), reason="needs Debian's busybox-static")
 def test_commands_of_busybox_do_not_replace_files_of_the_root_directory(tmp_path):
     (tmp_path / "d/usr/bin").mkdir(parents=True)
     (tmp_path / "d/usr/bin/sync").write_text("own")

@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import shutil
 import stat
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,6 +13,7 @@ from minik8s.node.runtime.engines.oci import image_copies, overlay
 from minik8s.wire.cri import api_pb2 as cri
 from tests.conformance.containerd.ours import running_oci
 from tests.node.runtime.process import OWN_PROCESSES
+from tests.programs import missing_programs
 
 pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="needs root: mounts an overlay to compare with")
 
@@ -96,7 +96,7 @@ def test_image_is_copied_where_overlays_are_unsupported(tmp_path: Path, layers: 
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not shutil.which("runc") or not shutil.which("busybox"), reason="needs what scripts/setup installs")
+@pytest.mark.skipif(missing_programs("runc", "busybox"), reason="needs what scripts/setup installs")
 def test_containers_run_from_a_copied_rootfs_where_overlayfs_is_unsupported(overlaid: Path) -> None:
     async def run() -> None:
         async with running_oci(overlaid) as runtime:
