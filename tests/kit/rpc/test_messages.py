@@ -1,15 +1,20 @@
 """Messages that are bad, too large or never whole."""
 
+import gzip
+import tracemalloc
+
 import pytest
 
 from minik8s.kit.rpc import frames
+from minik8s.kit.rpc.messages import MessageReader, with_length_prefix
+from minik8s.kit.rpc.status import RpcError, StatusCode
 from tests.kit.rpc.peer import SMALL, run
 
 
 @pytest.mark.parametrize(
     ("data", "status", "text"),
     [
-        (b"\x01\x00\x00\x00\x00", "12", 'grpc: Decompressor is not installed for grpc-encoding "gzip"'),
+        (b"\x01\x00\x00\x00\x00", "12", 'grpc: Decompressor is not installed for grpc-encoding "snappy"'),
         (b"\x00\x7f\xff\xff\xff", "8", "grpc: received message larger than max (2147483647 vs. 1000)"),
         (b"\x00\x00\x00", "13", "grpc: a unary call has one request message"),
         (b"", "13", "grpc: a unary call has one request message"),
@@ -19,13 +24,44 @@ from tests.kit.rpc.peer import SMALL, run
 )
 def test_invalid_grpc_message_fails_its_call_but_not_the_connection(data, status, text):
     async def scenario(peer, methods):
-        peer.send(peer.headers(1, grpc_encoding="gzip"), frames.encode_frame(frames.DATA, frames.END_STREAM, 1, data))
+        peer.send(peer.headers(1, grpc_encoding="snappy"), frames.encode_frame(frames.DATA, frames.END_STREAM, 1, data))
         fields = await peer.fields(1)
         assert (fields["grpc-status"], fields["grpc-message"]) == (status, text)
         peer.send(peer.headers(3), peer.message(3))
         assert (await peer.read(frames.DATA)).payload[5:] == b"hello"
 
     run(scenario, SMALL)
+
+
+def _flagged(compressed: bytes) -> bytes:
+    return b"\x01" + with_length_prefix(compressed)[1:]
+
+
+def test_a_stream_can_mix_plain_messages_with_compressed_ones_up_to_the_limit():
+    data = _flagged(gzip.compress(b"a" * 1000)) + with_length_prefix(b"plain") + _flagged(gzip.compress(b""))
+    reader = MessageReader(1000, "gzip")
+    assert reader.feed(data[:9]) + reader.feed(data[9:]) == [b"a" * 1000, b"plain", b""]
+
+
+@pytest.mark.parametrize("size_bytes", [20_001, 10_000_000])
+def test_decompression_stops_at_the_size_limit(size_bytes):
+    data = _flagged(gzip.compress(bytes(size_bytes)))
+    tracemalloc.start()
+    try:
+        with pytest.raises(RpcError, match="after decompression larger than max 20000") as caught:
+            MessageReader(20_000, "gzip").feed(data)
+        assert tracemalloc.get_traced_memory()[1] < 5_000_000
+    finally:
+        tracemalloc.stop()
+    assert caught.value.code is StatusCode.RESOURCE_EXHAUSTED
+
+
+@pytest.mark.parametrize(
+    "data", [b"no gzip", gzip.compress(b"a")[:-1], gzip.compress(b"a") + b"b"], ids=["text", "cut short", "with a tail"]
+)
+def test_a_damaged_compressed_message_is_refused(data):
+    with pytest.raises(RpcError, match="failed to decompress"):
+        MessageReader(1000, "gzip").feed(_flagged(data))
 
 
 def test_too_many_bytes_of_incomplete_requests_close_the_connection():

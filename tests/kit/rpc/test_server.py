@@ -81,10 +81,12 @@ def test_status_codes_reach_the_client():
     run(scenario)
 
 
-def test_a_compressed_request_is_refused():
+def test_a_request_with_gzip_is_served_and_one_with_another_compression_is_refused():
     def scenario(channel):
+        echo = channel.unary_unary("/test.Service/Echo")
+        assert echo(b"a" * 1000, compression=grpc.Compression.Gzip, timeout=60) == b"a" * 1000
         with pytest.raises(grpc.RpcError) as caught:
-            channel.unary_unary("/test.Service/Echo")(b"a" * 1000, compression=grpc.Compression.Gzip, timeout=60)
+            echo(b"a" * 1000, compression=grpc.Compression.Deflate, timeout=60)
         assert caught.value.code() == grpc.StatusCode.UNIMPLEMENTED
 
     run(scenario)

@@ -143,7 +143,7 @@ def encode_failure_trailers(failure: RpcError) -> bytes:
     """Encodes the trailers of a failed call."""
     block = encode_literal_field(b"grpc-status", b"%d" % failure.code)
     if failure.code is StatusCode.UNIMPLEMENTED:
-        block += encode_literal_field(b"grpc-accept-encoding", b"identity")
+        block += encode_literal_field(b"grpc-accept-encoding", b"identity,gzip")
     block += encode_literal_field(b"grpc-message", quote(failure.text, safe=_PRINTABLE).encode())
     for name, value in failure.details.items():
         block += encode_literal_field(name.encode(), base64.b64encode(value).rstrip(b"="))

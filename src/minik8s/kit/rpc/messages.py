@@ -1,8 +1,11 @@
 """Splits the data of a gRPC stream into messages, each of which has a prefix with its length. Pure."""
 
+import zlib
+
 from minik8s.kit.rpc.status import RpcError, StatusCode
 
 PREFIX_BYTES = 5  # the compression flag and the length
+_GZIP_WBITS = 16 + zlib.MAX_WBITS
 
 
 def with_length_prefix(message: bytes) -> bytes:
@@ -16,7 +19,7 @@ def length_prefix(message: bytes) -> bytes:
 
 
 class MessageReader:
-    """Joins the received data of one gRPC call into complete messages."""
+    """Joins the received data of one gRPC call into complete messages, and decompresses those with gzip."""
 
     __slots__ = ("_buffer", "_limit_bytes", "_wanted_bytes", "encoding")
 
@@ -46,14 +49,15 @@ class MessageReader:
             if len(buffer) < end:
                 self._wanted_bytes = end
                 break
-            messages.append(bytes(memoryview(buffer)[PREFIX_BYTES:end]))
+            message = bytes(memoryview(buffer)[PREFIX_BYTES:end])
+            messages.append(_decompress(message, self._limit_bytes) if buffer[0] else message)
             del buffer[:end]
             self._wanted_bytes = PREFIX_BYTES
         return messages
 
     def _first_message_end(self, data: bytes | bytearray) -> int:
         """Returns the end of the first message. Raises RpcError."""
-        if data[0]:
+        if data[0] and self.encoding != "gzip":
             text = f'grpc: Decompressor is not installed for grpc-encoding "{self.encoding}"'
             raise RpcError(StatusCode.UNIMPLEMENTED, text)
         length = int.from_bytes(data[1:PREFIX_BYTES], "big")
@@ -61,3 +65,18 @@ class MessageReader:
             text = f"grpc: received message larger than max ({length} vs. {self._limit_bytes})"
             raise RpcError(StatusCode.RESOURCE_EXHAUSTED, text)
         return PREFIX_BYTES + length
+
+
+def _decompress(data: bytes, limit_bytes: int) -> bytes:
+    """Stops at the limit, because a small message can expand a thousandfold. Raises RpcError."""
+    decompressor = zlib.decompressobj(_GZIP_WBITS)
+    try:
+        message = decompressor.decompress(data, limit_bytes + 1)
+    except zlib.error as error:
+        raise RpcError(StatusCode.INTERNAL, f"grpc: failed to decompress the message: {error}") from error
+    if len(message) > limit_bytes:
+        text = f"grpc: received message after decompression larger than max {limit_bytes}"
+        raise RpcError(StatusCode.RESOURCE_EXHAUSTED, text)
+    if not decompressor.eof or decompressor.unused_data:
+        raise RpcError(StatusCode.INTERNAL, "grpc: failed to decompress the message: it is not one whole gzip stream")
+    return message
