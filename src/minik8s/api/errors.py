@@ -217,8 +217,11 @@ def expired(message: str) -> StatusError:
     return StatusError("Expired", message)
 
 
-def timeout(message: str, retry_after_s: int = 1) -> StatusError:
-    """The error for a request that took too long. Its outcome may be unknown."""
+def timeout(message: str, retry_after_s: int = 0) -> StatusError:
+    """The error for a request that took too long. Its outcome is unknown.
+
+    Clients retry even a write after `retry_after_s`, so set it only if the request has had no effect.
+    """
     return StatusError("Timeout", message, retry_after_s=retry_after_s)
 
 

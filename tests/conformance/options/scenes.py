@@ -170,7 +170,8 @@ def _describe_answer(response: aiohttp.ClientResponse, text: str) -> str:
     words += [name for name in ("continue", "remainingItemCount") if document.get("metadata", {}).get(name)]
     if text.startswith("{\n"):
         words.append("indented")
-    if "Warning" in response.headers:
+    # Upstream ignores that option silently.
+    if any("dryRun in the query is ignored" not in text for text in response.headers.getall("Warning", ())):
         words.append("warning")
     return " ".join(words)
 

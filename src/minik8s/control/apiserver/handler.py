@@ -32,6 +32,7 @@ from minik8s.control.apiserver.request.users import SERVER, User
 from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
+from minik8s.control.apiserver.storage.write_outcome import WriteOutcome
 from minik8s.control.apiserver.writes import subresources
 from minik8s.control.apiserver.writes.pipeline import WriteCall, WritePipeline, success_status
 
@@ -121,12 +122,15 @@ class UserRequestHandler:
 
     async def call(self, request: Request) -> Response:
         """Handles one request other than a watch. Raises StatusError."""
-        elsewhere = self._api.remote_reads
-        if elsewhere and (remote := elsewhere.find_server(request)):
-            await self._authorize(request)
-            return await elsewhere.read(remote, self._user, request)
-        resource = await self.authorize_and_resolve(request)
-        response = await self._dispatch_request(resource, request)
+        with WriteOutcome():
+            elsewhere = self._api.remote_reads
+            if elsewhere and (remote := elsewhere.find_server(request)):
+                await self._authorize(request)
+                return await elsewhere.read(remote, self._user, request)
+            resource = await self.authorize_and_resolve(request)
+            response = await self._dispatch_request(resource, request)
+        if delete_options.is_dry_run_ignored(request):
+            response = replace(response, warnings=(delete_options.IGNORED_DRY_RUN_WARNING, *response.warnings))
         if resource.deprecation_warning:
             response = replace(response, warnings=(*response.warnings, resource.deprecation_warning))
         return response

@@ -63,6 +63,8 @@ class Extension:
             return web.json_response({"paths": {"apis/fruit.example.org/v1": {"serverRelativeURL": OPENAPI}, "x": {}}})
         if http.path_qs == OPENAPI:
             return web.json_response({"openapi": "3.0.0", "info": {"title": "fruits"}})
+        if http.path.endswith("/unanswered"):
+            http.transport.abort()
         if http.path.endswith("/moved"):
             raise web.HTTPFound("https://127.0.0.1:1/elsewhere")
         return web.json_response({"kind": "Fruit", "metadata": {"name": "apple"}}, headers={"X-Fruit": "yes"})

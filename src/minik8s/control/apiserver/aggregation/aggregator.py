@@ -45,9 +45,10 @@ CONNECT_TIMEOUT_S = 5.0
 class BackendUnavailable(Exception):
     """The aggregated API server cannot be called. The message is the text of the response to the client."""
 
-    def __init__(self, message: str, code: int = 503) -> None:
+    def __init__(self, message: str, code: int = 503, *, was_sent: bool = False) -> None:
         super().__init__(message)
         self.code = code
+        self.was_sent = was_sent  # whether the server may have received the request
 
 
 class BackendNotRunning(BackendUnavailable):
@@ -147,7 +148,8 @@ class Aggregator:
             raise _unreachable_error(error) from error
         if 300 <= response.status < 400 and response.headers.get("Location"):
             response.close()
-            raise BackendUnavailable("the backend attempted to redirect this request, which is not permitted", 502)
+            why = "the backend attempted to redirect this request, which is not permitted"
+            raise BackendUnavailable(why, 502, was_sent=True)
         return response
 
     async def forward_upgrade_request(
@@ -246,7 +248,8 @@ def _forwarded_headers(headers: Iterable[tuple[str, str]], user: User, client: s
 
 
 def _unreachable_error(error: Exception) -> BackendUnavailable:
-    return BackendUnavailable(f"error trying to reach service: {str(error) or type(error).__name__}")
+    message = f"error trying to reach service: {str(error) or type(error).__name__}"
+    return BackendUnavailable(message, was_sent=not isinstance(error, aiohttp.ClientConnectorError))
 
 
 def _escape_header_key(text: str) -> str:

@@ -18,6 +18,7 @@ from minik8s.control.apiserver.aggregation.aggregator import (
 )
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource_registry import ServedResources
+from minik8s.control.apiserver.storage.write_outcome import note_write_refused, note_write_sent
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookFailed, read_bounded_body
 
 _METHODS = {"get": "GET", "list": "GET", "patch": "PATCH", "delete": "DELETE"}
@@ -48,12 +49,15 @@ class AggregatedApiReader:
         if not is_complete or _is_ambiguous(request) or any(map(path_segment_name_error, names)):
             raise errors.bad_request(f"cannot {request.verb} {request.resource} named {request.name!r}")
         headers = [("Accept", JSON)]
-        body = request.body if request.verb in ("patch", "delete") else b""
+        is_write = request.verb in ("patch", "delete")
+        body = request.body if is_write else b""
         if body:
             if request.content_type not in (JSON, MERGE_PATCH):
                 raise errors.bad_request(f"cannot send {request.content_type!r} to an aggregated API server over gRPC")
             headers.append(("Content-Type", request.content_type))
         target = URL.build(path=request.path, query=dict(request.query))
+        if is_write:
+            note_write_sent()
         try:
             response = await self._aggregator.forward_request(
                 remote, user, method=_METHODS[request.verb], target=target, headers=headers, body=body or None
@@ -63,8 +67,12 @@ class AggregatedApiReader:
         except (BackendUnavailable, WebhookFailed) as error:
             if isinstance(error, BackendNotRunning) and request.path == remote.path:
                 return Response(msgspec.json.encode(empty_resource_list(remote.group, remote.version)))
+            if is_write and isinstance(error, BackendUnavailable) and not error.was_sent:
+                note_write_refused()
             raise _blame_server(errors.service_unavailable(str(error)), remote) from error
         if response.status >= 400:
+            if is_write and response.status < 500:
+                note_write_refused()
             raise _blame_server(errors.from_answer(response.status, body), remote)
         return Response(body, code=response.status)
 

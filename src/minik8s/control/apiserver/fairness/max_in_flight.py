@@ -61,4 +61,4 @@ def too_many_requests(retry_after_s: int = RETRY_AFTER_S) -> StatusError:
 def request_timed_out() -> StatusError:
     """The 504 error, with the message that the clients of kube-apiserver show for it."""
     why = "the server was unable to return a response in the time allotted, but may still be processing the request"
-    return timeout(f"Timeout: {why}", retry_after_s=0)
+    return timeout(f"Timeout: {why}")

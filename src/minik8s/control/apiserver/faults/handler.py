@@ -55,7 +55,7 @@ class FaultInjectingHandler:
             if kind in ("timeout", "cut-answer"):
                 request.annotations[RESPONSE_LOST] = "true"
             if kind == "timeout":
-                raise errors.timeout("Timeout: request did not complete within the allotted timeout", retry_after_s=0)
+                raise errors.timeout("Timeout: request did not complete within the allotted timeout")
             if kind == "cut-answer":
                 raise DropConnection
         return response

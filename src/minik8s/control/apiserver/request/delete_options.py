@@ -10,7 +10,7 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.query import QueryOptions
-from minik8s.api.request import Request
+from minik8s.api.request import JSON, Request
 from minik8s.api.syntax.go_values import INT64
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.bodies.validation_causes import invalid, not_supported
@@ -20,6 +20,9 @@ ORPHAN = "orphan"
 FOREGROUND = "foregroundDeletion"
 UNSAFE_DELETION = "ignoreStoreReadErrorWithClusterBreakingPotential"
 POLICIES = {"Foreground": FOREGROUND, "Background": "", "Orphan": ORPHAN}
+IGNORED_DRY_RUN_WARNING = (
+    "this was not a dry run: dryRun in the query is ignored if a DELETE has a body, so set it in the DeleteOptions"
+)
 
 
 class Preconditions(msgspec.Struct, omit_defaults=True):
@@ -47,6 +50,22 @@ def parse(request: Request) -> DeleteOptions:
     options = _read_options(request) if request.body else _options_of_query(request.options)
     validate(options)
     return options
+
+
+def is_dry_run_ignored(request: Request) -> bool:
+    """Whether the query of a deletion asks for a dry run, and its body does not. Raises StatusError BadRequest."""
+    if request.verb not in ("delete", "deletecollection") or not request.body:
+        return False
+    return bool(request.options.dryRun) and not _read_options(request).dryRun
+
+
+def with_dry_run_in_body(request: Request) -> Request:
+    """Returns a request in which the dryRun of the query counts, also for an aggregated API server."""
+    if not is_dry_run_ignored(request):
+        return request
+    tree = decoding.parse_body_unchecked(request.body, request.content_type, "DeleteOptions")
+    body = msgspec.json.encode({**tree, "dryRun": request.options.dryRun})
+    return msgspec.structs.replace(request, body=body, content_type=JSON)
 
 
 def validate(options: DeleteOptions) -> None:

@@ -56,6 +56,8 @@ class ExactlyOnceWriter:
             try:
                 response = await self._store.txn(txn)
             except StoreError as error:
+                if error.is_out_of_space and (revision := await self._find_write_beyond_quota(txn, since, error)):
+                    return rpc.TxnResponse(succeeded=True, header={"revision": revision})
                 if not error.is_outcome_unknown:
                     raise
                 loop = asyncio.get_running_loop()
@@ -83,22 +85,34 @@ class ExactlyOnceWriter:
             async with asyncio.timeout_at(deadline_s):
                 while True:
                     try:
-                        return await self._find_commit_revision(
-                            txn, since, await self._fence_off_pending_write(txn.compare[-1])
-                        )
+                        until = await self._fence_off_pending_write(txn.compare[-1], since)
+                        return await self._find_commit_revision(txn, since, until)
                     except StoreError as error:
                         if error.was_sent and not error.is_outcome_unknown:
                             raise
                     await sleep(backoff.next_delay_s())
         except (TimeoutError, StoreError):
-            raise errors.timeout(f"the store did not report if the write succeeded: {cause.text}") from cause
+            raise _unknown_outcome_error(cause.text) from cause
 
-    async def _fence_off_pending_write(self, guard: rpc.Compare) -> int:
+    async def _find_write_beyond_quota(self, txn: rpc.TxnRequest, since: int, cause: StoreError) -> int:
+        """Returns the revision of a transaction that failed for lack of space, or 0.
+
+        etcd executes the write that exceeds its quota, and reports the error all the same.
+        """
+        try:
+            response = await self._store.range(rpc.RangeRequest(key=FENCE_KEY))
+            return await self._find_commit_revision(txn, since, response.header.revision)
+        except StoreError:
+            raise _unknown_outcome_error(cause.text) from cause
+
+    async def _fence_off_pending_write(self, guard: rpc.Compare, since: int) -> int:
         """Makes `guard` false for ever, unless another write has. Returns a revision from which on it is false."""
         txn = rpc.TxnRequest(compare=[guard])
         txn.success.add(request_put={"key": FENCE_KEY, "value": b"%d" % guard.mod_revision})
         txn.failure.add(request_range={"key": FENCE_KEY})
         response = await self._store.txn(txn)
+        if response.header.revision < since:  # The write could be anywhere in a history that was not searched.
+            raise _unknown_outcome_error("it was restored to an earlier revision")
         self._fence = fence = response.header.revision if response.succeeded else _key_revision(response.responses[0])
         return fence or response.header.revision
 
@@ -124,6 +138,10 @@ class ExactlyOnceWriter:
 
     def _make_backoff(self) -> Backoff:
         return Backoff(self._rng, first_s=0.02, max_s=0.1)
+
+
+def _unknown_outcome_error(why: str) -> errors.StatusError:
+    return errors.timeout(f"the store did not report if the write succeeded: {why}")
 
 
 def _key_revision(response: rpc.ResponseOp) -> int:

@@ -25,6 +25,7 @@ from minik8s.control.apiserver.storage.stored_object import (
     prefix_end,
     stored_from_key_value,
 )
+from minik8s.control.apiserver.storage.write_outcome import note_write_refused, note_write_sent
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 _WRITE_ID_HEX_DIGITS = 16
@@ -304,10 +305,15 @@ class Registry:
             raise to_status_error(error) from error
 
     async def _commit(self, txn: rpc.TxnRequest) -> rpc.TxnResponse:
+        note_write_sent()
         try:
-            return await self._writes.commit(txn)
+            response = await self._writes.commit(txn)
         except StoreError as error:
+            note_write_refused()
             raise to_status_error(error) from error
+        if not response.succeeded:
+            note_write_refused()
+        return response
 
 
 def _build_txn(write: _Write, value: bytes | None) -> rpc.TxnRequest:
@@ -391,7 +397,7 @@ def to_status_error(error: StoreError) -> StatusError:
     if error.is_compacted:
         return errors.expired("The resourceVersion for the provided list is too old.")
     if error.code == "OUT_OF_RANGE":
-        return errors.timeout("Too large resource version")
+        return errors.timeout("Too large resource version", retry_after_s=1)
     if "request is too large" in error.text:
         return StatusError("RequestEntityTooLarge", error.text)
     _, is_above_limit, sizes = error.text.partition("received message larger than max")

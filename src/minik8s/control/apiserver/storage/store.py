@@ -67,6 +67,11 @@ class StoreError(Exception):
         return self.was_sent and self.code in UNKNOWN_OUTCOME
 
     @property
+    def is_out_of_space(self) -> bool:
+        """Whether the store has reached its quota."""
+        return self.code == "RESOURCE_EXHAUSTED" and "database space exceeded" in self.text
+
+    @property
     def is_compacted(self) -> bool:
         """Whether the requested revision has been compacted."""
         return self.code == "OUT_OF_RANGE" and "compacted" in self.text
