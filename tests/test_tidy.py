@@ -104,7 +104,7 @@ ORDER = {
         webhooks authn authz
         admission writes extensions handler
         fairness audit request_lifecycle streams faults
-        virtual_resources aggregation rest grpc_health grpc
+        virtual_resources aggregation rest grpc_errors grpc_health grpc
         builtin_objects core server in_process
     """,
     "control/apiserver/admission": "* dynamic enabled_plugins chain_builder",

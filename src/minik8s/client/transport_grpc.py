@@ -38,6 +38,7 @@ SERVICE = "minik8s.v1.Kubernetes"
 STATUS_METADATA = "minik8s-status-bin"
 KEEPALIVE_TIMEOUT_S = 2.0
 
+_WARNINGS_METADATA = "minik8s-warnings-bin"
 _METHODS = {
     "get": "Get",
     "list": "List",
@@ -250,7 +251,9 @@ def _request_message(request: Request) -> api_pb2.Request:
 def _to_status_error(failure: RpcError) -> errors.StatusError:
     """Convert a gRPC error to the server's StatusError. For a lost connection: whether the request may have arrived."""
     if status := failure.details.get(STATUS_METADATA):
-        return errors.from_status(json.loads(status))
+        error = errors.from_status(json.loads(status))
+        error.warnings = tuple(json.loads(failure.details.get(_WARNINGS_METADATA, b"[]")))
+        return error
     if isinstance(failure, CallNotProcessed):
         return errors.service_unavailable(f"the API server cannot be reached: {failure.text}")
     if failure.code in (StatusCode.UNAVAILABLE, StatusCode.DEADLINE_EXCEEDED, StatusCode.CANCELLED):

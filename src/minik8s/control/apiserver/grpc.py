@@ -1,7 +1,7 @@
 """Serves the Kubernetes API over gRPC: the service minik8s.v1.Kubernetes, with the same handler as REST.
 
-Bodies are JSON bytes in both directions. A StatusError becomes a gRPC code, with its Status document in the trailing
-metadata. Clients authenticate as over REST: by client certificate or token, or they are anonymous.
+Bodies are JSON bytes in both directions. `grpc_errors` converts a StatusError. Clients authenticate as over REST: by
+client certificate or token, or they are anonymous.
 """
 
 import asyncio
@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, Request, Response
+from minik8s.control.apiserver import grpc_errors
 from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.authn.authenticator import Authenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
@@ -24,13 +25,15 @@ from minik8s.control.apiserver.faults.failures import DropConnection
 from minik8s.control.apiserver.faults.handler import FaultInjectingHandler, is_cluster_component
 from minik8s.control.apiserver.faults.monitor import FaultMonitor
 from minik8s.control.apiserver.faults.watcher import FaultInjectingWatcher
-from minik8s.control.apiserver.grpc_health import GrpcHealthService
+from minik8s.control.apiserver.grpc_health import REFLECTION, GrpcHealthService
 from minik8s.control.apiserver.handler import KubernetesApi, UserRequestHandler
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
 from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
+from minik8s.control.apiserver.request.delete_options import with_dry_run_in_body
 from minik8s.control.apiserver.request.users import ANONYMOUS, User
 from minik8s.control.apiserver.request_lifecycle import RequestContext, RequestLifecycle
+from minik8s.control.apiserver.rest.http import BODY_BYTES_MAX
 from minik8s.kit.data import ids
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.methods import Method, StreamingMethod, UnaryMethod
@@ -41,14 +44,10 @@ from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.wire.grpc import reflection_pb2
 from minik8s.wire.minik8s import api_pb2 as wire
 from minik8s.wire.reflection import METHODS as REFLECTION_METHODS
-from minik8s.wire.reflection import Reflection
 
 SERVICE = "minik8s.v1.Kubernetes"
-STATUS_METADATA = "minik8s-status-bin"
+STATUS_METADATA = grpc_errors.STATUS_METADATA
 _STOP_GRACE_S = 0.2
-# Clients limit headers (grpcio to 8 KB): a larger Status is sent without causes, and with a truncated message.
-_STATUS_BYTES_MAX = 4096
-_MESSAGE_CHARS_MAX = 1000
 _SHARED_EVENTS_MAX = 256
 _SHARED_BYTES_MAX = 16 * 1024
 
@@ -61,23 +60,8 @@ _METHODS = {
     "Delete": "delete",
     "DeleteCollection": "deletecollection",
 }
-_CODES = {
-    400: StatusCode.INVALID_ARGUMENT,
-    401: StatusCode.UNAUTHENTICATED,
-    403: StatusCode.PERMISSION_DENIED,
-    404: StatusCode.NOT_FOUND,
-    405: StatusCode.UNIMPLEMENTED,
-    409: StatusCode.ABORTED,
-    410: StatusCode.OUT_OF_RANGE,
-    413: StatusCode.RESOURCE_EXHAUSTED,
-    415: StatusCode.INVALID_ARGUMENT,
-    422: StatusCode.INVALID_ARGUMENT,
-    429: StatusCode.RESOURCE_EXHAUSTED,
-    503: StatusCode.UNAVAILABLE,
-    504: StatusCode.DEADLINE_EXCEEDED,
-}
 _LIMITS = RpcLimits(
-    message_bytes_max=3 * 1024 * 1024 + 64 * 1024,
+    message_bytes_max=BODY_BYTES_MAX + 64 * 1024,
     running_bytes_max=32 << 20,  # about 2,000 small requests
     # Our clients ping every second to notice a dead server; we ping to notice dead watchers.
     ping_interval_min_s=0.1,
@@ -152,7 +136,7 @@ class GrpcServer:
             try:
                 response = await self.serve_request(request, stream)
             except StatusError as error:
-                raise _to_rpc_error(error) from error
+                raise self._to_rpc_error(error, request) from error
             except DropConnection as error:
                 raise _drop_connection(stream) from error
             return wire.Response(
@@ -166,6 +150,9 @@ class GrpcServer:
         intent, serving = await self._authenticate(request, caller)
         async with serving as exchange:
             await self._api.authorize(intent, exchange.annotations)
+            if len(request.body) > BODY_BYTES_MAX:
+                raise StatusError("RequestEntityTooLarge", f"Request entity too large: limit is {BODY_BYTES_MAX}")
+            request = with_dry_run_in_body(request)
             exchange.record_request(request)
             response = await self._handler_for_user(intent.user).call(request)
             exchange.record_response(response.code, response.body)
@@ -186,12 +173,13 @@ class GrpcServer:
 
     async def _serve_watch(self, stream: ServerCall) -> None:
         messages = stream.requests
-        opening = await anext(messages, None)
-        if opening is None:
-            return
-        request = _request_from_message(decode_message(wire.WatchRequest, opening).open, "watch", stream)
+        opening = decode_message(wire.WatchRequest, await anext(messages, b""))
+        if not opening.HasField("open"):
+            raise grpc_errors.unopened_watch_error()
+        request = _request_from_message(opening.open, "watch", stream)
         try:
             async with self.open_watch(request, stream) as watcher:
+                stream.send_headers()
                 sent = self._calls.metrics.watch_events.labels(request.group, request.version, request.resource)
                 progress = asyncio.ensure_future(_serve_progress_requests(messages, watcher))
                 try:
@@ -204,9 +192,13 @@ class GrpcServer:
                 finally:
                     progress.cancel()
         except StatusError as error:
-            raise _to_rpc_error(error) from error
+            raise self._to_rpc_error(error, request) from error
         except DropConnection as error:
             raise _drop_connection(stream) from error
+
+    def _to_rpc_error(self, error: StatusError, request: Request) -> RpcError:
+        resource = self._api.served.find(request.group, request.version, request.resource)
+        return grpc_errors.to_rpc_error(error, request, resource)
 
     def _handler_for_user(self, user: User) -> UserRequestHandler | FaultInjectingHandler:
         handler = self._api.as_authorized_user(user)
@@ -235,9 +227,8 @@ class GrpcServer:
 
 async def _serve_reflection(stream: ServerCall) -> None:
     """Serves gRPC reflection. The message types are public, so clients need no authentication."""
-    reflection = Reflection([wire.DESCRIPTOR])
     async for data in stream.requests:
-        response = reflection.answer(decode_message(reflection_pb2.ServerReflectionRequest, data))
+        response = REFLECTION.answer(decode_message(reflection_pb2.ServerReflectionRequest, data))
         await stream.write(response.SerializeToString())
 
 
@@ -283,14 +274,3 @@ def _drop_connection(stream: ServerCall) -> RpcError:
     """Closes the connection of a call. Returns the error that ends the call, which the client does not receive."""
     stream.abort_connection()
     return RpcError(StatusCode.UNAVAILABLE, "an injected fault has closed the connection")
-
-
-def _to_rpc_error(error: StatusError) -> RpcError:
-    code = StatusCode.ALREADY_EXISTS if error.reason == "AlreadyExists" else _CODES.get(error.code, StatusCode.INTERNAL)
-    document = error.status()
-    message, status = error.message, _encode(document)
-    if len(status) > _STATUS_BYTES_MAX:
-        message = document["message"] = message[:_MESSAGE_CHARS_MAX]
-        document.get("details", {}).pop("causes", None)
-        status = _encode(document)
-    return RpcError(code, message, {STATUS_METADATA: status})

@@ -8,15 +8,25 @@ import asyncio
 
 from minik8s.control.apiserver.reads.store_lag import StoreLag, StoreLagMonitor
 from minik8s.kit.rpc.methods import Method, StreamingMethod, UnaryMethod
+from minik8s.kit.rpc.protobuf_calls import decode_message
 from minik8s.kit.rpc.server_call import ServerCall
-from minik8s.wire.grpc.health_pb2 import HealthCheckResponse
+from minik8s.kit.rpc.status import RpcError, StatusCode
+from minik8s.wire.grpc import health_pb2
+from minik8s.wire.grpc.health_pb2 import HealthCheckRequest, HealthCheckResponse
+from minik8s.wire.minik8s import api_pb2
+from minik8s.wire.reflection import Reflection
 
+REFLECTION = Reflection([api_pb2.DESCRIPTOR, health_pb2.DESCRIPTOR])
+"""The services of an API server."""
+
+_KNOWN_SERVICES = ("", *REFLECTION.services)
+_SERVICE_UNKNOWN = HealthCheckResponse(status="SERVICE_UNKNOWN").SerializeToString()
 _SERVING = HealthCheckResponse(status="SERVING").SerializeToString()
 _NOT_SERVING = HealthCheckResponse(status="NOT_SERVING").SerializeToString()
 
 
 class GrpcHealthService:
-    """The health service of one API server. All names of services have the same health."""
+    """The health service of one API server. All of its services have the same health."""
 
     def __init__(self, monitor: StoreLagMonitor) -> None:
         self._monitor = monitor
@@ -37,16 +47,21 @@ class GrpcHealthService:
             changed.set()
 
     async def _serve_check(self, request: bytes, stream: ServerCall) -> bytes:
+        service = decode_message(HealthCheckRequest, request).service
+        if service not in _KNOWN_SERVICES:
+            raise RpcError(StatusCode.NOT_FOUND, f"unknown service {service[:200]}")
         return _SERVING if await self._monitor.catches_up() else _NOT_SERVING
 
     async def _serve_watch(self, stream: ServerCall) -> None:
+        service = decode_message(HealthCheckRequest, await anext(stream.requests, b"")).service
         changed = asyncio.Event()
         self._watches.add(changed)
         try:
             with self._monitor.notifying(changed):
                 while not self._has_ended:
                     changed.clear()
-                    await stream.write(_SERVING if self._monitor.lag is StoreLag.CURRENT else _NOT_SERVING)
+                    health = _SERVING if self._monitor.lag is StoreLag.CURRENT else _NOT_SERVING
+                    await stream.write(health if service in _KNOWN_SERVICES else _SERVICE_UNKNOWN)
                     await changed.wait()
         finally:
             self._watches.remove(changed)
