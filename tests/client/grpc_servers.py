@@ -23,7 +23,7 @@ TOKENS = TokenFile(((b"open-sesame", User("kubernetes-admin", ("system:masters",
 async def faces(directory, count=2):
     """One API behind `count` gRPC ports: (servers, an ExitStack per server, the admin's identity)."""
     authority = CertificateAuthority(directory)
-    server = authority.issue("server", user="kube-apiserver", hosts=["127.0.0.1"])
+    server = authority.issue("server", user="kube-apiserver", hosts=["127.0.0.1", "kubernetes"])
     admin = authority.issue("admin", user="kubernetes-admin", groups=["system:masters"])
     async with local_api() as api:
         servers, stacks = [], []

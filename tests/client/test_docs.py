@@ -1,6 +1,7 @@
 """docs/grpc.md: the examples print what the page says, against an API server over the in-process store."""
 
 import asyncio
+import json
 import re
 import sys
 from pathlib import Path
@@ -8,6 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.client.grpc_servers import faces
+from tests.client.manual_loops import client_environment, needs_node, write_program
+from tests.control.apiserver.harness import scenario
+from tests.control.apiserver.writes.client import Client
 
 pytestmark = pytest.mark.long
 
@@ -42,3 +46,27 @@ def test_example_prints_the_documented_output(tmp_path, name):
     found = re.search(shown, (ROOT / "docs/grpc.md").read_text(), re.DOTALL)
     assert found
     assert asyncio.run(main()) == found[1]
+
+
+@pytest.mark.parametrize("language", ["python", pytest.param("javascript", marks=needs_node)])
+@scenario
+async def test_failover_example_prints_each_change_once_while_servers_stop(tmp_path, language):
+    async with faces(tmp_path, count=3) as (api, servers, stacks, admin), asyncio.timeout(120):
+        client = Client(api)
+        await client.create("configmaps", {"metadata": {"name": "older"}})
+        process = await asyncio.create_subprocess_exec(
+            *write_program(tmp_path, language),
+            cwd=tmp_path,
+            env=client_environment(tmp_path, servers, admin),
+            stdout=asyncio.subprocess.PIPE,
+        )
+        try:
+            items = json.loads((await process.stdout.readline()).removeprefix(b"LIST "))
+            assert [item["metadata"]["name"] for item in items] == [f"from-{language}", "older"]
+            for name, stack in zip("ba", stacks, strict=False):
+                await stack.aclose()
+                created = await client.create("configmaps", {"metadata": {"name": name}})
+                assert json.loads((await process.stdout.readline()).removeprefix(b"ADDED ")) == created
+        finally:
+            process.kill()
+            await process.wait()
