@@ -2,11 +2,13 @@
 
 import asyncio
 import contextlib
+import errno
 import random
+import socket
 
 import pytest
 
-from minik8s.api.core_v1 import SERVICES
+from minik8s.api.core_v1 import EVENTS, SERVICES
 from minik8s.api.discovery_v1 import APISERVER_COPY_MANAGER, ENDPOINTSLICES
 from minik8s.client.client import Client
 from minik8s.control.apiserver.core import CoreConfig
@@ -103,6 +105,30 @@ def test_stale_copy_of_the_slices_of_api_servers_gets_no_connections():
             async with running(ServiceProxy(Config(), client, clock=SystemClock(), rng=random.Random(1)).run()):
                 await answers(port, b"present")
                 assert {await ask(port) for _ in range(20)} == {b"present"}
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(("name", "event_type"), [("kube-dns", "Normal"), ("web", "Warning")])
+def test_port_that_needs_root_is_a_warning_only_for_the_services_of_users(name, event_type, monkeypatch):
+    def refuse(self, address):
+        raise OSError(errno.EACCES, "Permission denied")
+
+    async def main():
+        async with asyncio.timeout(120), local_api(config=CoreConfig(service_cidr="127.78.0.0/24")) as api:
+            client = Client(api.as_user(ADMIN), field_manager="test")
+            metadata = {"metadata": {"name": name, "labels": {"kubernetes.io/service-name": name}}}
+            await client.create(SERVICES, service(53) | metadata, namespace="kube-system")
+            async with backend(b"a") as endpoint:
+                await client.create(ENDPOINTSLICES, slice_of(endpoint) | metadata, namespace="kube-system")
+
+            async def event_types():
+                events = (await client.list(EVENTS, namespace="kube-system")).items
+                return [event.type for event in events if "needs root" in event.message]
+
+            monkeypatch.setattr(socket.socket, "bind", refuse)
+            async with running(ServiceProxy(Config(), client, clock=SystemClock(), rng=random.Random(1)).run()):
+                assert await until(event_types) == [event_type]
 
     asyncio.run(main())
 

@@ -17,7 +17,7 @@ from minik8s.api.discovery_v1 import ENDPOINTSLICES, WITHOUT_APISERVER_COPY, End
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
-from minik8s.client.events import WARNING, EventRecorder
+from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.client.informer import Informer, stale_watches_error
 from minik8s.client.unstructured import PartialObject
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
@@ -47,12 +47,15 @@ from minik8s.node.proxy.traffic_policy import (
     node_sets_with_all_nodes_local,
     other_node_kubelets,
 )
-from minik8s.node.proxy.userspace import UserspaceProxy
+from minik8s.node.proxy.userspace import PRIVILEGED, UserspaceProxy
 
 log = get_logger(__name__)
 
 _OURS = "!service.kubernetes.io/service-proxy-name,!service.kubernetes.io/headless"
 """Services and EndpointSlices with one of these labels are not for this proxy."""
+
+_BUILT_IN_SERVICES = ("default/kubernetes", "kube-system/kube-dns")
+"""Without root, pods reach these at other ports. So their ports below 1024 are no reason for a warning."""
 
 _PAUSE_PER_NODE_S = 200e-6
 _PAUSE_PER_RULE_S = 20e-6
@@ -264,7 +267,8 @@ class ServiceProxy:
         """Emits an event for a Service that cannot be served."""
         if service := self._services.get(rule.service.partition(":")[0]):
             about = PartialObject(apiVersion="v1", kind="Service", metadata=service.metadata)
-            self._events.event(about, WARNING, "FailedToServe", f"{frontend}: {why}")
+            is_expected = why.startswith(PRIVILEGED) and key_of(service) in _BUILT_IN_SERVICES
+            self._events.event(about, NORMAL if is_expected else WARNING, "FailedToServe", f"{frontend}: {why}")
 
 
 def _service_keys(endpoint_slice: EndpointSlice) -> list[str]:
