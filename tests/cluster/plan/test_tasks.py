@@ -2,7 +2,13 @@
 
 import json
 
-from minik8s.cluster.plan.tasks import STAGE_APISERVER, STAGE_CLIENT, merge_into_shared_process, share_module_imports
+from minik8s.cluster.plan.tasks import (
+    STAGE_APISERVER,
+    STAGE_CLIENT,
+    build_task,
+    merge_into_shared_process,
+    share_module_imports,
+)
 from minik8s.cluster.processes.supervisor_state import SupervisedTask
 
 API, DNS, PROXY = (
@@ -30,3 +36,10 @@ def test_first_client_task_preloads_the_modules_of_the_following_client_tasks() 
     before, server, first, last = share_module_imports([proxy, api, dns, ingress])
     assert (before, server, last) == (proxy, api, ingress)
     assert first.imports == ["m.c", "i.c", "m.d", "i.d"]
+
+
+def test_logged_command_line_can_be_typed_into_a_shell() -> None:
+    relay = build_task("links", "fault_relay", {"dir": "a b"}, stage=0)
+    (shared,) = merge_into_shared_process([relay, build_task("dns", "dns", {"port": 53}, stage=0)], ["links", "dns"])
+    assert relay.command_line == "minik8s fault-relay --dir 'a b'"
+    assert shared.command_line == f"{relay.command_line} & minik8s dns --port 53"

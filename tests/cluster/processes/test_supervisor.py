@@ -235,3 +235,16 @@ def test_supervisor_exits_without_a_plan(tmp_path: Path) -> None:
         [sys.executable, "-m", "minik8s.cluster.processes.supervisor"], stdin=subprocess.DEVNULL, timeout=20
     )
     assert done.returncode == 0
+
+
+@pytest.mark.long
+def test_log_tells_when_a_component_was_paused_by_hand(cluster: Cluster) -> None:
+    cluster.start(toys("steady"))
+    (process,) = cluster.until_running(1)
+    process.kill(signal.SIGSTOP)
+    try:
+        cluster.until_log("supervisor", "component paused component=steady-0")
+    finally:
+        process.kill(signal.SIGCONT)
+    cluster.until_log("supervisor", "component resumed component=steady-0")
+    assert cluster.pids() == [process]

@@ -4,7 +4,7 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 
 import msgspec
 
-from minik8s.cluster.processes.supervisor_state import SupervisedTask
+from minik8s.cluster.processes.supervisor_state import SHARED_PROCESS_MODULE, SupervisedTask
 
 STAGE_STORE, STAGE_APISERVER, STAGE_CLIENT, STAGE_RUNTIME, STAGE_KUBELET = range(5)
 """The stages of a shutdown, from the highest: pods end while their API still runs, and clients stop before servers."""
@@ -81,7 +81,7 @@ def merge_into_shared_process(tasks: Iterable[SupervisedTask], names: Container[
         return tasks
     shared_task = SupervisedTask(
         name="together",
-        module="minik8s.cli.shared_process",
+        module=SHARED_PROCESS_MODULE,
         args=[msgspec.json.encode([task.module, *task.args]).decode() for task in shared],
         imports=[name for task in shared for name in (task.module, *task.imports)],
         stage=shared[0].stage,

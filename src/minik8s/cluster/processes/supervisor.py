@@ -14,7 +14,6 @@ import contextlib
 import fcntl
 import gc
 import os
-import shlex
 import signal
 import sys
 import threading
@@ -288,8 +287,10 @@ class Supervisor:
         slot.pid = pid  # `find_process` returns nothing if it has already ended; `_reap_children` follows.
         slot.record_start(find_process(pid), self.clock.now_s())
         # Log the command line once: `ps` shows the supervisor's for forked processes.
-        command = {} if slot.restarts else {"command": shlex.join([slot.task.module, *slot.task.args])}
-        log.info("started", component=slot.task.name, pid=pid, **command)
+        facts = {} if slot.restarts else {"command": slot.task.command_line}
+        if slot.task.parts:
+            facts["parts"] = ",".join(slot.task.parts)
+        log.info("started", component=slot.task.name, pid=pid, **facts)
         self._write_state()
 
     def _fork_component(self, task: SupervisedTask, surroundings: rootless_namespaces.RootlessNamespaces | None) -> int:
@@ -309,16 +310,25 @@ class Supervisor:
         surroundings = (self._confinement.keeper, self._confinement.gate) if self._confinement else ()
         while True:
             try:
-                pid, status = os.waitpid(-1, os.WNOHANG)
+                pid, status = os.waitpid(-1, os.WNOHANG | os.WUNTRACED | os.WCONTINUED)
             except ChildProcessError:
                 return True
             if pid == 0:
                 return True
+            if os.WIFSTOPPED(status) or os.WIFCONTINUED(status):
+                self._log_pause(pid, is_paused=os.WIFSTOPPED(status))
+                continue
             if pid in surroundings:
                 return False
             for slot in self._slots:
                 if slot.pid == pid:
                     self._record_process_exit(slot, status)
+
+    def _log_pause(self, pid: int, *, is_paused: bool) -> None:
+        """Log what a frozen process cannot log itself, so that timelines show it."""
+        for slot in self._slots:
+            if slot.pid == pid:
+                log.info("component paused" if is_paused else "component resumed", component=slot.task.name)
 
     def _record_process_exit(self, slot: ComponentProcess, status: int) -> None:
         delay_s = round(slot.record_exit(status, self.clock.monotonic_s(), self.clock.now_s()), 1)

@@ -4,6 +4,7 @@
 supervisor a new plan.
 """
 
+import shlex
 import signal
 import socket
 import subprocess
@@ -19,6 +20,7 @@ from minik8s.cluster.processes.start import start_supervisor
 STATE_FILE = "state.json"
 SUCCESSOR_FILE = "run/successor.json"  # the state of the new supervisor during an upgrade
 PLAN_FILE = "run/plan.json"  # a new plan for a running supervisor
+SHARED_PROCESS_MODULE = "minik8s.cli.shared_process"
 
 
 class SupervisedTask(msgspec.Struct, frozen=True, kw_only=True):
@@ -43,6 +45,18 @@ class SupervisedTask(msgspec.Struct, frozen=True, kw_only=True):
     def component_names(self) -> list[str]:
         """The names of the components in this process."""
         return self.parts or [self.name]
+
+    @property
+    def command_line(self) -> str:
+        """What a user would type to start the components of this process."""
+        commands = [[self.module, *self.args]]
+        if self.module == SHARED_PROCESS_MODULE:
+            commands = [msgspec.json.decode(argument, type=list[str]) for argument in self.args]
+        lines = []
+        for module, *args in commands:
+            subcommand = module.rpartition(".")[2].replace("_", "-")
+            lines.append(shlex.join(["minik8s", subcommand, *args]))
+        return " & ".join(lines)
 
 
 class SupervisorPlan(msgspec.Struct, frozen=True, kw_only=True):

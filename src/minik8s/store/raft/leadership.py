@@ -21,11 +21,16 @@ class LeadershipNotifier:
         self.listeners: list[Listener] = []
         self._name = name
         self._last_state = (False, 0)
+        self._logged_term = 0
 
     def notify_if_changed(self, core: RaftCore) -> None:
         """Notify the listeners if the state has changed since the last call."""
+        term = core.term()
+        if term != self._logged_term:
+            self._logged_term = term
+            log.info("entered a raft term", member=self._name, term=term)
         leads = core.is_leader() and core.applied_index() >= core.own_term_index()
-        now = (leads, core.term() if leads else 0)
+        now = (leads, term if leads else 0)
         if now == self._last_state:
             return
         was_leading, self._last_state = self._last_state[0], now
