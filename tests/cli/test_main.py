@@ -113,9 +113,7 @@ def test_old_flag_name_still_works_but_is_hidden_from_help() -> None:
         ("delete pod web", "kubectl delete pod web"),
         ("get pods -A", "kubectl get pods -A"),
         ("get clusters", "clusters"),
-        ("version", "--version"),
-        ("help", "--help"),
-        ("help up", "up --help"),
+        ("help stauts", "status"),
         ("up demo", "up --name demo"),
         ("down demo", "down --name demo"),
     ],
@@ -147,5 +145,28 @@ def test_short_help_of_up_fits_two_screens_and_names_every_flag(monkeypatch: pyt
 
 def test_help_names_the_components_in_a_few_lines() -> None:
     shown = CliRunner().invoke(main, ["--help"], terminal_width=80).output
-    components = shown.partition("Components, ")[2]
+    components = shown.partition("Components, ")[2].partition("\n\n")[0]
     assert "kubelet" in components and len(components.splitlines()) <= 5
+
+
+@pytest.mark.parametrize(
+    ("typed", "same"),
+    [
+        ("version", "--version"),
+        ("help", "--help"),
+        ("help up", "up --help"),
+        ("help store put", "store put --help"),
+        ("help fault kill leader", "fault kill --help"),
+        ("help kubectl get", "kubectl get --help"),
+    ],
+)
+def test_help_and_version_are_also_commands(typed: str, same: str) -> None:
+    shown = CliRunner().invoke(main, typed.split(), prog_name="minik8s")
+    assert shown.exit_code == 0 and shown.output
+    assert shown.output == CliRunner().invoke(main, same.split(), prog_name="minik8s").output
+
+
+def test_help_shows_the_store_and_how_to_kill_its_leader() -> None:
+    shown = CliRunner().invoke(main, ["--help"]).output
+    assert re.search(r"^  store +Read, write and watch keys", shown, re.MULTILINE)
+    assert "minik8s fault kill leader" in shown

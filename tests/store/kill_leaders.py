@@ -202,6 +202,8 @@ def main() -> int:
     parser.add_argument("--kills", type=int, default=20, help="leaders to kill in each run (20)")
     parser.add_argument("--runs", type=int, default=1, help="runs, each on a fresh cluster (1)")
     args = parser.parse_args()
+    if args.kills < 1 or args.runs < 1:
+        parser.error("--kills and --runs must be at least 1")
     bad = 0
     for run in range(args.runs):
         with tempfile.TemporaryDirectory(prefix="minik8s-kill-leaders-") as directory:

@@ -258,9 +258,11 @@ def command(**flags: Any) -> Component:
     """Run an API server, which serves the Kubernetes API over REST and gRPC. All its state is in the store.
 
     \b
-    minik8s apiserver --etcd-servers https://127.0.0.1:2379 --etcd-cafile ca.crt \\
-      --etcd-certfile etcd-client.crt --etcd-keyfile etcd-client.key \\
-      --tls-cert-file apiserver.crt --tls-private-key-file apiserver.key --client-ca-file ca.crt
+    minik8s apiserver --etcd-servers https://127.0.0.1:2379 --etcd-cafile pki/etcd-ca.crt \\
+      --etcd-certfile pki/etcd-client.crt --etcd-keyfile pki/etcd-client.key \\
+      --tls-cert-file pki/apiserver.crt --tls-private-key-file pki/apiserver.key \\
+      --client-ca-file pki/ca.crt --service-account-signing-key-file pki/sa.key \\
+      --service-cluster-ip-range 127.3.0.0/16 --allow-loopback-endpoints
     """
     return build_apiserver(**flags)
 

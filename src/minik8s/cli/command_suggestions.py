@@ -17,15 +17,14 @@ _HABITS = {
     "ls": "clusters",
     "ps": "status",
     "dashboard": "ui",
-    "version": "--version",
 }
 
 
 def suggest_commands(words: Sequence[str], commands: Collection[str]) -> list[str]:
     """Returns what the user may have meant by `words`, whose first is not among `commands`."""
     word, rest = words[0].lower(), list(words[1:])
-    if word == "help":
-        return [shlex.join(["minik8s", *rest, "--help"])]
+    if word in commands:
+        return [shlex.join(["minik8s", word, *rest])]
     if (word, *rest[:1]) == ("get", "clusters"):  # as with kind
         return ["minik8s clusters"]
     is_about_objects = bool(rest) and rest[0] != "cluster" and not rest[0].startswith("-")

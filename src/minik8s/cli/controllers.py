@@ -29,7 +29,8 @@ if TYPE_CHECKING:
     epilog="""\b
 Example:
   minik8s controllers --server 127.0.0.1:6444 --certificate-authority pki/ca.crt \\
-    --client-certificate pki/controllers.crt --client-key pki/controllers.key""",
+    --client-certificate pki/controllers.crt --client-key pki/controllers.key \\
+    --service-account-private-key-file pki/sa.key --cluster-cidr 127.2.0.0/16""",
 )
 @client_flags
 @leader_election_flags

@@ -22,8 +22,8 @@ _SERVERS_MAX = 15  # the default of CoreDNS
 @click.command(
     epilog="""\b
 Example:
-  minik8s dns --port 5353 --server 127.0.0.1:7443 \\
-    --certificate-authority ca.crt --client-certificate dns.crt --client-key dns.key
+  minik8s dns --port 5353 --server 127.0.0.1:6444 \\
+    --certificate-authority pki/ca.crt --client-certificate pki/dns.crt --client-key pki/dns.key
   dig -p 5353 @127.0.0.1 kubernetes.default.svc.cluster.local"""
 )
 @client_flags

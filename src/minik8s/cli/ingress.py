@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 @click.command(
     epilog="""\b
 Example:
-  minik8s ingress --http-port 8080 --https-port 8443 --server 127.0.0.1:7443 \\
-    --certificate-authority ca.crt --client-certificate ingress.crt --client-key ingress.key
+  minik8s ingress --http-port 8080 --https-port 8443 --server 127.0.0.1:6444 \\
+    --certificate-authority pki/ca.crt --client-certificate pki/ingress.crt --client-key pki/ingress.key
   curl -H 'Host: web.example' 127.0.0.1:8080"""
 )
 @client_flags

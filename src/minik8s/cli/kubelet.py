@@ -44,9 +44,9 @@ if TYPE_CHECKING:
     epilog="""\b
 Example:
   minik8s kubelet --hostname-override n1 --node-ip 127.0.0.1 --port 10250 --root-dir /tmp/n1/kubelet \\
-    --container-runtime-endpoint unix:///tmp/n1/cri.sock --server 127.0.0.1:7443 \\
-    --certificate-authority ca.crt --client-certificate n1.crt --client-key n1.key \\
-    --tls-cert-file n1.crt --tls-private-key-file n1.key --client-ca-file ca.crt""",
+    --container-runtime-endpoint unix:///tmp/n1/cri.sock --server 127.0.0.1:6444 \\
+    --certificate-authority pki/ca.crt --client-certificate pki/n1.crt --client-key pki/n1.key \\
+    --tls-cert-file pki/n1.crt --tls-private-key-file pki/n1.key --client-ca-file pki/ca.crt""",
 )
 @click.option(
     "--hostname-override",

@@ -122,8 +122,8 @@ def command(
     """Run a TCP load balancer for API servers. It skips servers that are not ready, and does not terminate TLS.
 
     \b
-    minik8s loadbalancer --listen 127.0.0.1:6443 --backends 127.0.0.1:6444,127.0.0.1:6445 \\
-      --certificate-authority ca.crt
+    minik8s loadbalancer --listen 127.0.0.1:7443 --backends 127.0.0.1:6443,127.0.0.1:6543 \\
+      --certificate-authority pki/ca.crt
     """
     identity = None
     if client_certificate or client_key:

@@ -20,6 +20,7 @@ GROUPS = {
         "up": "Create a cluster and start it, or start an existing one with its data.",
         "down": "Stop a cluster, and delete its data on request.",
         "status": "Show the components, store members and nodes of a cluster.",
+        "logs": "Print or follow the log of a component.",
         "env": "Print the endpoints and certificates of a cluster as environment variables.",
         "clusters": "List the clusters on this machine.",
         "doctor": "Show which kinds of clusters this machine can run, and what is missing.",
@@ -29,9 +30,12 @@ GROUPS = {
         "certs": "Show when a cluster's certificates expire, and renew them.",
         "examples": "Write the files of the tutorials into a directory.",
         "completion": "Print the completion script for a shell.",
+        "version": "Print the version of minik8s.",
+        "help": "Explain a command and its flags.",
     },
     "Work with a cluster": {
         "kubectl": "Run kubectl commands, in this or any other cluster.",
+        "store": "Read, write and watch keys, manage the store's members, or run one. It has etcd's API.",
         "ui": "Show a cluster in the browser: live, and at any earlier moment.",
         "why": "Name the cause of a problem, and the command that resolves it, in this or any other cluster.",
         "history": "Show every version of an object, and who changed it.",
@@ -41,7 +45,7 @@ GROUPS = {
         "sweep": "Find disturbances that break an operator, and show how.",
         "rehearse": "Find out whether a chart survives a node upgrade, the loss of a zone, and its own next version.",
         "fault": "Inject faults: kill, pause, restart or partition components, or fail API requests.",
-        "snapshot": "Save the state of a whole cluster, and fork new clusters from it.",
+        "snapshot": "Save a cluster with simulated nodes, and fork new clusters from it.",
         "clock": "Show a cluster's time, or move it forward.",
         "requests": "List the API requests of clients, and whether each changed anything.",
         "envtest": "Print a directory with etcd, kube-apiserver and kubectl for envtest.",
@@ -54,7 +58,6 @@ GROUPS = {
         "remove-machine": "Remove a lost machine from the control plane.",
     },
     _COMPONENTS: {
-        "store": "Run a store member, which has etcd's API.",
         "apiserver": "Run an API server.",
         "loadbalancer": "Run a load balancer for API servers.",
         "scheduler": "Run the scheduler.",
@@ -95,7 +98,7 @@ class _LazyGroup(click.Group):
             return None
         module = "minik8s.kubectl.click_command" if name == "kubectl" else f"minik8s.cli.{name.replace('-', '_')}"
         if module not in sys.modules:
-            _import_without_gc(module, is_component=name in GROUPS[_COMPONENTS])
+            _import_without_gc(module, is_component=name == "store" or name in GROUPS[_COMPONENTS])
         return sys.modules[module].command
 
     def resolve_command(
@@ -152,7 +155,11 @@ def _import_without_gc(module: str, *, is_component: bool) -> None:
             gc.enable()
 
 
-@click.group(cls=_LazyGroup, context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100})
+@click.group(
+    cls=_LazyGroup,
+    epilog="`minik8s help COMMAND` explains a command. The manual is in the folder `docs` of the source.",
+    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
+)
 @click.version_option(package_name="minik8s")
 def main() -> None:
     """A real, highly available Kubernetes to learn from, to test on, and to break on purpose.
@@ -160,5 +167,6 @@ def main() -> None:
     \b
     minik8s up                  create a cluster, and a kubectl context for it
     minik8s kubectl get nodes   or use your own kubectl
+    minik8s fault kill leader   kill the store's leader, and measure the failover
     minik8s down                stop the cluster, and keep its data
     """

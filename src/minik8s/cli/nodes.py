@@ -68,7 +68,7 @@ def _accept_ignored_kubelet_flags(command: click.Command) -> click.Command:
     epilog="""\b
 Example:
   minik8s nodes --instances n1=127.0.1.1,n2=127.0.1.2 --root-dir /tmp/nodes \\
-    --server 127.0.0.1:7443 --certificates-dir pki""",
+    --server 127.0.0.1:6444 --certificates-dir pki""",
 )
 @click.option(
     "--instances",

@@ -16,8 +16,8 @@ from minik8s.kit.time.clock import SystemClock
 @click.command(
     epilog="""\b
 Example:
-  minik8s policy --hostname-override n1 --server 127.0.0.1:7443 \\
-    --certificate-authority ca.crt --client-certificate policy.crt --client-key policy.key"""
+  minik8s policy --hostname-override n1 --server 127.0.0.1:6444 \\
+    --certificate-authority pki/ca.crt --client-certificate pki/policy.crt --client-key pki/policy.key"""
 )
 @client_flags
 @click.option(

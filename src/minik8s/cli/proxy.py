@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     upstream="kube-proxy",
     epilog="""\b
 Example:
-  minik8s proxy --server 127.0.0.1:7443,127.0.0.1:7444 \\
-    --certificate-authority ca.crt --client-certificate proxy.crt --client-key proxy.key""",
+  minik8s proxy --server 127.0.0.1:6444 \\
+    --certificate-authority pki/ca.crt --client-certificate pki/proxy.crt --client-key pki/proxy.key""",
 )
 @client_flags
 @click.option(

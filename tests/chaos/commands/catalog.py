@@ -132,12 +132,15 @@ REFUSED = {
 """Command lines that must fail and change nothing, by what they find. Changes of a control plane on several machines
 are interrupted in tests/cluster."""
 
-READING = ("status", "env", "certs check", "history", "requests", "token list", "image list", "store member list")
+READING = (
+    "status", "logs", "env", "certs check", "history", "requests", "token list", "image list", "store member list",
+)  # fmt: skip
 """Commands that must write nothing, also if a file of the cluster is missing."""
 
 NOT_TRIED = (
     # They choose no cluster, or create their own.
     "clusters", "snapshot list", "doctor", "examples", "completion", "envtest", "verify", "sweep", "rehearse",
+    "help", "version",
     # They work through an API, or with files that the user names.
     "kubectl", "why", "ui", "image build", "store put", "store get", "store del", "store watch",
     "store member promote", "store snapshot restore", "store snapshot save", "store snapshot status",

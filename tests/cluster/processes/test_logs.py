@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from minik8s.cluster.processes.logs import prepare_log, rotate_large_logs
+from minik8s.cluster.processes.logs import ComponentLogReader, prepare_log, rotate_large_logs
 from minik8s.cluster.processes.supervisor_state import SupervisedTask
 
 
@@ -38,3 +38,21 @@ def test_components_that_share_a_process_share_its_log(tmp_path: Path) -> None:
 def test_failure_to_link_a_log_does_not_prevent_the_start(tmp_path: Path) -> None:
     (tmp_path / "logs").write_text("no file can be made below this one, as on a full disk")
     prepare_log(tmp_path, SupervisedTask(name="together", module="", args=[], parts=["a", "b"]))
+
+
+def test_reader_misses_no_line_when_a_shared_log_is_rotated_and_then_split(tmp_path: Path) -> None:
+    shared = tmp_path / "together.log"
+    shared.write_text("first\n")
+    own = tmp_path / "dns.log"
+    own.symlink_to(shared.name)
+    reader = ComponentLogReader(own)
+    assert reader.read_all() == b"first\n"
+    shared.write_text("first\n2\n")
+    rotate_large_logs(tmp_path, 1)
+    shared.write_text("3\n")
+    assert reader.read_new() == b"2\n3\n"
+    shared.write_text("3\n4\n")
+    own.unlink()
+    own.write_text("5\n")
+    assert reader.read_new() == b"4\n5\n"
+    assert reader.read_new() == b""

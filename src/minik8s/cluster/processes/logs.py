@@ -34,7 +34,54 @@ def rotate_large_logs(directory: Path, bytes_max: int) -> None:
         with contextlib.suppress(OSError):  # A user may have deleted the log or the file it links to.
             if path.stat().st_size > bytes_max and not path.is_symlink():
                 try:
-                    shutil.copyfile(path, path.with_name(f"{path.name}.1"))
+                    shutil.copyfile(path, _older_part(path))
                 except OSError as error:
                     log.warning("cannot save the old part of a full log", log=path.name, error=str(error))
                 os.truncate(path, 0)
+
+
+def logged_components(directory: Path) -> list[str]:
+    """Return the names under which the cluster in `directory` has logs."""
+    return sorted(path.stem for path in (directory / "logs").glob("*.log"))
+
+
+class ComponentLogReader:
+    """Reads a log while it grows, is rotated, or stops being a link to a shared one. Raises OSError."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._file = path.resolve()
+        self._offset = 0
+
+    def read_all(self) -> bytes:
+        """Return the log with its older part."""
+        self._offset = 0
+        return _read_from(_older_part(self._file), 0) + self.read_new()
+
+    def read_new(self) -> bytes:
+        """Return what was added since the last read."""
+        file = self._path.resolve()
+        rest = b""
+        if file != self._file:
+            rest = _read_from(self._file, self._offset)
+            self._file = file
+            self._offset = 0
+        elif not file.exists() or file.stat().st_size < self._offset:
+            rest = _read_from(_older_part(file), self._offset) if self._offset else b""
+            self._offset = 0
+        added = _read_from(file, self._offset)
+        self._offset += len(added)
+        return rest + added
+
+
+def _older_part(path: Path) -> Path:
+    return path.with_name(f"{path.name}.1")
+
+
+def _read_from(path: Path, offset: int) -> bytes:
+    try:
+        with path.open("rb") as file:
+            file.seek(offset)
+            return file.read()
+    except FileNotFoundError:
+        return b""
