@@ -72,10 +72,10 @@ def unmount_below(directory: Path) -> None:
     """
     if directory.resolve() == Path("/"):
         raise OSError(errno.EBUSY, "refusing to unmount the file systems of the machine", "/")
-    for path in reversed(_mounts_below(directory)):
+    for path in reversed(mounts_below(directory)):
         with suppress(OSError):  # It may have been unmounted together with another.
             call_libc("umount2", os.fsencode(path), _MNT_DETACH)
-    if left := _mounts_below(directory):
+    if left := mounts_below(directory):
         raise OSError(errno.EBUSY, "still mounted", str(left[0]))
 
 
@@ -180,7 +180,7 @@ def call_in_new_thread(function: Callable[[], T]) -> T:
     return future.result()
 
 
-def _mounts_below(directory: Path) -> list[Path]:
+def mounts_below(directory: Path) -> list[Path]:
     """Returns the mount points below a directory, nested ones last."""
     prefix = os.fsencode(directory.resolve()) + b"/"
     places = re.findall(rb"^[^ ]* ([^ ]*)", _MOUNTS.read_bytes(), re.MULTILINE)

@@ -36,7 +36,7 @@ _SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _TOOL_TIMEOUT_S = 30
 _LIBRARY = re.compile(r"(/\S+) \(0x")
 _MERGED = ("bin", "sbin", "lib", "lib64")  # symbolic links to the directories in /usr, as in Linux distributions
-_ACCOUNTS = {
+ACCOUNTS = {
     "etc/passwd": b"root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/nonexistent:/bin/false\n",
     "etc/group": b"root:x:0:\nnogroup:x:65534:\n",
 }
@@ -130,7 +130,7 @@ def _add_image_files(tar: tarfile.TarFile, items: Sequence[HostPathInImage]) -> 
     temporary = tarfile.TarInfo("tmp")
     temporary.type, temporary.mode = tarfile.DIRTYPE, 0o1777
     tar.addfile(temporary)
-    for place, content in _ACCOUNTS.items():
+    for place, content in ACCOUNTS.items():
         _add_tar_entry(tar, place, content)
     libraries: set[str] = set()
     for item in items:

@@ -6,6 +6,7 @@ A container's directory is an OCI bundle. Besides the files of the shim it conta
     layers, upper …  overlay.py; mounted while the program is running
     volumes/0, 1 …   image_volumes.py
     declared/0, 1 …  declared_volumes.py
+    system           system_programs.py; only for the image `any`
     init             the PID of the container's first process, written by runc
 """
 
@@ -44,6 +45,7 @@ from minik8s.node.runtime.engines.oci import (
     namespaces,
     overlay,
     processes,
+    system_programs,
 )
 from minik8s.node.runtime.engines.oci.bundle import cgroup_path, make_bundle, stop_signal
 from minik8s.node.runtime.engines.oci.cni import CniError
@@ -54,11 +56,12 @@ from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
 from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import CriCallError, failed_precondition, operation_failed
-from minik8s.node.runtime.images.service import ImageService
+from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
+from minik8s.node.runtime.images.system_image import ImageServiceWithSystemImage
 from minik8s.node.runtime.pod_addresses import check_cidrs
 from minik8s.node.runtime.state import NetworkRecord, RuntimeStateStore, SandboxRecord
-from minik8s.wire.cri.api_pb2 import ContainerConfig, LinuxContainerResources, NamespaceMode, PodSandboxConfig
+from minik8s.wire.cri.api_pb2 import ContainerConfig, LinuxContainerResources, Mount, NamespaceMode, PodSandboxConfig
 
 log = get_logger(__name__)
 
@@ -101,7 +104,7 @@ class OciEngine:
         self._network.pod_cidr = state.load_network().pod_cidr
         images = options.image_dir or state.root / "images"
         self._store = ImageStore(images, options.registries, options.image_pool, options.image_limits)
-        self._images = ImageService(self._store, clock, options.registry_network)
+        self._images = ImageServiceWithSystemImage(self._store, clock, options.registry_network)
         if why := overlay.overlay_unsupported_reason(state.root):
             self.warnings["NoOverlays"] = f"{COPIES}: {why}"
         self._commands = 0
@@ -165,11 +168,12 @@ class OciEngine:
             yield namespaces.open_socket(network, family) if has_own_network else socket.socket(family), address
 
     def prepare_container(self, bundle: EngineContainerSpec) -> PreparedContainer:
-        image = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id))
+        image, image_mounts = self._prepare_image(bundle)
         sandbox = self._oci_sandbox(bundle.sandbox_id, bundle.sandbox)
         config = ContainerConfig()
         config.CopyFrom(bundle.config)
         del config.mounts[:]
+        config.mounts.extend(image_mounts)
         config.mounts.extend(
             image_volumes.mount(
                 bundle.home,
@@ -258,6 +262,18 @@ class OciEngine:
 
     def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         return overlay.writable_layer_usage(bundle.home)
+
+    def _prepare_image(self, bundle: EngineContainerSpec) -> tuple[Image, list[Mount]]:
+        """Returns the container's image, and the mounts that belong to it. Raises CriCallError, OSError."""
+        name = bundle.config.image.image
+        if not self._images.is_system_image(name):
+            return self._store.hold_image(name, self._image_holder_name(bundle.id)), []
+        return system_programs.create_system_image(
+            bundle.home,
+            bundle.config.mounts,
+            private=[self._state.root, self._state.root.parent],  # The directory of a cluster has its keys.
+            has_recursive_readonly=self.has_recursive_readonly(bundle.runtime_handler),
+        )
 
     def _mount_root(self, bundle: EngineContainerSpec) -> None:
         """Mounts the container's root directory. Raises ProgramStartError."""
