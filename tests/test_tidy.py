@@ -126,7 +126,7 @@ ORDER = {
         sample_references sample_candidates sample_repair
         apply_objects enter_sandbox sandbox_process sandbox pod_files local_pod operator_runner
     """,
-    "kit": "linux time data crypto net process rootless rpc spdy",
+    "kit": "linux time data crypto net process rootless machine rpc spdy",
     "kubectl": """
         connection manifests configmap_secret_data kustomize resource_arguments output
         * create container_attach describers commands completion_words root click_command fork_server

@@ -39,6 +39,7 @@ class Cluster:
         self.kubeconfig = data_directory / "kubeconfig"
         self._kubectl = kubectl_line()
         self._environment = os.environ | {"KUBECACHEDIR": str(data_directory / "kube-cache")}
+        self._environment.pop("MINIK8S_ENGINE", None)  # The proofs send requests from this machine to cluster IPs.
 
     def minik8s(self, command: str, *args: str, check: bool = True, capture: bool = True) -> str:
         line = [str(Path(sys.executable).with_name("minik8s")), command, "--name", self.name]

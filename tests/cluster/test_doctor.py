@@ -3,12 +3,11 @@
 import pytest
 
 from minik8s.cluster.doctor import (
-    MachineFacts,
-    collect_machine_facts,
     engine_unavailable_reason,
     find_missing_requirements,
     find_userspace_network,
 )
+from minik8s.kit.machine.facts import MachineFacts, collect_machine_facts
 
 _CLOSED = "unshare: Operation not permitted"
 

@@ -13,6 +13,7 @@ from minik8s.api.syntax.duration import format_duration
 from minik8s.cluster import doctor
 from minik8s.cluster.processes.supervisor_pool import FIRST_IMPORTS
 from minik8s.cluster.processes.supervisor_state import spawn_supervisor
+from minik8s.kit.machine import facts
 from minik8s.kit.process.log import get_logger
 from minik8s.kubectl.connection.errors import ErrorCollector
 from minik8s.kubectl.resource_arguments import read_manifests
@@ -22,8 +23,8 @@ from minik8s.node.runtime.images.limits import ImageLimits
 
 log = get_logger("minik8s")
 
-PROGRAMS = tuple(doctor.PACKAGES)
-PACKAGES = " ".join(doctor.PACKAGES.values())
+PROGRAMS = tuple(facts.PACKAGES)
+PACKAGES = " ".join(facts.PACKAGES.values())
 DOWNLOADS_MAX = ImageLimits().downloads
 LAYER_BYTES_MAX = ImageLimits().layer_bytes
 ENTRIES_MAX = ImageLimits().layer_files
@@ -31,7 +32,7 @@ ENTRIES_MAX = ImageLimits().layer_files
 
 def fault() -> str:
     """Returns what this machine lacks for the engine `oci`, or "" if it lacks nothing."""
-    return doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts())
+    return doctor.engine_unavailable_reason("oci", facts.collect_machine_facts())
 
 
 def spawn(directory: Path, imports: Iterable[str] = FIRST_IMPORTS) -> "subprocess.Popen[bytes]":

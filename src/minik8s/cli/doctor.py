@@ -28,15 +28,14 @@ def command() -> None:
     with 1 if an engine cannot run.
     """
     from minik8s.cli.engine_smoke_test import run_engine_smoke_test
-    from minik8s.cluster.doctor import collect_machine_facts, find_missing_requirements, find_userspace_network
+    from minik8s.cluster.doctor import find_missing_requirements, find_userspace_network
+    from minik8s.cluster.engine_choice import choose_engine
+    from minik8s.kit.machine.facts import collect_machine_facts
     from minik8s.node.disks import loop_devices
 
-    is_whole, machine = (
-        True,
-        replace(
-            collect_machine_facts(), disks_error=loop_devices.why_loop_mounts_unsupported(Path(tempfile.gettempdir()))
-        ),
-    )
+    disks_error = loop_devices.why_loop_mounts_unsupported(Path(tempfile.gettempdir()))
+    machine = replace(collect_machine_facts(tries_container=True), disks_error=disks_error)
+    is_whole = True
     for engine, missing in find_missing_requirements(machine).items():
         has_requirements = not any(each.is_needed for each in missing)
         failure = run_engine_smoke_test(engine) if has_requirements else ""
@@ -47,6 +46,8 @@ def command() -> None:
             click.echo(f"  failed: {failure}")
         if engine == "oci" and is_supported and machine.user:
             click.echo(f"  outgoing connections of pods use {find_userspace_network(machine) or 'the built-in relay'}")
+        if engine == "oci":
+            click.echo(f"  {choose_engine(machine).notes[0]}")
         for each in missing:
             click.echo(f"  {'missing' if each.is_needed else 'limitation'}: {each.what}\n    {each.remedy}")
     if warning := proxy_warning(os.environ):

@@ -28,6 +28,7 @@ from minik8s.cluster.machines.control_plane_bundle import BundleError
 from minik8s.cluster.machines.token_discovery import DiscoveryError, JoinCredentials, enroll_node
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.machine.facts import collect_machine_facts
 from minik8s.kit.process.advice import advised_command, advised_deletion
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
@@ -169,7 +170,7 @@ def command(
     ):
         if os.getuid() != 0:
             raise StartupError("this machine cannot join as a node: root is required")
-        if error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts()):
+        if error := doctor.engine_unavailable_reason("oci", collect_machine_facts()):
             raise StartupError(f"this machine cannot join as a node: {error}")
         directory = (data_dir or default_data_directory()).absolute() / name
         forget_other_start(directory)

@@ -17,11 +17,11 @@ from minik8s.cli.options.flag_groups import CommandWithFlagGroups
 from minik8s.cli.options.installation import InstallFlags, install_flags, split_program_command_lines
 from minik8s.cli.options.option_types import PORT_OR_0, SIZE, RenamedOption, exit_with_message_on_error
 from minik8s.cli.options.source_limits import parse_source_limits, source_limit
+from minik8s.cli.up_engine import ENGINE_CHOICES, find_best_engine, requested_engine
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore, default_data_directory, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
 from minik8s.cluster.directory.requested_settings import (
-    ENGINES,
     IP_FAMILIES,
     POD_LIFECYCLES,
     SIMULATIONS,
@@ -29,10 +29,12 @@ from minik8s.cluster.directory.requested_settings import (
     check_settings,
     resolve_settings,
 )
+from minik8s.cluster.engine_choice import AUTO
 from minik8s.cluster.launch import ClusterLauncher, start_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.process.advice import advised_deletion
 from minik8s.kit.process.errors import StartError
 from minik8s.kubectl.connection import kubeconfig
 
@@ -59,7 +61,7 @@ _SUMMARIES = {
     "--stores N": "Number of store members.  [default: 3]",
     "--apiservers N": "Number of API servers.  [default: 2]",
     "--nodes N": "Number of nodes.  [default: 2]",
-    "--engine ENGINE": "What runs pods: process, oci or fake.  [default: process]",
+    "--engine ENGINE": "What runs pods: auto, process, oci, fake.  [default: process]",
     "--fault-injection": "Allow partitions, delays and faults of the API.",
     "--foreground": "Stay in the foreground, and stop the cluster on Ctrl-C.",
 }
@@ -137,11 +139,12 @@ _SUMMARIES = {
 )
 @click.option(
     "--engine",
-    type=click.Choice(ENGINES),
+    type=click.Choice(ENGINE_CHOICES),
     help="What runs containers. `process`: the programs of this machine, or the image if this machine does not "
     "have the program. `oci`: images, on nodes with their own networks. `fake`: nothing, pods are only "
-    "reported as running. `minik8s doctor` shows which of them this machine supports. You cannot change "
-    "this later.  [default: process; an existing cluster keeps its engine]",
+    "reported as running. `auto`: `oci` if that works for you on this machine, otherwise `process`; ignored for an "
+    "existing cluster. `minik8s doctor` shows which of them this machine supports. You cannot change "
+    "this later.  [default: $MINIK8S_ENGINE, or else process; an existing cluster keeps its engine]",
 )
 @click.option(
     "--simulation",
@@ -310,6 +313,7 @@ def command(
 
     \b
     minik8s up                                  three store members, two API servers, two nodes
+    minik8s up --engine auto                    the same, with the best engine that this machine can run
     minik8s up --name small --stores 1 --apiservers 1 --nodes 1
     minik8s up --name b --kubeconfig ./b.yaml   a second cluster with its own kubeconfig
     minik8s up --name c --engine oci            nodes with their own networks that run images
@@ -320,8 +324,7 @@ def command(
     if program and not install.paths:
         hint = ": a PROGRAM needs --install" if "/" in program[0] or program[1:] else ""
         raise click.UsageError(f"Got unexpected extra argument ({program[0]}){hint}")
-    if program and engine == "oci":
-        raise click.UsageError("the nodes of --engine oci cannot reach a PROGRAM of this machine: use --engine fake")
+    _check_engine_reaches(program, engine)
     installation = install.load_installation(split_program_command_lines(program), "default")
     progress = StartupProgress()
     settings = RequestedSettings(
@@ -335,7 +338,6 @@ def command(
         store=store,
         kubeconfig=str(kubeconfig_file.absolute()) if kubeconfig_file else "",
         extra_config=extra_config,
-        engine=engine,
         simulation=simulation,
         pod_lifecycle=pod_lifecycle,
         ip_families=ip_families,
@@ -354,6 +356,11 @@ def command(
         directory = (data_dir or default_data_directory()).absolute() / name
         forget_other_start(directory)
         existing = load_cluster(directory)
+        engine = None if dump or source_context else requested_engine(engine, existing)
+        if is_automatic := engine == AUTO:
+            engine = find_best_engine(store, progress.print_line, has_program=bool(program))
+        _check_engine_reaches(program, engine)
+        settings = msgspec.structs.replace(settings, engine=engine)
         if extra_config:
             is_simulated = bool(dump or source_context) or (existing.engine if existing else engine) == "fake"
             saved = existing.extra_config if existing else {}
@@ -403,11 +410,24 @@ def command(
         except KeyboardInterrupt as error:
             raise click.ClickException("interrupted: the cluster was stopped, and its data remains") from error
         except StartupError as error:
-            raise StartupError(f"{error}{_saved_flags_note(directory)}") from error
+            engine_note = _other_engine_note(directory) if is_automatic and engine == "oci" else ""
+            raise StartupError(f"{error}{_saved_flags_note(directory)}{engine_note}") from error
         _install_operator(installation, directory, progress)
         lock.close()
         if foreground:
             launch.run_in_foreground(supervisor)
+
+
+def _check_engine_reaches(program: tuple[str, ...], engine: str | None) -> None:
+    if program and engine == "oci":
+        raise click.UsageError("the nodes of --engine oci cannot reach a PROGRAM of this machine: use --engine fake")
+
+
+def _other_engine_note(directory: Path) -> str:
+    """Names the way out if `auto` has chosen an engine that did not start, as behind a firewall."""
+    if load_cluster(directory) is None:
+        return ""
+    return f"\nThe cluster keeps the engine oci. To try --engine process, first run {advised_deletion(directory)}."
 
 
 def _split_names(values: tuple[str, ...]) -> list[str] | None:

@@ -1,61 +1,25 @@
-"""Checks which container engines can run on this machine, what is missing, and which command installs it.
+"""Says which container engines can run on this machine, what is missing, and which command installs it.
 
-`find_missing_requirements` is pure: it takes facts and returns findings. `collect_machine_facts` collects the facts.
+The functions are pure, but for `single_user_warning`. kit/machine/facts.py collects the facts that they take.
 """
 
-import os
-import shutil
-from collections.abc import Mapping, Sequence
-from pathlib import Path
+from collections.abc import Sequence
 
 import msgspec
 
-from minik8s.cluster.plan.network import PATH
-from minik8s.kit.linux import kernel
-from minik8s.kit.rootless import cgroup_delegation, id_mappings, probe_user_namespaces, userspace_network
+from minik8s.kit.machine.facts import NAMESPACE_SETTINGS, PACKAGES, MachineFacts, collect_user_facts
+from minik8s.kit.rootless import userspace_network
 
-PACKAGES = {
-    "runc": "runc",
-    "ip": "iproute2",
-    "nft": "nftables",
-    "conntrack": "conntrack",
-}
-"""The programs that nodes of the engine oci need, with their packages on Debian and Ubuntu."""
-_INSTEAD = {"runc": "crun"}
-
-# Settings that prevent users from creating namespaces: the value that prevents it, and the one that allows it.
-_SETTINGS = {
-    "kernel/apparmor_restrict_unprivileged_userns": ("1", "0"),
-    "kernel/unprivileged_userns_clone": ("0", "1"),
-    "user/max_user_namespaces": ("0", "28633"),
-}
 _HAND_DOWN = (
     "sudo mkdir -p /etc/systemd/system/user@.service.d; printf '[Service]\\nDelegate=cpu cpuset io memory pids\\n' | "
     "sudo tee /etc/systemd/system/user@.service.d/delegate.conf; sudo systemctl daemon-reload, and log in again"
 )
 _DELEGATE = "systemd-run --user --scope --property=Delegate=yes minik8s up --engine oci"
+_SINGLE_USER = "images have no user but root, and those of many servers need others"
 _LOOPS = "sudo apt-get install e2fsprogs, and run it where root has loop devices"
 _DOCKER = "start the container with --security-opt " + " --security-opt ".join(
     ("seccomp=unconfined", "apparmor=unconfined", "systempaths=unconfined")
 )
-
-
-class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """Facts about this machine that decide which engines can run."""
-
-    user: str = ""  # "": root
-    missing: Sequence[str] = ()  # of PACKAGES
-    namespaces_error: str = ""  # why this user cannot create namespaces; "": they can
-    settings: Mapping[str, str] = msgspec.field(default_factory=dict)  # the existing ones of _SETTINGS
-    is_container: bool = False
-    hides_processes: bool = False  # /proc is mounted with hidepid
-    users: int = kernel.ALL_IDS
-    has_cgroups: bool = True
-    delegates_cgroups: bool = False  # systemd delegates cgroups to users on request
-    unlimited: Sequence[str] = ()  # resources that this user's cgroups do not limit
-    carriers: Sequence[str] = tuple(userspace_network.CARRIERS)  # installed programs for user-space networks
-    may_make_links: bool = True  # whether this user may create network devices, as carriers do
-    disks_error: str = ""  # why volumes cannot be disks; "": they can, or it was not checked
 
 
 class MissingRequirement(msgspec.Struct, frozen=True):
@@ -80,9 +44,7 @@ def find_missing_requirements(machine: MachineFacts) -> dict[str, list[MissingRe
         oci.append(_missing_programs_entry(why, ["conntrack"], is_needed=False))
     users = []
     if machine.user and machine.users == 1:
-        grant = f"sudo usermod --add-subuids 100000-165535 --add-subgids 100000-165535 {machine.user}"
-        what = "images have no user but root, and those of many servers need others"
-        users.append(MissingRequirement(what, f"sudo apt-get install uidmap; {grant}", is_needed=False))
+        users.append(MissingRequirement(_SINGLE_USER, _more_users_command(machine), is_needed=False))
     oci += users
     if not machine.has_cgroups:
         what, remedy = "limits of pods are not enforced", "run the cluster as root"
@@ -122,43 +84,40 @@ def find_userspace_network(machine: MachineFacts) -> str:
     return next(iter(machine.carriers), "") if machine.may_make_links else ""
 
 
-def collect_machine_facts() -> MachineFacts:
-    """Collect the facts about this machine. Takes a moment."""
-    files = {name: Path("/proc/sys", name) for name in _SETTINGS}
-    uid = os.getuid()
-    cgroup = cgroup_delegation.find_delegated_cgroup() if uid else None
-    return MachineFacts(
-        user=id_mappings.user_name_of(uid) if uid else "",
-        missing=[
-            program
-            for program in PACKAGES
-            if not any(shutil.which(each, path=PATH) for each in (program, _INSTEAD.get(program, "")))
-        ],
-        namespaces_error=probe_user_namespaces.unavailable_reason()
-        if uid
-        else ""
-        if kernel.may_mount()
-        else "mount: Operation not permitted",
-        settings={name: path.read_text().strip() for name, path in files.items() if path.exists()},
-        is_container=any(map(os.path.exists, ("/.dockerenv", "/run/.containerenv"))),
-        hides_processes=any(
-            line.split()[1] == "/proc" and "hidepid=" in line for line in Path("/proc/mounts").read_text().splitlines()
-        ),
-        users=sum(count for *_, count in id_mappings.current_user_mappings().users) if uid else kernel.ALL_IDS,
-        has_cgroups=cgroup is not None if uid else kernel.may_create_cgroups(),
-        unlimited=cgroup_delegation.missing_cgroup_controllers(cgroup) if cgroup else (),
-        delegates_cgroups=(cgroup_delegation.ROOT / "cgroup.controllers").exists()
-        and bool(shutil.which("systemd-run")),
-        carriers=[program for program in userspace_network.CARRIERS if shutil.which(program)],
-        may_make_links=os.access(userspace_network.DEVICE, os.R_OK | os.W_OK),
-    )
-
-
 def engine_unavailable_reason(engine: str, machine: MachineFacts) -> str:
     """Return why the engine cannot run here, and how to correct it; "" if it can run."""
     return "; ".join(
         f"{each.what}: {each.remedy}" for each in find_missing_requirements(machine)[engine] if each.is_needed
     )
+
+
+def oci_setup_command(machine: MachineFacts) -> str:
+    """Return one line that provides all that the engine oci lacks, with the packages that servers need."""
+    packages = [PACKAGES[program] for program in machine.missing]
+    steps = []
+    if machine.user and machine.users == 1:
+        steps.append(_more_users_command(machine, packages))
+    elif packages:
+        steps.append(f"{'sudo ' if machine.user else ''}apt-get install {' '.join(packages)}")
+    if machine.namespaces_error:
+        steps.append(_suggest_remedy(machine))
+    return "; ".join(steps)
+
+
+def single_user_warning() -> str:
+    """Return a warning with its remedy if this user lacks uidmap or subordinate IDs; otherwise ""."""
+    machine = collect_user_facts()
+    if machine.users > 1:
+        return ""
+    return f"{_SINGLE_USER}. Run this, restart the cluster, and load them again: {_more_users_command(machine)}"
+
+
+def _more_users_command(machine: MachineFacts, other_packages: Sequence[str] = ()) -> str:
+    install = " ".join(["sudo apt-get install", *other_packages, "uidmap"])
+    if machine.has_subordinate_ids:
+        return install
+    ids = f"{machine.first_free_id}-{machine.first_free_id + 65535}"
+    return f"{install}; sudo usermod --add-subuids {ids} --add-subgids {ids} {machine.user}"
 
 
 def _missing_programs_entry(why: str, missing: Sequence[str], *, is_needed: bool = True) -> MissingRequirement:
@@ -170,7 +129,7 @@ def _missing_programs_entry(why: str, missing: Sequence[str], *, is_needed: bool
 
 
 def _suggest_remedy(machine: MachineFacts) -> str:
-    for name, (closed, opened) in _SETTINGS.items():
+    for name, (closed, opened) in NAMESPACE_SETTINGS.items():
         if machine.settings.get(name) == closed:
             return f"sudo sysctl -w {name.replace('/', '.')}={opened}"
     if machine.hides_processes:

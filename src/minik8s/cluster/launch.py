@@ -41,6 +41,7 @@ from minik8s.cluster.startup import degraded_components, service_network
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, StartupTimeoutError, StartupWaiter, wait_for
 from minik8s.cluster.teardown import ClusterTeardown, stop_cluster
+from minik8s.kit.machine.facts import collect_machine_facts
 from minik8s.kit.net.proxy_bypass import proxy_warning
 from minik8s.kit.process.advice import advised_command, advised_leave
 from minik8s.kit.time.clock import MachineClock, SystemClock
@@ -184,7 +185,7 @@ class ClusterLauncher:
         cluster, directory = self.cluster, self._directory
         if cluster.advertise_address and not is_local_address(cluster.advertise_address):
             raise StartupError(_lost_address_error(cluster, directory))
-        if cluster.has_networks and (error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts())):
+        if cluster.has_networks and (error := doctor.engine_unavailable_reason("oci", collect_machine_facts())):
             raise StartupError(f"--engine oci cannot run here: {error}")
         if error := store_data_loss_guard.unsaved_fork_error(directory, "store-0"):
             raise StartupError(error)
@@ -332,7 +333,6 @@ class ClusterLauncher:
     def _write_kubeconfig_and_report(self, certificates: ClusterCertificates) -> None:
         cluster, file = self.cluster, self._kubeconfig
         self._add_context(certificates)
-        option = f" --name {cluster.name}" if cluster.name != "default" else ""
         self._progress.print_line(f"ready in {self._progress.elapsed_s:.2f} s: context {cluster.context} in {file}")
         if cluster.engine == "process":
             self._progress.print_line(
@@ -347,6 +347,8 @@ class ClusterLauncher:
                 "simulated pods have all states and events of real ones; thousands of them start faster if you stop "
                 "the cluster and start it with --pod-lifecycle short"
             )
+        if cluster.engine != "fake" and cluster.nodes and (warning := doctor.single_user_warning()):
+            self._progress.print_line(f"warning: {warning}")
         if warning := proxy_warning(os.environ):
             self._progress.print_line(f"warning: {warning}")
         requested, quoted = requested_kubeconfig_path(cluster), shlex.quote(str(file))
@@ -357,7 +359,8 @@ class ClusterLauncher:
             )
         flag = f" --kubeconfig {quoted}" if cluster.kubeconfig or file != requested else ""
         kubectl = "kubectl" if shutil.which("kubectl") else "minik8s kubectl"
-        self._progress.print_line(f"next: {kubectl}{flag} get nodes; minik8s status{option}; minik8s down{option}")
+        commands = [advised_command(self._directory, command, is_short=True) for command in ("status", "down")]
+        self._progress.print_line(f"next: {kubectl}{flag} get nodes; {'; '.join(commands)}")
 
     def _url_for_users(self, certificates: ClusterCertificates) -> str:
         """Return the URL for kubeconfig: the user's endpoint if it works already, as it also works on other

@@ -6,6 +6,7 @@ another user fail, and all files belong to root.
 
 import os
 import pwd
+import re
 import shutil
 import subprocess
 from contextlib import suppress
@@ -16,6 +17,7 @@ import msgspec
 from minik8s.kit.linux import kernel
 
 PROGRAMS = {"uid": "newuidmap", "gid": "newgidmap"}
+SUBORDINATE_ID_MIN = 100_000  # as for useradd
 _GRANTS = {"uid": Path("/etc/subuid"), "gid": Path("/etc/subgid")}
 _SBIN_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 
@@ -59,11 +61,25 @@ def current_user_mappings() -> IdMappings:
     single = IdMappings(((0, uid, 1),), ((0, gid, 1),))
     if not all(map(shutil.which, PROGRAMS.values())):
         return single
+    return granted_mappings() or single
+
+
+def granted_mappings() -> IdMappings | None:
+    """Returns the IDs that newuidmap would give the current user; None if they have no subordinate IDs."""
+    uid = os.getuid()
+    gid = os.getgid()
     names = {str(uid), user_name_of(uid)}
     granted = IdMappings(
         id_ranges(uid, _read_id_file(_GRANTS["uid"]), names), id_ranges(gid, _read_id_file(_GRANTS["gid"]), names)
     )
-    return single if 1 in (len(granted.users), len(granted.groups)) else granted
+    return None if 1 in (len(granted.users), len(granted.groups)) else granted
+
+
+def first_free_id() -> int:
+    """Returns where a new range of subordinate IDs can begin. Users who share a range can read each other's pods."""
+    grants = "\n".join(map(_read_id_file, _GRANTS.values()))
+    ends = [int(start) + int(count) for start, count in re.findall(r":([0-9]+):([0-9]+)$", grants, re.MULTILINE)]
+    return max([SUBORDINATE_ID_MIN, *ends])
 
 
 def add_sbin_to_path() -> None:

@@ -1,0 +1,46 @@
+"""Chooses the engine of a new cluster for `--engine auto`, from the facts about the machine. Pure."""
+
+import msgspec
+
+from minik8s.cluster import doctor
+from minik8s.kit.machine.facts import MachineFacts
+
+AUTO = "auto"
+_DIFFERENCES = (
+    "with process, a command that this machine has replaces its image, pods share this machine's network, and "
+    "resource limits and NetworkPolicies have no effect"
+)
+
+
+class EngineChoice(msgspec.Struct, frozen=True):
+    """An engine, and what the user should know about its choice."""
+
+    engine: str
+    notes: list[str]
+
+
+def choose_engine(machine: MachineFacts, *, has_program: bool = False, has_local_store: bool = False) -> EngineChoice:
+    """Return `oci` if it works for this user and this cluster, and otherwise `process`.
+
+    `has_program`: an operator runs as a program of this machine. `has_local_store`: an existing etcd is on loopback.
+    """
+    if has_program:
+        return _choose_process("the nodes of oci cannot reach a PROGRAM of this machine")
+    if has_local_store and machine.user:
+        return _choose_process("without root, oci cannot reach --store-endpoints on loopback")
+    if missing := [entry.what for entry in doctor.find_missing_requirements(machine)["oci"] if entry.is_needed]:
+        notes = [f"to get oci for new clusters: {doctor.oci_setup_command(machine)}"]
+        if machine.namespaces_error or {"ip", "nft"}.intersection(machine.missing):
+            notes.append("until then, pods cannot run images")
+        return _choose_process(", and ".join(missing), *notes)
+    if machine.containers_error:
+        return _choose_process(f"a trial container did not run ({machine.containers_error})")
+    notes = ["--engine auto chooses oci: pods run isolated, from their images"]
+    if not machine.has_cgroups or machine.unlimited:
+        resources = " and ".join(machine.unlimited) or "resource"
+        notes.append(f"{resources} limits are not enforced: minik8s doctor shows how to enable them")
+    return EngineChoice("oci", notes)
+
+
+def _choose_process(reason: str, *notes: str) -> EngineChoice:
+    return EngineChoice("process", [f"--engine auto chooses process and not oci, as {reason}", _DIFFERENCES, *notes])

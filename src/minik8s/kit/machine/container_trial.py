@@ -1,0 +1,98 @@
+"""Tries what an isolated container needs: links, a rule that translates addresses, and a run of runc or crun.
+
+Installed programs prove little, as a kernel may lack a module, and root in a container a capability. The trial is the
+child process `python -m minik8s.kit.machine.container_trial`. It works in its own namespaces, and so changes nothing.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+
+from minik8s.kit.linux import kernel
+from minik8s.kit.process.python_command import PYTHON
+from minik8s.kit.rootless import rootless_namespaces
+
+SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_TIMEOUT_S = 60.0
+_LINKS = "link add br0 type bridge\nlink add near type veth peer name far\nlink set near master br0\n"
+_RULES = """table ip trial {
+    chain output {
+        type nat hook output priority -100
+        tcp dport 80 numgen random mod 2 == 0 dnat to 127.0.0.2
+    }
+}
+"""
+
+
+def container_error() -> str:
+    """Returns the reason why this user cannot run a container with a network of its own; "" if one has run."""
+    try:
+        with tempfile.TemporaryDirectory(prefix="minik8s-", ignore_cleanup_errors=True) as scratch:
+            line = [*PYTHON, "-m", "minik8s.kit.machine.container_trial", scratch]
+            done = subprocess.run(line, capture_output=True, errors="replace", timeout=_TIMEOUT_S, check=False)
+    except subprocess.TimeoutExpired:
+        return f"no response within {_TIMEOUT_S:g} s"
+    if done.returncode:
+        return done.stderr.strip().rpartition("\n")[2] or f"exit code {done.returncode}"
+    return ""
+
+
+def _try_container(scratch: Path) -> None:
+    """Raises OSError."""
+    os.umask(0o022)
+    enter = _create_namespaces(scratch)
+    _run(["ip", "-batch", "-"], enter, _LINKS)
+    Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+    _run(["nft", "-f", "-"], enter, _RULES)
+    (scratch / "rootfs").mkdir()
+    (scratch / "config.json").write_text(json.dumps(_container_config()))
+    runtime = "runc" if shutil.which("runc", path=SYSTEM_PATH) else "crun"
+    _run([runtime, "--root", str(scratch / "state"), "run", "--bundle", str(scratch), scratch.name], enter)
+
+
+def _create_namespaces(scratch: Path) -> Callable[[], None] | None:
+    """Moves this process to namespaces like those of a cluster. Returns what its children must call first."""
+    if os.getuid() == 0:
+        kernel.unshare(kernel.CLONE_NEWNET)
+        return None
+    gate = rootless_namespaces.enter_new_namespaces(scratch / "gate.sock", "127.0.0.1")
+    return rootless_namespaces.create_pid_namespace(gate, os.open("/proc/self/ns/net", os.O_RDONLY)).enter
+
+
+def _container_config() -> dict[str, object]:
+    read_only = ["ro", "nosuid", "nodev"]
+    mounts: list[dict[str, object]] = [
+        {"destination": "/proc", "type": "proc", "source": "proc"},
+        {"destination": "/dev", "type": "tmpfs", "source": "tmpfs"},
+        {"destination": "/sys", "type": "sysfs", "source": "sysfs", "options": ["noexec", *read_only]},
+    ]
+    for place in filter(os.path.isdir, ("/bin", "/lib", "/lib64", "/usr")):
+        mounts.append({"destination": place, "type": "bind", "source": place, "options": ["rbind", *read_only]})
+    return {
+        "ociVersion": "1.0.2",
+        "process": {"user": {"uid": 0, "gid": 0}, "args": ["true"], "env": [f"PATH={SYSTEM_PATH}"], "cwd": "/"},
+        "root": {"path": "rootfs"},
+        "mounts": mounts,
+        "linux": {"namespaces": [{"type": kind} for kind in ("pid", "mount", "ipc", "uts", "network")]},
+    }
+
+
+def _run(line: list[str], enter: Callable[[], None] | None, stdin: str = "") -> None:
+    environment = {"PATH": SYSTEM_PATH}
+    done = subprocess.run(line, input=stdin, capture_output=True, errors="replace", env=environment, preexec_fn=enter)
+    if done.returncode:
+        errors = [text for text in done.stderr.splitlines() if text and "level=warning" not in text]
+        reason = errors[0] if errors else f"exit code {done.returncode}"
+        raise OSError(f"{line[0]}: {reason}")
+
+
+if __name__ == "__main__":
+    try:
+        _try_container(Path(sys.argv[1]))
+    except OSError as error:
+        sys.exit(f"{error.filename}: {error.strerror}" if error.filename else str(error))

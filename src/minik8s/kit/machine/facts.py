@@ -1,0 +1,100 @@
+"""Finds out what this machine allows the current user.
+
+`minik8s doctor`, `--engine auto`, `up` and `join` all ask here, so that they agree. cluster/doctor.py and
+cluster/engine_choice.py draw the conclusions.
+"""
+
+import os
+import shutil
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from minik8s.kit.linux import kernel
+from minik8s.kit.machine.container_trial import SYSTEM_PATH, container_error
+from minik8s.kit.rootless import cgroup_delegation, id_mappings, probe_user_namespaces, userspace_network
+
+PACKAGES = {
+    "runc": "runc",
+    "ip": "iproute2",
+    "nft": "nftables",
+    "conntrack": "conntrack",
+}
+"""The programs that nodes of the engine oci need, with their packages on Debian and Ubuntu."""
+_INSTEAD = {"runc": "crun"}
+
+# Settings that prevent users from creating namespaces: the value that prevents it, and the one that allows it.
+NAMESPACE_SETTINGS = {
+    "kernel/apparmor_restrict_unprivileged_userns": ("1", "0"),
+    "kernel/unprivileged_userns_clone": ("0", "1"),
+    "user/max_user_namespaces": ("0", "28633"),
+}
+
+
+class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """Facts about this machine that decide which engines can run."""
+
+    user: str = ""  # "": root
+    missing: Sequence[str] = ()  # of PACKAGES
+    namespaces_error: str = ""  # why this user cannot create namespaces; "": they can
+    settings: Mapping[str, str] = msgspec.field(default_factory=dict)  # the existing ones of NAMESPACE_SETTINGS
+    is_container: bool = False
+    hides_processes: bool = False  # /proc is mounted with hidepid
+    users: int = kernel.ALL_IDS
+    has_cgroups: bool = True
+    delegates_cgroups: bool = False  # systemd delegates cgroups to users on request
+    unlimited: Sequence[str] = ()  # resources that this user's cgroups do not limit
+    carriers: Sequence[str] = tuple(userspace_network.CARRIERS)  # installed programs for user-space networks
+    may_make_links: bool = True  # whether this user may create network devices, as carriers do
+    disks_error: str = ""  # why volumes cannot be disks; "": they can, or it was not checked
+    has_subordinate_ids: bool = False  # /etc/subuid and /etc/subgid have ranges for this user, which uidmap would use
+    first_free_id: int = id_mappings.SUBORDINATE_ID_MIN  # above the ranges of all users
+    containers_error: str = ""  # why a trial container did not run; "": it ran, or it was not tried
+
+
+def collect_machine_facts(*, tries_container: bool = False) -> MachineFacts:
+    """Collect the facts about this machine. Takes a moment, and another one to run a container."""
+    files = {name: Path("/proc/sys", name) for name in NAMESPACE_SETTINGS}
+    uid = os.getuid()
+    cgroup = cgroup_delegation.find_delegated_cgroup() if uid else None
+    has_unified_cgroups = (cgroup_delegation.ROOT / "cgroup.controllers").exists()
+    mounts = Path("/proc/mounts").read_bytes().splitlines()
+    namespaces_error = _namespaces_error()
+    return replace(
+        collect_user_facts(),
+        missing=[program for program in PACKAGES if not _is_installed(program)],
+        namespaces_error=namespaces_error,
+        containers_error=container_error() if tries_container and not namespaces_error else "",
+        settings={name: path.read_text().strip() for name, path in files.items() if path.exists()},
+        is_container=any(map(os.path.exists, ("/.dockerenv", "/run/.containerenv"))),
+        hides_processes=any(line.split()[1] == b"/proc" and b"hidepid=" in line for line in mounts),
+        has_cgroups=cgroup is not None if uid else kernel.may_create_cgroups(),
+        unlimited=cgroup_delegation.missing_cgroup_controllers(cgroup) if cgroup else (),
+        delegates_cgroups=has_unified_cgroups and bool(shutil.which("systemd-run")),
+        carriers=[program for program in userspace_network.CARRIERS if shutil.which(program)],
+        may_make_links=os.access(userspace_network.DEVICE, os.R_OK | os.W_OK),
+    )
+
+
+def collect_user_facts() -> MachineFacts:
+    """Collect only the facts about the user and their IDs, which starts no process."""
+    if os.getuid() == 0:
+        return MachineFacts()
+    return MachineFacts(
+        user=id_mappings.user_name_of(os.getuid()),
+        users=sum(count for *_, count in id_mappings.current_user_mappings().users),
+        has_subordinate_ids=id_mappings.granted_mappings() is not None,
+        first_free_id=id_mappings.first_free_id(),
+    )
+
+
+def _is_installed(program: str) -> bool:
+    return any(shutil.which(name, path=SYSTEM_PATH) for name in (program, _INSTEAD.get(program, "")))
+
+
+def _namespaces_error() -> str:
+    if os.getuid():
+        return probe_user_namespaces.unavailable_reason()
+    return "" if kernel.may_mount() else "mount: Operation not permitted"

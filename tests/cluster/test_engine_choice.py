@@ -1,0 +1,61 @@
+"""What `--engine auto` chooses and says, for each state of a machine."""
+
+import pytest
+
+from minik8s.cluster.engine_choice import choose_engine
+from minik8s.kit.machine.facts import MachineFacts
+
+
+@pytest.mark.parametrize(
+    "machine", [MachineFacts(), MachineFacts(user="anna", users=1, missing=["conntrack"], carriers=())]
+)
+def test_oci_is_chosen_even_without_optional_packages(machine: MachineFacts) -> None:
+    choice = choose_engine(machine)
+    assert choice.engine == "oci"
+    assert len(choice.notes) == 1
+
+
+def test_limits_that_oci_cannot_enforce_are_named() -> None:
+    assert choose_engine(MachineFacts(has_cgroups=False)).notes[1].startswith("resource limits are not enforced")
+    assert choose_engine(MachineFacts(unlimited=["cpu"])).notes[1].startswith("cpu limits are not enforced")
+
+
+@pytest.mark.parametrize(
+    ("machine", "command"),
+    [
+        pytest.param(MachineFacts(missing=["runc"]), "apt-get install runc", id="root"),
+        pytest.param(
+            MachineFacts(user="anna", users=1, has_subordinate_ids=True, missing=["runc", "nft", "conntrack"]),
+            "sudo apt-get install runc nftables conntrack uidmap",
+            id="a fresh Debian",
+        ),
+        pytest.param(
+            MachineFacts(
+                user="anna",
+                missing=["runc"],
+                namespaces_error="mount: Permission denied",
+                settings={"kernel/apparmor_restrict_unprivileged_userns": "1"},
+            ),
+            "sudo apt-get install runc; sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0",
+            id="Ubuntu's rule",
+        ),
+    ],
+)
+def test_process_comes_with_its_differences_and_one_command(machine: MachineFacts, command: str) -> None:
+    choice = choose_engine(machine)
+    assert choice.engine == "process"
+    assert "there is no runc" in choice.notes[0]
+    assert "NetworkPolicies have no effect" in choice.notes[1]
+    assert choice.notes[2] == f"to get oci for new clusters: {command}"
+
+
+def test_installed_programs_are_not_enough_if_no_container_runs() -> None:
+    choice = choose_engine(MachineFacts(containers_error="ip: Unknown device type."))
+    assert choice.engine == "process"
+    assert "ip: Unknown device type." in choice.notes[0]
+
+
+def test_process_is_chosen_if_the_cluster_must_reach_the_machines_loopback() -> None:
+    assert choose_engine(MachineFacts(), has_program=True).engine == "process"
+    assert choose_engine(MachineFacts(user="anna"), has_local_store=True).engine == "process"
+    assert choose_engine(MachineFacts(), has_local_store=True).engine == "oci"
