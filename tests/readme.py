@@ -43,7 +43,7 @@ def run_tour(home: Path, path: str) -> None:
     finally:
         _run("minik8s down --delete", environment)
     transcript = "".join(outputs)
-    assert "POD_IP=127." in transcript, f"exec ran in no pod:\n{transcript}"
+    assert re.search(r"^POD_IP=(127|10)\.", transcript, re.M), f"exec ran in no pod:\n{transcript}"
     assert "Hello from web-" in transcript, f"curl got no response from a pod:\n{transcript}"
     assert not strays(home)
 

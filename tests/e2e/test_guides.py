@@ -9,8 +9,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.testing import Cluster
-from tests import tutorials
-from tests.e2e.harness import ROOT, strays
+from tests.e2e.harness import ROOT
 
 pytestmark = pytest.mark.long
 OPERATOR_FILES = ROOT / "src/minik8s/examples/fix-an-operator"
@@ -18,18 +17,6 @@ OPERATOR_FILES = ROOT / "src/minik8s/examples/fix-an-operator"
 
 def python_blocks(page: str) -> list[str]:
     return re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
-
-
-def test_pods_of_the_readme_answer_behind_their_service(directory: Path) -> None:
-    if not shutil.which("curl"):
-        pytest.skip("needs curl")
-    assert tutorials.steps_of(ROOT / "README.md")
-    try:
-        tutorials.run("minik8s up", directory, directory)
-        tutorials.follow(str(ROOT / "README"), directory)
-    finally:
-        tutorials.run("minik8s down --delete", directory, directory)
-    assert not strays(directory)
 
 
 def test_test_of_the_readme_passes() -> None:

@@ -35,6 +35,7 @@ kind: Service
 metadata:
   name: web
 spec:
+  type: LoadBalancer  # Gives it an address that you can reach from outside of the cluster.
   selector: {app: web}
   ports:
   - port: 8080
