@@ -32,7 +32,7 @@ pytestmark = [
 WALKTHROUGHS = {steps.__name__: steps for steps in first_steps.WALKTHROUGHS}
 SIDE_BY_SIDE = 6
 LIMITS = {
-    "oci": {"load_balancer_at_port_80": "1024"},
+    "auto": {"load_balancer_at_port_80": "1024"},
     "process": {
         "postgres_password": "",
         "wait_for_database": "",
