@@ -1,14 +1,15 @@
 """A test with our fixtures reaches no server of the user's. Mocks on loopback stand for those servers."""
 
-import json
+import asyncio
+import http.client
 import os
 import shutil
 import socket
 import subprocess
 import sys
-import threading
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -16,38 +17,12 @@ import pytest
 
 from minik8s.cluster.directory import addresses
 from minik8s.cluster.directory.requested_settings import resolve_settings
+from minik8s.store.client import AsyncStoreClient, StoreClient, StoreError
 from minik8s.testing.connection_guard import ConnectionGuard, OuterServerRefused
 from minik8s.testing.isolation import Isolation
 from minik8s.testing.outer_servers import find_outer_servers, find_outer_variables
 from tests.cluster.factories import wanted
-
-
-class Recorder(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-
-    def parse_request(self) -> bool:
-        self.server.lines.append(self.raw_requestline.decode(errors="replace"))
-        return super().parse_request()
-
-    def do_GET(self) -> None:
-        body = b'{"gitVersion": "v1.34.0"}' if "version" in self.path else b"{}"
-        self.send_response(200)
-        self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, *arguments: object) -> None:
-        pass
-
-
-@pytest.fixture
-def mock() -> Iterator[ThreadingHTTPServer]:
-    with ThreadingHTTPServer(("127.0.0.1", 0), Recorder) as server:
-        server.lines = []
-        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        yield server
-        server.shutdown()
+from tests.testing.user_project import home_with
 
 
 @pytest.fixture(autouse=True)
@@ -55,19 +30,6 @@ def forget_avoided_ports() -> Iterator[None]:
     before = set(addresses.avoided_ports)
     yield
     addresses.avoided_ports &= before
-
-
-def home_with(directory: Path, server: str) -> dict[str, str]:
-    """Writes the user's kubeconfig, and returns the environment that leads to it."""
-    kubeconfig = {
-        "current-context": "prod",
-        "contexts": [{"name": "prod", "context": {"cluster": "prod", "user": "me"}}],
-        "clusters": [{"name": "prod", "cluster": {"server": server}}],
-        "users": [{"name": "me", "user": {"token": "t"}}],
-    }
-    (directory / ".kube").mkdir()
-    (directory / ".kube/config").write_text(json.dumps(kubeconfig))
-    return {"HOME": str(directory)}
 
 
 @pytest.mark.long
@@ -109,8 +71,9 @@ def test_server_is_reached_only_if_it_is_allowed_or_the_test_has_ended(mock, tmp
         assert f"the cluster prod of {tmp_path}/.kube/config" in str(refusal)
     finally:
         isolation.switch_to(set())
-    assert len(isolation.take_refusals()) == (not is_allowed)
-    socket.create_connection(mock.server_address).close()
+    with closing(isolation.guard):
+        assert len(isolation.take_refusals()) == (not is_allowed)
+        socket.create_connection(mock.server_address).close()
 
 
 def test_cluster_that_the_tests_are_told_to_use_is_no_outer_one(tmp_path: Path, monkeypatch) -> None:
@@ -132,9 +95,10 @@ def test_test_cluster_gets_no_port_of_a_stopped_cluster_of_the_user(tmp_path: Pa
     assert addresses.find_free_port((), 2) != port
 
 
-def test_token_of_the_pod_is_hidden() -> None:
-    guard = ConnectionGuard({}, [], hides_service_account=True)
-    with pytest.raises(FileNotFoundError, match="hides the pod's ServiceAccount"):
+def test_token_of_the_pod_is_hidden(mock) -> None:
+    guard = ConnectionGuard([], hides_service_account=True)
+    guard.protect({("localhost", mock.server_port): "the pod's cluster"})
+    with closing(guard), pytest.raises(FileNotFoundError, match="hides the pod's ServiceAccount"):
         guard.check_event("open", ("/var/run/secrets/kubernetes.io/serviceaccount/token", "r", 0))
 
 
@@ -195,3 +159,91 @@ def test_store_hides_only_the_kubeconfig_of_the_user(tmp_path: Path) -> None:
     line = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", *settings]
     done = subprocess.run(line, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=300)
     assert "3 passed" in done.stdout, done.stdout + done.stderr
+
+
+@pytest.fixture
+def isolation(mock, tmp_path: Path) -> Iterator[Isolation]:
+    """The user's cluster is the mock."""
+    isolation = Isolation([home_with(tmp_path, f"http://127.0.0.1:{mock.server_port}")], [], None)
+    yield isolation
+    isolation.guard.close()
+
+
+def get(connection: http.client.HTTPConnection, path: str) -> None:
+    connection.request("GET", path)
+    connection.getresponse().read()
+
+
+def in_a_new_thread(function, *arguments) -> None:
+    with ThreadPoolExecutor() as pool:
+        pool.submit(function, *arguments).result()
+
+
+def test_refused_code_stays_refused_in_any_thread_and_on_a_shared_connection(mock, isolation: Isolation) -> None:
+    for fixtures in ({"minik8s"}, set()):
+        isolation.switch_to(fixtures)
+        with pytest.raises(OuterServerRefused):
+            in_a_new_thread(socket.create_connection, mock.server_address)
+        assert len(isolation.take_refusals()) == len(fixtures), "a later test does not fail for it"
+    with closing(http.client.HTTPConnection(*mock.server_address)) as connection:
+        get(connection, "/on-purpose")
+        with pytest.raises(OuterServerRefused):
+            in_a_new_thread(get, connection, "/retry")
+    isolation.guard.end_tests()
+    with pytest.raises(OuterServerRefused):
+        socket.create_connection(mock.server_address)
+    assert mock.lines == ["GET /on-purpose HTTP/1.1\r\n"]
+
+
+def test_refused_event_loop_stays_refused(mock, isolation: Isolation) -> None:
+    with asyncio.Runner() as runner:
+        for fixtures in ({"minik8s"}, set()):
+            isolation.switch_to(fixtures)
+            with pytest.raises(OuterServerRefused):
+                runner.run(asyncio.open_connection(*mock.server_address))
+
+
+def test_threads_are_free_after_a_test_without_a_refusal(mock, isolation: Isolation) -> None:
+    isolation.switch_to({"minik8s"})
+    isolation.switch_to(set())
+    in_a_new_thread(lambda: socket.create_connection(mock.server_address).close())
+
+
+def test_connection_to_a_proxy_stays_open_also_if_the_kubeconfig_names_it(mock, tmp_path: Path, monkeypatch) -> None:
+    proxy = f"http://127.0.0.1:{mock.server_port}"
+    monkeypatch.setenv("HTTP_PROXY", proxy)
+    cluster = {"server": "http://cluster.invalid", "proxy-url": proxy}
+    (tmp_path / "config").write_text(f"clusters: [{{name: a, cluster: {cluster}}}]")
+    isolation = Isolation([{"HOME": str(tmp_path), "KUBECONFIG": "~/config", "HTTP_PROXY": proxy}], [], None)
+    with closing(http.client.HTTPConnection(*mock.server_address)) as connection:
+        connection.connect()
+        isolation.switch_to({"minik8s"})
+        try:
+            get(connection, "http://catalogue.invalid/")
+            with pytest.raises(OuterServerRefused):
+                get(connection, "http://cluster.invalid/")
+        finally:
+            isolation.guard.close()
+    assert len(mock.lines) == 1
+
+
+def test_variables_of_the_application_stay() -> None:
+    own = dict.fromkeys(["KUBERNETES_SERVICE_ACCOUNT", "KUBERNETES_PORTAL", "HELM_KUBE_VERSION", "MINIK8S_KEYS"], "a")
+    of_pod = dict.fromkeys(["KUBERNETES_SERVICE_HOST", "KUBERNETES_PORT", "KUBERNETES_PORT_443_TCP_ADDR"], "a")
+    assert find_outer_variables(own | of_pod, ()) == of_pod
+    assert find_outer_variables(own | {"KUBERNETES_PORT": "1"}, ()) == {}
+
+
+def test_clients_of_the_store_ask_the_guard_themselves(mock, isolation: Isolation) -> None:
+    async def delete() -> None:
+        async with AsyncStoreClient(endpoint, timeout_s=5) as client:
+            await client.delete("key")
+
+    endpoint = f"127.0.0.1:{mock.server_port}"
+    isolation.switch_to({"minik8s"})
+    isolation.guard._patch.undo()  # as if gRPC were imported only now
+    with StoreClient(endpoint, timeout_s=5) as client, pytest.raises(StoreError, match="minik8s refused"):
+        client.delete("key")
+    with pytest.raises(StoreError, match="minik8s refused"):
+        asyncio.run(delete())
+    assert mock.lines == []

@@ -64,7 +64,7 @@ def test_example_project_tests_its_operator_under_faults(place: Path) -> None:
         shutil.copytree(example, project, dirs_exist_ok=True)
     shutil.copy(Path(__file__).with_name("user_tests.py"), project / "test_faults.py")
     line = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--durations=0", "-o", "minik8s_nodes=2"]
-    line += ["--minik8s-report", "pages"]
+    line += ["--minik8s-isolate", "--minik8s-report", "pages"]
     line += ["-k", "not test_copier or timeout"]  # Other faults are run as that one.
     done = subprocess.run(line, cwd=project, env=environment, capture_output=True, text=True, timeout=3000)
     print(done.stdout, done.stderr)

@@ -12,19 +12,17 @@ from threading import Thread
 from time import monotonic, sleep
 
 from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
-from minik8s.api.core_v1 import NAMESPACES, SERVICEACCOUNTS
 from minik8s.api.kind import resource_path
-from minik8s.cluster.clients.api import API_FAILURES, ApiClient, ApiRefusal
+from minik8s.cluster.clients.api import ApiClient, ApiRefusal
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster as Record
-from minik8s.kit.data import ids
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.testing import kubectl_fork_server
 from minik8s.testing.exit_guard import VARIABLE, kill_at_exit
+from minik8s.testing.namespaces import create_namespace, delete_namespace
 from minik8s.testing.report import describe
 from minik8s.testing.wait_conditions import describe_actual_state, wait_flags
 
-_ACCOUNT_S = 30.0
 _SERVED_S = 30.0
 _LOOK_EVERY_S = 0.05
 _FORWARDS = re.compile(r"Forwarding from 127\.0\.0\.1:(\d+)")
@@ -59,15 +57,11 @@ class ClusterHandle:
     @contextmanager
     def namespace(self, prefix: str = "test") -> Iterator[str]:
         """Create a namespace for the block, ready for pods. At the end of the block, start its deletion."""
-        legal = re.sub(r"[^a-z0-9]+", "-", prefix.lower()).strip("-")[:50] or "test"
-        name = f"{legal}-{ids.random_name_suffix(ids.system_random(), 5)}"  # Other test runs may use the same cluster.
-        self._api.create(NAMESPACES.path(), {"metadata": {"name": name}})
+        name = create_namespace(self._api, prefix)
         try:
-            self._wait_for_service_account(name)
             yield name
         finally:
-            with suppress(*API_FAILURES):  # The cluster may be stopped, or have a fault.
-                self._api.delete(NAMESPACES.path(name))
+            delete_namespace(self._api, name)
 
     def wait(self, what: str, condition: str, *, namespace: str = "default", timeout: str = "60s") -> None:
         """Wait until an object exists and meets a condition. Raises AssertionError with its actual state on a timeout.
@@ -213,11 +207,6 @@ class ClusterHandle:
         )
 
         return build_cluster_secret_redactor(self.record, self.directory).redact_text(describe(self._api, namespace))
-
-    def _wait_for_service_account(self, namespace: str) -> None:
-        """Wait for the ServiceAccount `default` of a new namespace: pods are rejected until it exists."""
-        for _ in self._api.watch(SERVICEACCOUNTS.path(namespace=namespace, query={"watch": 1}), _ACCOUNT_S):
-            return
 
     def _wait_until_served(self, path: str, plural: str) -> None:
         admin = self._certificates.admin_identity()

@@ -1,17 +1,21 @@
-"""Refuses the connections of this process to the user's servers, before anything is sent.
+"""Refuses the connections of this process to the user's servers, before anything is sent. It is a safety net only.
 
-Python's audit events show the connections of all libraries that use the module `socket`. uvloop and gRPC connect in C,
-so their methods are wrapped. Connections that are already open, as in a pool, are shut down.
+Python's audit events show the connections of all libraries that use the module `socket`, and the store's client raises
+such an event before each call. uvloop and other clients of gRPC connect in C, so their methods are wrapped. Open
+connections to those servers, as in a pool, are shut down.
 """
 
+import asyncio
 import errno
 import functools
+import importlib
 import os
 import re
 import socket
 import sys
+import threading
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack, suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -19,9 +23,9 @@ import pytest
 import uvloop
 
 from minik8s.kubectl.connection.clientconfig import ACCOUNT
-from minik8s.testing.outer_servers import Address, canonical_host, parse_address, parse_addresses
+from minik8s.testing.outer_servers import Address, canonical_host, find_proxies, parse_address, parse_addresses
 
-_PROXY_VARIABLES = ("https_proxy", "http_proxy", "all_proxy")
+_EVENTS = {"socket.connect", "socket.getaddrinfo", "http.client.send", "minik8s.store.call", "open"}
 _PROXY_REQUEST = re.compile(rb"CONNECT (\S+) HTTP/|[A-Z]+ (http://\S+) HTTP/")
 _REQUEST_LINE_BYTES = 8192
 _ACCOUNT_FILES = (f"{ACCOUNT}/", f"{str(ACCOUNT).removeprefix('/var')}/")
@@ -30,12 +34,13 @@ minik8s refused a connection to {address}, which is {server}.
 A test with the fixtures of minik8s must stay in its own cluster or store. Probably a client was configured at import, \
 or in a fixture that runs earlier. Configure it in the test, or in a fixture that takes `minik8s` or `minik8s_store`.
 To reach that server on purpose, set the pytest option minik8s_allow_servers={address}"""
+_AFTER_REFUSAL = "An earlier test was refused. Since then, code in the background is refused in all tests."
 _HIDDEN_ACCOUNT = (
     "minik8s hides the pod's ServiceAccount from a test with its fixtures. Configure the client in the test, or in a "
     "fixture that takes `minik8s`"
 )
 
-_guards: "list[ConnectionGuard]" = []  # those that are active
+_guards: "set[ConnectionGuard]" = set()  # those that are active
 
 
 class OuterServerRefused(RuntimeError):
@@ -43,55 +48,111 @@ class OuterServerRefused(RuntimeError):
 
 
 class ConnectionGuard:
-    """Refuses connections to `servers` during a `with` block, and adds the message of each to `refusals`."""
+    """Refuses connections to the servers that it protects, and adds the message of each to `refusals`.
 
-    def __init__(self, servers: Mapping[Address, str], refusals: list[str], *, hides_service_account: bool) -> None:
-        """With `hides_service_account`, the token of the pod in which this process runs cannot be opened."""
-        self._servers = servers
+    Refused code may retry after its test, in another thread, or at another member of a store. So after a refusal, the
+    servers stay closed to everything but the later tests themselves, which may use them on purpose.
+    """
+
+    def __init__(self, refusals: list[str], *, hides_service_account: bool) -> None:
+        """With `hides_service_account`, the token of the pod cannot be opened while servers are protected."""
         self._refusals = refusals
         self._hides_service_account = hides_service_account
-        self._exit = ExitStack()
+        self._servers: Mapping[Address, str] = {}
+        self._closed_to_retries: dict[Address, str] = {}
+        self._refused_loops: set[asyncio.AbstractEventLoop] = set()
+        self._thread_of_tests: int | None = threading.get_ident()
+        self._patch = pytest.MonkeyPatch()
+        self._wrapped: set[tuple[type, str]] = set()
 
-    def __enter__(self) -> None:
-        _add_audit_hook()
-        patch = self._exit.enter_context(pytest.MonkeyPatch.context())
-        _wrap(patch, uvloop.Loop, "create_connection", self._check_uvloop_connection)
-        _wrap(patch, uvloop.Loop, "sock_connect", lambda loop, sock, address: self._check_address(address))
-        for class_ in _grpc_method_classes():
-            for name in {"__call__", "with_call", "future"} & vars(class_).keys():
-                _wrap(patch, class_, name, self._check_grpc_call)
-        proxies = parse_addresses(value for name, value in os.environ.items() if name.lower() in _PROXY_VARIABLES)
-        for name in ("send", "sendall") if proxies else ():
-            _wrap(patch, socket.socket, name, self._check_proxy_request)
-        _guards.append(self)
-        self._exit.callback(_guards.remove, self)
-        # Nothing tells where an open tunnel of a proxy leads.
-        _shut_down_connections(self._servers.keys() | proxies)
+    def protect(self, servers: Mapping[Address, str]) -> None:
+        """Refuse these servers from now on, in place of the earlier ones."""
+        added = servers.keys() - self._servers.keys()
+        self._servers = servers
+        if servers:
+            _add_audit_hook()
+            _guards.add(self)
+            self._wrap_methods()
+        elif not self._closed_to_retries:
+            self.close()
+        if added:
+            _shut_down_connections(added)
 
-    def __exit__(self, *error: object) -> None:
-        self._exit.close()
+    def end_tests(self) -> None:
+        """Take all further connections for retries, such as those of a client that flushes its queue at exit."""
+        self._thread_of_tests = None
+
+    def close(self) -> None:
+        """Refuse nothing any more."""
+        _guards.discard(self)
+        self._patch.undo()
+        self._wrapped.clear()
 
     def check(self, host: Any, port: Any) -> None:
-        """Raise OuterServerRefused if this is the address of a server of the user."""
+        """Raise OuterServerRefused if the calling code must not reach this address."""
         if isinstance(host, bytes):
             host = host.decode(errors="replace")
         if not (isinstance(host, str) and str(port).isdecimal()):
             return
-        for address, server in self._servers.items():
-            if _is_same_address(address, host, int(port)):
-                text = f"[{address[0]}]:{port}" if ":" in address[0] else f"{address[0]}:{port}"
-                self._refusals.append(_MESSAGE.format(address=text, server=server))
-                raise OuterServerRefused(self._refusals[-1])
+        servers = self._servers
+        loop = asyncio._get_running_loop()
+        if message := _describe_refusal(servers, host, int(port)):
+            self._closed_to_retries = {**self._closed_to_retries, **servers}  # Other threads iterate over it.
+            if loop:
+                self._refused_loops.add(loop)
+            self._refusals.append(message)
+            raise OuterServerRefused(message)
+        may_be_retry = threading.get_ident() != self._thread_of_tests or loop in self._refused_loops
+        if may_be_retry and (message := _describe_refusal(self._closed_to_retries, host, int(port))):
+            raise OuterServerRefused(f"{message}\n{_AFTER_REFUSAL}")
 
     def check_event(self, event: str, arguments: tuple[Any, ...]) -> None:
         """Raise the exception that prevents the action of an audit event, if any."""
         if event == "socket.connect":
             self._check_address(arguments[1])
+        elif event == "minik8s.store.call":
+            self._check_address(parse_address(arguments[0]))
+        elif event == "http.client.send":  # The connection may be an old one, or a tunnel through a proxy.
+            self._check_http_connection(arguments[0])
         elif event == "socket.getaddrinfo" and not _is_ip(arguments[0]):  # A name that cannot be resolved is reported.
             self.check(*arguments[:2])
-        elif event == "open" and self._hides_service_account and str(arguments[0]).startswith(_ACCOUNT_FILES):
+        elif event == "open" and self._is_hidden_file(arguments[0]):
             # Some clients take the token as proof that they run in a pod.
             raise FileNotFoundError(errno.ENOENT, _HIDDEN_ACCOUNT, arguments[0])
+
+    def _is_hidden_file(self, path: object) -> bool:
+        return self._hides_service_account and bool(self._servers) and str(path).startswith(_ACCOUNT_FILES)
+
+    def _wrap_methods(self) -> None:
+        self._wrap(uvloop.Loop, "create_connection", self._check_uvloop_connection)
+        self._wrap(uvloop.Loop, "sock_connect", lambda loop, sock, address: self._check_address(address))
+        for class_ in _grpc_method_classes():
+            for name in {"__call__", "with_call", "future"} & vars(class_).keys():
+                self._wrap(class_, name, self._check_grpc_call)
+        if find_proxies(os.environ):
+            for class_ in socket.SocketType.__subclasses__():  # The name `socket.socket` may be a test's mock.
+                self._wrap(class_, "send", self._check_proxy_request)
+                self._wrap(class_, "sendall", self._check_proxy_request)
+
+    def _wrap(self, class_: type, name: str, check: Callable[..., None]) -> None:
+        """Call `check` with the arguments of a method before that runs."""
+        if (class_, name) in self._wrapped:
+            return
+        method = getattr(class_, name)
+
+        def checked(*arguments: Any, **options: Any) -> Any:
+            check(*arguments, **options)
+            return method(*arguments, **options)
+
+        self._wrapped.add((class_, name))
+        self._patch.setattr(class_, name, checked)
+
+    def _check_http_connection(self, connection: Any) -> None:
+        if getattr(connection, "_tunnel_host", None):
+            self.check(connection._tunnel_host, connection._tunnel_port)
+        # Clients of unix sockets, such as Docker's, name `localhost`, too.
+        elif getattr(connection.sock, "family", None) in (socket.AF_INET, socket.AF_INET6):
+            self.check(connection.host, connection.port)
 
     def _check_address(self, address: object) -> None:
         if isinstance(address, tuple) and len(address) > 1:
@@ -122,26 +183,27 @@ def _add_audit_hook() -> None:
     """Python cannot remove an audit hook, so one serves all guards."""
 
     def hook(event: str, arguments: tuple[Any, ...]) -> None:
-        if event in {"socket.connect", "socket.getaddrinfo", "open"}:
+        if event in _EVENTS:
             for guard in tuple(_guards):
                 guard.check_event(event, arguments)
 
     sys.addaudithook(hook)
 
 
-def _wrap(patch: pytest.MonkeyPatch, class_: type, name: str, check: Callable[..., None]) -> None:
-    """Call `check` with the arguments of a method before that runs."""
-    method = getattr(class_, name)
-
-    def checked(*arguments: Any, **options: Any) -> Any:
-        check(*arguments, **options)
-        return method(*arguments, **options)
-
-    patch.setattr(class_, name, checked)
+def _describe_refusal(servers: Mapping[Address, str], host: str, port: int) -> str:
+    """Return the message for a connection to one of these servers; "" for any other."""
+    for address, server in servers.items():
+        if _is_same_address(address, host, port):
+            text = f"[{address[0]}]:{port}" if ":" in address[0] else f"{address[0]}:{port}"
+            return _MESSAGE.format(address=text, server=server)
+    return ""
 
 
 def _grpc_method_classes() -> list[type]:
     """A client that was configured earlier has imported gRPC, so this does not."""
+    if "grpc" in sys.modules:
+        with suppress(ImportError):
+            importlib.import_module("grpc._channel")  # grpcio would load it only with its first channel.
     classes = []
     for name in ("grpc._channel", "grpc.aio._channel"):
         members = vars(sys.modules[name]).values() if name in sys.modules else ()
@@ -152,7 +214,7 @@ def _grpc_method_classes() -> list[type]:
 def _grpc_target(method: Any) -> str:
     """Return the addresses to which a method of gRPC sends its calls; gRPC has no public name for them.
 
-    With asyncio, older releases of grpcio do not keep them at all. The store's client notes them on its channels.
+    With asyncio, older releases of grpcio do not keep them at all.
     """
     owners = (method, getattr(method, "_channel", None), *getattr(method, "_references", ()))
     targets = [getattr(owner, "_target", None) or getattr(owner, "target", None) for owner in owners]
@@ -167,7 +229,7 @@ def _shut_down_connections(servers: set[Address]) -> None:
             if not str(file.readlink()).startswith("socket:"):
                 continue
             is_blocking = os.get_blocking(int(file.name))
-            with socket.socket(fileno=os.dup(int(file.name))) as connection:
+            with closing(socket.SocketType(fileno=os.dup(int(file.name)))) as connection:
                 if is_blocking:  # With a default timeout, Python has just changed that, also for the original.
                     connection.setblocking(True)
                 peer = connection.getpeername()

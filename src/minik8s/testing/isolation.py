@@ -5,7 +5,6 @@ The plugin turns it on for such a test, from before its first fixture until afte
 
 import os
 from collections.abc import Collection, Sequence
-from contextlib import ExitStack
 
 from minik8s.cluster.directory import addresses
 from minik8s.cluster.directory.cluster import Cluster
@@ -26,7 +25,7 @@ class Isolation:
     def __init__(self, environments: Sequence[Environment], allowed: Collection[str], own: Cluster | None) -> None:
         """`environments` are the user's. `allowed` are URLs or HOST:PORT. `own` is a cluster that the tests use."""
         self.refusals: list[str] = []
-        self._fixtures: set[str] = set()
+        self._hidden: dict[str, str] = {}
         self._allowed = parse_addresses([*allowed, *(_urls_of(own) if own else [])])
         self._servers: dict[Address, str] = {}
         self._variables: dict[str, str] = {}
@@ -35,25 +34,25 @@ class Isolation:
             self._variables |= find_outer_variables(environment, self._allowed)
         # A stopped cluster of the user is still in the kubeconfig. A test cluster must not get its ports.
         addresses.avoided_ports.update(port for _, port in self._servers)
-        self._exit = ExitStack()
+        self.guard = ConnectionGuard(self.refusals, hides_service_account="KUBERNETES_SERVICE_HOST" in self._variables)
+
+    def keep_variables(self, variables: Environment) -> None:
+        """Do not hide these values, because they are not the user's."""
+        self._variables = dict(self._variables.items() - variables.items())
 
     def switch_to(self, fixtures: set[str]) -> None:
         """Isolate the process as a test with these fixtures of ours needs it. Without any, end the isolation."""
-        if fixtures == self._fixtures:
-            return
-        self._exit.close()
-        self._fixtures = set(fixtures)
         if not fixtures:
+            self.guard.protect({})
+            while self._hidden:
+                os.environ.setdefault(*self._hidden.popitem())
             return
         for name, value in self._variables.items():
-            if os.environ.get(name) == value:  # Another value is from a fixture.
-                del os.environ[name]
-                self._exit.callback(os.environ.setdefault, name, value)
+            # Another value is from a fixture, and so is the same one if the variable has been hidden before.
+            if os.environ.get(name) == value and name not in self._hidden:
+                self._hidden[name] = os.environ.pop(name)
         servers = (DEFAULT_STORE if "minik8s_store" in fixtures else {}) | self._servers
-        refused = {address: server for address, server in servers.items() if address not in self._allowed}
-        if refused:
-            is_in_pod = "KUBERNETES_SERVICE_HOST" in self._variables
-            self._exit.enter_context(ConnectionGuard(refused, self.refusals, hides_service_account=is_in_pod))
+        self.guard.protect({address: server for address, server in servers.items() if address not in self._allowed})
 
     def take_refusals(self) -> list[str]:
         """Return the messages about the connections that were refused since the last call, each once."""

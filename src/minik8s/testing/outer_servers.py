@@ -1,6 +1,7 @@
 """Finds the clusters and stores of the user who runs the tests: in variables, and in kubeconfig files."""
 
 import os
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from ipaddress import IPv6Address, ip_address
@@ -17,14 +18,15 @@ DEFAULT_STORE: dict[Address, str] = {("localhost", 2379): "the store of clients 
 _POD = "KUBERNETES_SERVICE_HOST"
 _POD_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
 _VARIABLES = {
-    _POD: ("KUBERNETES_SERVICE_", "KUBERNETES_PORT"),
-    "KUBERNETES_MASTER": (),
-    "HELM_KUBEAPISERVER": ("HELM_KUBE",),
-    "ETCDCTL_ENDPOINTS": ("ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY", "ETCDCTL_USER", "ETCDCTL_PASSWORD"),
-    "MINIK8S_REST_ENDPOINT": ("MINIK8S_CONTEXT", "MINIK8S_CACERT", "MINIK8S_CERT", "MINIK8S_KEY"),
-    "MINIK8S_GRPC_ENDPOINTS": ("MINIK8S_GRPC_ENDPOINT",),
+    _POD: r"KUBERNETES_(SERVICE_PORT(_HTTPS)?|PORT(_\d+_TCP(_ADDR|_PORT|_PROTO)?)?)",
+    "KUBERNETES_MASTER": "",
+    "HELM_KUBEAPISERVER": "HELM_KUBE(ASGROUPS|ASUSER|CAFILE|CONTEXT|INSECURE_SKIP_TLS_VERIFY|TLS_SERVER_NAME|TOKEN)",
+    "ETCDCTL_ENDPOINTS": "ETCDCTL_(CACERT|CERT|KEY|USER|PASSWORD)",
+    "MINIK8S_REST_ENDPOINT": "MINIK8S_(CONTEXT|CACERT|CERT|KEY)",
+    "MINIK8S_GRPC_ENDPOINTS": "MINIK8S_GRPC_ENDPOINT",
 }
-"""A variable that names servers → the beginnings of the names of those that belong to it."""
+"""A variable that names servers → a pattern for the whole names of those that belong to it."""
+_PROXY_VARIABLES = ("https_proxy", "http_proxy", "all_proxy")
 
 
 def parse_address(text: str) -> Address | None:
@@ -60,8 +62,10 @@ def find_outer_servers(environment: Environment) -> dict[Address, str]:
         with suppress(CommandError, OSError):  # No client can use such a file either.
             for entry in read_kubeconfig(path).get("clusters") or []:
                 cluster = entry.get("cluster") or {}
-                urls = [str(cluster[field]) for field in ("server", "proxy-url") if cluster.get(field)]
-                servers |= dict.fromkeys(parse_addresses(urls), f"the cluster {entry['name']} of {path}")
+                addresses = parse_addresses([str(cluster.get("server") or "")])
+                # A proxy of the environment also leads to other services.
+                addresses |= parse_addresses([str(cluster.get("proxy-url") or "")]) - find_proxies(environment)
+                servers |= dict.fromkeys(addresses, f"the cluster {entry['name']} of {path}")
     return servers
 
 
@@ -72,10 +76,18 @@ def find_outer_variables(environment: Environment, allowed: Collection[Address])
         addresses = _addresses_in(variable, environment)
         if addresses and addresses.issubset(allowed):
             continue
+        if variable == _POD and _POD not in environment:  # Outside of a pod, $KUBERNETES_PORT is the application's.
+            continue
         for name, value in environment.items():
-            if name == variable or name.startswith(companions):
+            if name == variable or re.fullmatch(companions, name):
                 variables[name] = value
     return variables
+
+
+def find_proxies(environment: Environment) -> set[Address]:
+    """Return the addresses of the HTTP proxies that the variables name."""
+    urls = [value for name, value in environment.items() if name.lower() in _PROXY_VARIABLES]
+    return parse_addresses(url for url in urls if not url.startswith("socks"))
 
 
 def parse_addresses(texts: Iterable[str]) -> set[Address]:

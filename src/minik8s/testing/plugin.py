@@ -1,14 +1,14 @@
 """The pytest plugin of minik8s: the fixtures `minik8s`, `namespace` and `minik8s_store`, and diagnostics of failures.
 
 pytest imports this file in every run of an environment that has minik8s installed. Nothing else is loaded until a test
-uses a fixture.
+uses a fixture, or `--minik8s-isolate` is given.
 """
 
 import os
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager, suppress
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
@@ -29,11 +29,17 @@ _ENVIRONMENTS: "pytest.StashKey[list[dict[str, str]]]" = pytest.StashKey()
 _ISOLATION: "pytest.StashKey[Isolation]" = pytest.StashKey()
 _ISOLATED_FOR: "pytest.StashKey[set[str]]" = pytest.StashKey()
 """Our fixtures that the running test uses."""
+_REMOVED: "pytest.StashKey[dict[str, str]]" = pytest.StashKey()
+_PLACEHOLDERS: "pytest.StashKey[dict[str, str]]" = pytest.StashKey()
+"""The variables that `--minik8s-isolate` has removed, and those that it has set."""
+_CLUSTER: "pytest.StashKey[FaultInjection]" = pytest.StashKey()
 _KUBECONFIG: "pytest.StashKey[str]" = pytest.StashKey()
 _SEEN_EVENTS: "pytest.StashKey[set[str]]" = pytest.StashKey()
 _SIZES = {"stores": "3", "apiservers": "2", "nodes": "2"}
 _DIRECTORY = "minik8s_directory"
 """The key under which pytest-xdist's workers receive the directory of the cluster that they share."""
+_REMOVED_VARIABLES = "minik8s_removed_variables"
+"""The key under which they receive the variables that they have not inherited, which their guards need."""
 _WITHOUT_HITS = "minik8s_fault_without_hits"
 """The property of a test, also in JUnit files, that names an API fault which hit nothing."""
 _IGNORED_ANNOTATION = "minik8s_ignored_annotation"
@@ -68,6 +74,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
     group = parser.getgroup("minik8s")
     group.addoption(
+        "--minik8s-isolate",
+        action="store_true",
+        help="Take your kubeconfig, a pod's variables and the endpoints of your store out of the environment, before "
+        "any conftest.py or test is imported.",
+    )
+    group.addoption(
         "--minik8s-use", metavar="NAME", help="Use a cluster that `minik8s up` started, and leave it running."
     )
     group.addoption(
@@ -92,9 +104,36 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--minik8s-share", action="store_true", help="Start one cluster for all workers of pytest-xdist.")
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Isolate the whole run (`--minik8s-isolate`)."""
+    if not early_config.known_args_namespace.minik8s_isolate:
+        return
+    from minik8s.testing.isolated_environment import isolate_environment
+
+    try:
+        early_config.stash[_REMOVED], early_config.stash[_PLACEHOLDERS] = isolate_environment()
+    except OSError as error:
+        raise pytest.UsageError(f"--minik8s-isolate cannot create its placeholders: {error}") from None
+    _update_official_clients(pytest.MonkeyPatch())  # Another plugin may have imported them.
+
+
+def pytest_report_header(config: pytest.Config) -> list[str]:
+    """Explain the address that the errors of clients will name."""
+    if _PLACEHOLDERS not in config.stash:
+        return []
+    return ["minik8s: isolated; outside of its fixtures, clients find only a closed port on 127.0.0.1"]
+
+
 def pytest_configure(config: pytest.Config) -> None:
     """Remember the variables that name the user's servers."""
+    if config.getoption("--minik8s-isolate") and _PLACEHOLDERS not in config.stash:
+        raise pytest.UsageError(
+            "--minik8s-isolate comes too late, because a conftest.py loads the plugin: add `-p minik8s.testing.plugin`"
+        )
     config.stash[_ENVIRONMENTS] = [dict(os.environ)]
+    if removed := getattr(config, "workerinput", {}).get(_REMOVED_VARIABLES, config.stash.get(_REMOVED, {})):
+        config.stash[_ENVIRONMENTS].append(os.environ | removed)
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
@@ -106,6 +145,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 def pytest_configure_node(node: Any) -> None:
     """Start the shared cluster (`--minik8s-share`). pytest-xdist calls this before it starts a worker."""
     config = node.config
+    node.workerinput[_REMOVED_VARIABLES] = config.stash.get(_REMOVED, {})
     if config.getoption("--minik8s-share"):
         if _SHARED not in config.stash:
             from minik8s.cluster.directory.cluster import ClusterError
@@ -120,9 +160,17 @@ def pytest_configure_node(node: Any) -> None:
 
 def pytest_unconfigure(config: pytest.Config) -> None:
     """Stop the cluster that the workers shared, and the helper processes that were kept for reuse."""
+    if _ISOLATION in config.stash:
+        _isolate(config, set())
+        config.stash[_ISOLATION].guard.end_tests()
     if _SHARED in config.stash:
         config.stash[_SHARED][0].close()
-    for name in ("cluster.processes.supervisor_pool", "testing.kubectl_fork_server", "testing.exit_guard"):
+    for name in (
+        "cluster.processes.supervisor_pool",
+        "testing.kubectl_fork_server",
+        "testing.request_process",
+        "testing.exit_guard",
+    ):
         if keeper := sys.modules.get(f"minik8s.{name}"):
             keeper.dismiss()
 
@@ -137,19 +185,21 @@ def minik8s(pytestconfig: pytest.Config) -> "Iterator[FaultInjection]":
         assert "v1.36" in minik8s.kubectl("version")
     """
     from minik8s.kit.net.proxy_bypass import bypass_proxy
+    from minik8s.testing import request_process
 
     _note_use(pytestconfig, "minik8s")
     with ExitStack() as stack:
+        if sys.platform == "linux":
+            request_process.prepare()  # It loads its modules while the cluster starts.
         cluster = _session_cluster(pytestconfig, stack)
         pytestconfig.stash[_KUBECONFIG] = cluster.kubeconfig
+        pytestconfig.stash[_CLUSTER] = cluster
         _new_annotation_warnings(pytestconfig, cluster)  # Those of earlier runs are not about these tests.
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setenv("KUBECONFIG", cluster.kubeconfig)
         for variable, value in bypass_proxy(os.environ).items():
             patch.setenv(variable, value)
-        for client in ("kubernetes", "kubernetes_asyncio"):
-            if module := sys.modules.get(f"{client}.config.kube_config"):  # The module has already read $KUBECONFIG.
-                patch.setattr(module, "KUBE_CONFIG_DEFAULT_LOCATION", cluster.kubeconfig)
+        _update_official_clients(patch)
         pytestconfig.stash[_STARTED_S] = time.time()  # The page of the first test begins when the cluster is ready.
         yield cluster
 
@@ -157,7 +207,9 @@ def minik8s(pytestconfig: pytest.Config) -> "Iterator[FaultInjection]":
 @pytest.fixture
 def namespace(minik8s: "FaultInjection", request: pytest.FixtureRequest) -> Iterator[str]:
     """Create a namespace for one test, and return its name."""
-    with minik8s.namespace(request.node.name) as name:
+    prefix = request.node.name
+    is_ours = minik8s is request.config.stash.get(_CLUSTER, None)  # A project may override the fixture.
+    with _namespace(minik8s, prefix) if is_ours else minik8s.namespace(prefix) as name:
         request.node.stash[_USED] = minik8s, name
         yield name
 
@@ -172,7 +224,8 @@ def minik8s_store(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) 
 
     _note_use(pytestconfig, "minik8s_store")
     if _must_hide_kubeconfig(pytestconfig):
-        monkeypatch.setenv("KUBECONFIG", pytestconfig.stash.get(_KUBECONFIG, os.devnull))
+        nowhere = pytestconfig.stash.get(_PLACEHOLDERS, {}).get("KUBECONFIG", os.devnull)
+        monkeypatch.setenv("KUBECONFIG", pytestconfig.stash.get(_KUBECONFIG, nowhere))
     with StoreCluster(_int_setting(pytestconfig, "minik8s_stores")) as store:
         monkeypatch.setenv("ETCDCTL_ENDPOINTS", ",".join(store.endpoints))
         for credential in ("CACERT", "CERT", "KEY", "USER", "PASSWORD"):
@@ -184,13 +237,8 @@ def minik8s_store(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Record when a test starts, for its HTML page. Isolate it before its first fixture, if it uses one of ours."""
     item.config.stash[_STARTED_S] = time.time()
-    definitions = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {})
-    for name in ("minik8s", "minik8s_store"):
-        for definition in reversed(definitions.get(name, ())):
-            if definition.func.__module__ == __name__:
-                _note_use(item.config, name)
-            if name not in definition.argnames:  # A project may have a fixture of its own with this name.
-                break
+    item.config.stash[_ISOLATED_FOR] = _our_fixtures(item)
+    _isolate(item.config, item.config.stash[_ISOLATED_FOR])
     # If the cluster has started while an earlier test had patched the variable, the end of that patch has reset it.
     stash = item.config.stash
     if "minik8s" in stash.get(_ISOLATED_FOR, set()) and _KUBECONFIG in stash and _must_hide_kubeconfig(item.config):
@@ -198,11 +246,12 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_teardown(item: pytest.Item) -> Iterator[None]:
-    """End the isolation after the test's fixtures."""
+def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Iterator[None]:
+    """End the isolation after the test's fixtures. Between two isolated tests, a thread must not find a gap."""
     yield
     item.config.stash[_ISOLATED_FOR] = set()
-    _isolate(item.config, set())
+    if nextitem is None or not _our_fixtures(nextitem):
+        _isolate(item.config, set())
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -237,7 +286,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         _fail_report(report, refusals)
     if call.when == "call" and report.failed and _USED in item.stash:
         cluster, namespace = item.stash[_USED]
-        report.sections.append((f"minik8s namespace {namespace}", cluster.describe(namespace)))
+        report.sections.append((f"minik8s namespace {namespace}", _describe(item.config, cluster, namespace)))
     if used is None:
         return
     if report.failed and call.excinfo and (directory := item.config.getoption("--minik8s-report")):
@@ -256,6 +305,26 @@ def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None
         if lines:
             terminalreporter.section(f"minik8s: {title}", yellow=True)
             terminalreporter.line("\n".join(lines))
+
+
+def _our_fixtures(item: pytest.Item) -> set[str]:
+    """Return those of our fixtures that a test uses, and that need isolation."""
+    fixtures = set()
+    definitions = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {})
+    for name in ("minik8s", "minik8s_store"):
+        for definition in reversed(definitions.get(name, ())):
+            if definition.func.__module__ == __name__:
+                fixtures.add(name)
+            if name not in definition.argnames:  # A project may have a fixture of its own with this name.
+                break
+    return fixtures
+
+
+def _update_official_clients(patch: pytest.MonkeyPatch) -> None:
+    """Give them the present $KUBECONFIG, which they read only when they are imported."""
+    for client in ("kubernetes", "kubernetes_asyncio"):
+        if module := sys.modules.get(f"{client}.config.kube_config"):
+            patch.setattr(module, "KUBE_CONFIG_DEFAULT_LOCATION", os.environ["KUBECONFIG"])
 
 
 def _note_use(config: pytest.Config, fixture: str) -> None:
@@ -293,7 +362,9 @@ def _new_isolation(config: pytest.Config) -> "Isolation":
         own = load_cluster(Path(directory)) if directory else None
     except ClusterError:  # The fixture reports it.
         own = None
-    return Isolation(config.stash.get(_ENVIRONMENTS, []), config.getini("minik8s_allow_servers"), own)
+    isolation = Isolation(config.stash.get(_ENVIRONMENTS, []), config.getini("minik8s_allow_servers"), own)
+    isolation.keep_variables(config.stash.get(_PLACEHOLDERS, {}))
+    return isolation
 
 
 def _fail_report(report: pytest.TestReport, refusals: list[str]) -> None:
@@ -305,14 +376,42 @@ def _fail_report(report: pytest.TestReport, refusals: list[str]) -> None:
 
 def _new_annotation_warnings(config: pytest.Config, cluster: "FaultInjection") -> list[str]:
     """Return the warnings of simulated nodes about annotations that were not returned before."""
-    from minik8s.testing.report import annotation_warnings
+    from minik8s.testing import request_process
 
     if cluster.record.engine != "fake":
         return []
     seen = config.stash.setdefault(_SEEN_EVENTS, set())
-    warnings = {uid: line for uid, line in annotation_warnings(cluster._api).items() if uid not in seen}
+    try:
+        lines = request_process.call("annotation_warnings", cluster)
+    except Exception:  # An exception in a hook would end the whole run, here and below.
+        return []
+    warnings = {uid: line for uid, line in lines.items() if uid not in seen}
     seen.update(warnings)
     return list(warnings.values())
+
+
+@contextmanager
+def _namespace(cluster: "FaultInjection", prefix: str) -> Iterator[str]:
+    from minik8s.testing import request_process
+
+    name = request_process.call("create_namespace", cluster, prefix)
+    try:
+        yield name
+    finally:
+        with suppress(Exception):
+            request_process.call("delete_namespace", cluster, name)
+
+
+def _describe(config: pytest.Config, cluster: "FaultInjection", namespace: str) -> str:
+    try:
+        from minik8s.testing import request_process
+        from minik8s.timeline.secret_collection import digest_salt
+
+        if cluster is not config.stash.get(_CLUSTER, None):
+            return cluster.describe(namespace)
+        return str(request_process.call("describe", cluster, digest_salt.hex(), namespace))
+    except Exception as failure:
+        return f"the namespace cannot be described: {failure}"
 
 
 def _kept_name(config: pytest.Config) -> str:
@@ -322,10 +421,16 @@ def _kept_name(config: pytest.Config) -> str:
 def _hide_secrets(item: pytest.Item, report: pytest.TestReport, cluster: "FaultInjection") -> None:
     """Hide them in the report of a failure, and in that of the teardown, from which JUnit files take the output."""
     from minik8s.testing.report import redact_in_place
-    from minik8s.timeline.secret_collection import build_cluster_secret_redactor
 
     if report.failed and _REDACTOR not in item.stash:
-        item.stash[_REDACTOR] = build_cluster_secret_redactor(cluster.record, cluster.directory)
+        try:
+            from minik8s.testing import request_process
+            from minik8s.timeline.secret_collection import new_redactor
+
+            item.stash[_REDACTOR] = new_redactor()
+            item.stash[_REDACTOR].remember_secret_values(request_process.call("read_secrets", cluster))
+        except Exception as failure:
+            report.sections.append(("minik8s", f"the values of Secrets are not hidden: {failure}"))
     if redactor := item.stash.get(_REDACTOR, None):
         report.longrepr = redact_in_place(report.longrepr, redactor)
         report.sections = [(title, redactor.redact_text(text)) for title, text in report.sections]
@@ -335,13 +440,15 @@ def _write_page(directory: str, item: pytest.Item, error: str, cluster: "FaultIn
     """Write the HTML page of a failed test. Returns its path, or why there is none: the report must not raise."""
     from pathlib import Path
 
-    from minik8s.cluster.directory.cluster import ClusterError
-    from minik8s.testing.html_report import file_name, write_report
-
-    file, since_s = Path(directory) / file_name(item.nodeid), item.config.stash[_STARTED_S]
     try:
-        write_report(file, cluster.record, cluster.directory, title=item.nodeid, summary=error, since_s=since_s)
-    except (ClusterError, OSError) as failure:
+        from minik8s.testing import request_process
+        from minik8s.testing.html_report import file_name
+        from minik8s.timeline.secret_collection import digest_salt
+
+        file = Path(directory) / file_name(item.nodeid)
+        page = (str(file.absolute()), item.nodeid, error, item.config.stash[_STARTED_S])
+        request_process.call("write_page", cluster, digest_salt.hex(), *page)
+    except Exception as failure:
         return f"no page: {failure}"
     return str(file)
 

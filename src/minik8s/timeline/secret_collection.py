@@ -3,7 +3,6 @@
 import contextlib
 import secrets
 from collections.abc import Iterable, Iterator
-from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -16,12 +15,13 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.timeline.object_history import decode_version
 
-_SALT_BYTES = 16
+digest_salt = secrets.token_bytes(16)
+"""Processes that write parts of one report share it."""
 
 
 def new_redactor() -> Redactor:
     """Return a redactor that knows no Secrets. All redactors of a process give a value the same digest."""
-    return Redactor(_digest_salt())
+    return Redactor(digest_salt)
 
 
 def build_cluster_secret_redactor(cluster: Cluster, directory: Path) -> Redactor:
@@ -65,8 +65,3 @@ def _decode_secrets(versions: Iterable[ObjectVersion]) -> Iterator[dict[str, Any
     for version in versions:
         with contextlib.suppress(ValueError):
             yield decode_version(version) or {}
-
-
-@cache
-def _digest_salt() -> bytes:
-    return secrets.token_bytes(_SALT_BYTES)

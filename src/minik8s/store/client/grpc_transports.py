@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import sys
 import threading
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
@@ -53,7 +54,7 @@ class BlockingTransport:
         self._tls = tls
 
     def connect(self, address: str, ping_timeout_s: float) -> MemberChannel:
-        return _BlockingChannel(_open_channel(grpc, address, self._tls, ping_timeout_s))
+        return _BlockingChannel(_open_channel(grpc, address, self._tls, ping_timeout_s), address)
 
     def new_signal(self) -> WakeupSignal:
         return _BlockingSignal()
@@ -66,11 +67,13 @@ class BlockingTransport:
 
 
 class _BlockingChannel:
-    def __init__(self, channel: grpc.Channel) -> None:
+    def __init__(self, channel: grpc.Channel, address: str) -> None:
         self._channel = channel
+        self._address = address
         self._methods: dict[str, grpc.UnaryUnaryMultiCallable] = {}
 
     async def call(self, path: str, request: bytes, metadata: Metadata, timeout_s: float) -> bytes:
+        _audit_call(self._address)
         try:
             method = self._methods.get(path) or self._methods.setdefault(path, self._channel.unary_unary(path))
             response: bytes = method(request, timeout_s, metadata)
@@ -81,6 +84,7 @@ class _BlockingChannel:
         return response
 
     def open_stream(self, path: str, metadata: Metadata) -> MessageStream:
+        _audit_call(self._address)
         try:
             return _BlockingStream(self._channel.stream_stream(path), metadata)
         except ValueError:
@@ -156,7 +160,7 @@ class AsyncioTransport:
         self._tasks: set[asyncio.Task[object]] = set()
 
     def connect(self, address: str, ping_timeout_s: float) -> MemberChannel:
-        return _AsyncioChannel(_open_channel(grpc.aio, address, self._tls, ping_timeout_s), self.start)
+        return _AsyncioChannel(_open_channel(grpc.aio, address, self._tls, ping_timeout_s), address, self.start)
 
     def new_signal(self) -> WakeupSignal:
         return _AsyncioSignal()
@@ -175,8 +179,9 @@ class AsyncioTransport:
 
 
 class _AsyncioChannel:
-    def __init__(self, channel: grpc.aio.Channel, start: _Start) -> None:
+    def __init__(self, channel: grpc.aio.Channel, address: str, start: _Start) -> None:
         self._channel = channel
+        self._address = address
         self._start = start
         self._methods: dict[str, grpc.aio.UnaryUnaryMultiCallable] = {}
         self._streams: set[grpc.aio.StreamStreamCall] = set()
@@ -184,6 +189,7 @@ class _AsyncioChannel:
         _open_asyncio_channels.add(self)
 
     async def call(self, path: str, request: bytes, metadata: Metadata, timeout_s: float) -> bytes:
+        _audit_call(self._address)
         if self._is_closed:
             raise CallFailure("CANCELLED", _CLOSED)
         method = self._methods.get(path) or self._methods.setdefault(path, self._channel.unary_unary(path))
@@ -199,6 +205,7 @@ class _AsyncioChannel:
         return response
 
     def open_stream(self, path: str, metadata: Metadata) -> MessageStream:
+        _audit_call(self._address)
         if self._is_closed:
             raise CallFailure("CANCELLED", _CLOSED)
         call = self._channel.stream_stream(path)(metadata=metadata)
@@ -279,11 +286,16 @@ def _open_channel(api: ModuleType, address: str, tls: TlsFiles | None, ping_time
     timeout_ms = int(1000 * min(max(ping_timeout_s, 1.0), _KEEPALIVE_TIMEOUT_MAX_S))
     options = (*_OPTIONS, ("grpc.keepalive_timeout_ms", timeout_ms), ("grpc.http2.ping_timeout_ms", timeout_ms))
     if tls:
-        channel = api.secure_channel(target, grpc.ssl_channel_credentials(tls.cacert, tls.key, tls.cert), options)
-    else:
-        channel = api.insecure_channel(target, options)
-    channel.target = target  # The pytest plugin reads it to keep tests away from the user's store.
-    return channel
+        return api.secure_channel(target, grpc.ssl_channel_credentials(tls.cacert, tls.key, tls.cert), options)
+    return api.insecure_channel(target, options)
+
+
+def _audit_call(address: str) -> None:
+    """Let an audit hook refuse the call, as the pytest plugin's does. Python sees none of grpcio's connections."""
+    try:
+        sys.audit("minik8s.store.call", address)
+    except RuntimeError as refusal:
+        raise CallFailure("PERMISSION_DENIED", str(refusal)) from None
 
 
 def _count_cancellations() -> int:

@@ -1,0 +1,56 @@
+"""Takes the user's clusters and stores out of the environment of this process, for `--minik8s-isolate`.
+
+Without $KUBECONFIG and $ETCDCTL_ENDPOINTS, clients would turn to `~/.kube/config` and to 127.0.0.1:2379. So both name
+a placeholder: a port on loopback that refuses connections. A module that configures a client can still be imported.
+Nothing is restored, because threads and exit handlers outlive the tests.
+"""
+
+import atexit
+import json
+import os
+import socket
+import tempfile
+from pathlib import Path
+
+from minik8s.testing.outer_servers import find_outer_variables
+
+_NAME = "placeholder-of-minik8s-isolate"
+
+
+def isolate_environment() -> tuple[dict[str, str], dict[str, str]]:
+    """Return the variables that were removed, and the placeholders that were set. Raises OSError."""
+    address = _reserve_closed_address()
+    placeholders = {"KUBECONFIG": _write_kubeconfig(f"https://{address}"), "ETCDCTL_ENDPOINTS": address}
+    names = ["KUBECONFIG", *find_outer_variables(os.environ, ())]
+    removed = {name: os.environ.pop(name) for name in names if name in os.environ}
+    os.environ.update(placeholders)
+    return removed, placeholders
+
+
+def _reserve_closed_address() -> str:
+    """No server can listen there until this process ends."""
+    with socket.socket() as reservation:
+        reservation.bind(("127.0.0.1", 0))
+        port = reservation.getsockname()[1]
+        reservation.detach()
+    return f"127.0.0.1:{port}"
+
+
+def _write_kubeconfig(server: str) -> str:
+    kubeconfig = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "current-context": _NAME,
+        "contexts": [{"name": _NAME, "context": {"cluster": _NAME, "user": _NAME}}],
+        "clusters": [{"name": _NAME, "cluster": {"server": server}}],
+        "users": [{"name": _NAME, "user": {"token": _NAME}}],
+    }
+    with tempfile.NamedTemporaryFile("w", prefix="minik8s-", suffix=".kubeconfig", delete=False) as file:
+        json.dump(kubeconfig, file)
+    atexit.register(_delete_kubeconfig, Path(file.name), os.getpid())
+    return file.name
+
+
+def _delete_kubeconfig(file: Path, owner_pid: int) -> None:
+    if os.getpid() == owner_pid:  # A forked child leaves it to its parent.
+        file.unlink(missing_ok=True)

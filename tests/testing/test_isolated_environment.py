@@ -1,0 +1,81 @@
+"""What reaches the user's server from the only test of a pytest process, with `--minik8s-isolate` and without."""
+
+import shutil
+from itertools import product
+from pathlib import Path
+
+import pytest
+
+from tests.testing.user_project import home_with, run_pytest
+from tests.thorough import IS_THOROUGH
+
+pytestmark = pytest.mark.long
+CONFTEST = """
+import os, subprocess, sys, threading
+from concurrent.futures import ThreadPoolExecutor
+from user_clients import configure
+
+CLIENT, PLACE = os.environ["CASE"].split()
+ENVIRONMENT = dict(os.environ)
+if PLACE == "import":
+    request = configure(CLIENT)
+elif PLACE == "thread":
+    pool = ThreadPoolExecutor(1)
+    attempt = pool.submit(configure, CLIENT).result()
+    request = lambda: pool.submit(attempt).result()
+else:
+    request = lambda: subprocess.run([sys.executable, "user_clients.py", CLIENT], env=ENVIRONMENT, check=True)
+"""
+TEST = """
+import conftest
+
+def test_it(minik8s_store):
+    conftest.request()
+"""
+ALL_CASES = list(product(["official", "kopf", "kr8s", "lightkube", "store"], ["import", "thread", "child"]))
+CASES = ALL_CASES if IS_THOROUGH else [("store", "import"), ("official", "thread"), ("lightkube", "child")]
+
+
+def run_case(directory: Path, port: int, case: str, *arguments: str) -> str:
+    shutil.copy(Path(__file__).with_name("user_clients.py"), directory)
+    (directory / "conftest.py").write_text(CONFTEST)
+    home_with(directory, f"http://127.0.0.1:{port}")
+    output = run_pytest(directory, TEST, *arguments, CASE=case, ETCDCTL_ENDPOINTS=f"127.0.0.1:{port}")
+    print("outcome:", (directory / "outcome").read_text())
+    return output
+
+
+@pytest.mark.parametrize(("client", "place"), CASES)
+def test_with_the_option_nothing_arrives(mock, tmp_path: Path, client: str, place: str) -> None:
+    run_case(tmp_path, mock.server_port, f"{client} {place}", "--minik8s-isolate")
+    assert mock.lines == []
+
+
+@pytest.mark.parametrize(("client", "place"), CASES)
+def test_without_it_only_imports_and_children_get_past_the_guard(mock, tmp_path: Path, client: str, place: str) -> None:
+    output = run_case(tmp_path, mock.server_port, f"{client} {place}")
+    print("requests:", mock.lines)
+    if place == "child":
+        assert mock.lines
+        return
+    assert "minik8s refused a connection" in output
+    assert "1 failed" in output
+    assert [line.split()[1].rstrip("/") for line in mock.lines] == (["/version"] if client == "kr8s" else [])
+
+
+IN_A_WORKER = """
+import os, socket
+
+assert not {"KUBERNETES_SERVICE_HOST", "ETCDCTL_PASSWORD"} & os.environ.keys()
+
+def test_address_in_the_code_is_still_refused(minik8s_store):
+    socket.create_connection(("127.0.0.1", int(os.environ["PORT"])))
+"""
+
+
+def test_option_in_the_configuration_isolates_workers_and_keeps_their_guard(mock, tmp_path: Path) -> None:
+    (tmp_path / "pytest.ini").write_text("[pytest]\naddopts = --minik8s-isolate")
+    port = str(mock.server_port)
+    variables = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": port, "ETCDCTL_PASSWORD": "a"}
+    output = run_pytest(tmp_path, IN_A_WORKER, "-p", "xdist.plugin", "-n1", PORT=port, **variables)
+    assert "which is a server of $KUBERNETES_SERVICE_HOST" in output
