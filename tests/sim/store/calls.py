@@ -39,7 +39,10 @@ class Caller(NamedTuple):
 
 
 class Call:
-    """A call, which is also the `ServerCall` of its method. With `on_response`, it is a stream."""
+    """A call, which is also the `ServerCall` of its method. With `on_response`, it is a stream.
+
+    `write_id` is sent in place of that of a `write`, and must not reach the log.
+    """
 
     def __init__(
         self,
@@ -49,14 +52,22 @@ class Call:
         request: Any,
         on_response: Callable[[Any], Awaitable[None]] | None = None,
         write: Write | None = None,
+        write_id: str = "",
     ) -> None:
         self.process, self.caller, self.method, self.request = process, caller, method, request
         self._world, self._on_response, history = process.world, on_response, process.world.history
         self.path = METHODS[method].path
         self.metadata = (("token", caller.token),) * bool(caller.token) + (("hasleader", "true"),) * caller.needs_leader
+        if process.machine.is_old:
+            write = None
+            self.path = self.path.replace("minik8s.store.Sessions", "unknown")
         self.identified = write
         if write:
-            self.metadata += ((write_ids.METADATA_KEY, f"{write.session_id}-{write.number}"),)
+            write.calls.append(self)
+            write_id = f"{write.session_id}-{write.number}"
+        if write_id:
+            header = ((write_ids.METADATA_KEY, write_id),)
+            self.metadata = header + self.metadata if history.position % 3 == 0 else self.metadata + header
         self.peer_certificate = _certificate(caller.user) if caller.user and not caller.token else b""
         self.position, self.start = history.position, self._world.rules.start_read()
         self.local_position = history.position_of_index[process.applied_index]
@@ -65,6 +76,8 @@ class Call:
         self.outcome: Any = None
         """What the model made of the request, once that is committed."""
         self.error = self.expected_error = ""
+        self.code = "UNAVAILABLE"  # of the error
+        self.ended_s = math.inf
         self.is_unavailable = False
         """Whether the error says nothing about the state."""
         self.done = asyncio.Event()
@@ -83,6 +96,12 @@ class Call:
     @property
     def is_refused(self) -> bool:
         return self.is_unavailable and self.error not in _UNKNOWN_OUTCOME
+
+    def logged_in_caller(self) -> Caller:
+        """Return the caller with the token that this call of Authenticate has got."""
+        users = [state.auth.users.get(self.request.name) for state in self._world.history.states_since(self.position)]
+        logins = frozenset(user.login for user in users if user and user.password == self.request.password)
+        return Caller(self.request.name, self.response.token, logins)
 
     def send(self, request: Any) -> None:
         self._requests.put_nowait(request.SerializeToString())
@@ -116,6 +135,7 @@ class Call:
             else:
                 await method.call(self)
         except RpcError as error:
+            self.code = error.code.name
             self._end(error.text, is_unavailable=error.code is StatusCode.UNAVAILABLE or error.text in TRY_AGAIN)
         else:
             self._end("", is_unavailable=False)
@@ -123,6 +143,7 @@ class Call:
     def _end(self, error: str, *, is_unavailable: bool) -> None:
         if not self.done.is_set():
             self.error, self.is_unavailable = error, is_unavailable
+            self.ended_s = self._world.loop.time()
             self.done.set()
             del self.process.calls[self]
             if self._world.checks_rules and not self._on_response:

@@ -9,6 +9,7 @@ from tests.sim.store.auth_model import READ, ROOT, WRITE
 from tests.sim.store.calls import Call, Caller, Client, wait_for_end
 from tests.sim.store.machines import MemberProcess
 from tests.sim.store.messages import key_value_of, text
+from tests.sim.store.python_client import strain_python_client, use_python_client
 from tests.sim.store.repeats import repeat_writes
 from tests.sim.store.requests import INVALID, PASSWORDS, ROLES, USERS, Fields, Requests
 from tests.sim.store.watches import WatchSession
@@ -233,9 +234,7 @@ async def _log_in(client: Client, user: str, password: str) -> Call:
         await Client(client.world).start("UserChangePassword", at, name=user, password=other)
     call = await _one_of(client, ("Authenticate", {"at": at, "name": user, "password": password}))
     if call.response:
-        users = [state.auth.users.get(user) for state in client.world.history.states_since(call.position)]
-        logins = frozenset(known.login for known in users if known and known.password == password)
-        client.caller = Caller(user, call.response.token, logins)
+        client.caller = call.logged_in_caller()
     return call
 
 
@@ -306,5 +305,7 @@ CLIENTS = {
         act_as_user,
         inspect,
         repeat_writes,
+        use_python_client,
+        strain_python_client,
     )
 }

@@ -1,27 +1,30 @@
 """Executes the committed log on the model, which gives every state that the store has had.
 
 The log is the order of the writes, so no search for one is needed, however many outcomes are unknown. Each request
-ends with a field that the store does not know and keeps: the number of its call. A write with an id has a number of
-its own instead, which is unique among all sessions.
+ends with a field that the store does not know and keeps: the number of its call. A write with an id is known by
+that id and its checksum instead.
 """
 
 import math
 import struct
+import zlib
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
 from minik8s.store import errors
-from minik8s.store.services.autocompaction import Retention
+from minik8s.store.services.service_config import ServiceConfig
 from minik8s.store.state import sessions
+from minik8s.store.state.state_machine import ApplyResult, StoreStateMachine
 from minik8s.store.verify.replay import ReconstructedHistory
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.store import store_model
 from tests.sim.store.auth_model import ROOT
 from tests.sim.store.messages import METHODS
+from tests.sim.store.plan import Settings
 from tests.sim.store.processes import Scheduler
-from tests.sim.store.session_model import NEW, REPEAT
+from tests.sim.store.session_model import NEW, REPEAT, Session
 from tests.sim.store.store_model import Outcome, State
 
 if TYPE_CHECKING:
@@ -38,6 +41,8 @@ _METHODS = {
     b"r": "LeaseRevoke",
     b"k": "LeaseKeepAlive",
 }
+_KINDS = {method: kind[0] for kind, method in _METHODS.items()}
+_PASSING_ERRORS = (errors.TOO_MANY_REQUESTS, errors.INVALID_AUTH_TOKEN, errors.USER_EMPTY)
 CHECKED_BEFORE_THE_LOG = ("Compact", "LeaseGrant", "Alarm")
 
 
@@ -54,6 +59,8 @@ class Write:
     """Whether a member has logged an error in its place."""
     verdicts: set[tuple[str, str]] = field(default_factory=set)
     """For each copy, its user and `Sessions.verdict`."""
+    calls: list["Call"] = field(default_factory=list)
+    logged_copies: int = 0
 
 
 class _LeaseTimer(NamedTuple):
@@ -64,8 +71,9 @@ class _LeaseTimer(NamedTuple):
 class CommittedHistory:
     """The outcome of each committed command. A position is the number of commands before a state."""
 
-    def __init__(self, scheduler: Scheduler, retention: Retention | None) -> None:
-        self._scheduler, self._retention = scheduler, retention
+    def __init__(self, scheduler: Scheduler, settings: Settings) -> None:
+        self._scheduler, self._retention = scheduler, settings.flags.get("retention")
+        self._limits = ServiceConfig(0, 0, **settings.service)
         self.outcomes = [Outcome(State())]  # by position
         self.position_of_index = [0, 0]
         self.position_of_revision = [0, 0]
@@ -77,7 +85,10 @@ class CommittedHistory:
         self.differing: set[str] = set()
         """The members whose state a fault has changed."""
         self.lease_timers: dict[int, _LeaseTimer] = {}
-        self.writes: dict[int, Write] = {}
+        self.writes: dict[tuple[int, int, int], Write] = {}  # by session, number and checksum
+        self._encoder = StoreStateMachine()
+        self._unencoded: list[bytes] = []
+        self._old_members: set[str] = set()
         self._ticked_s = -math.inf
         self._calls: list[Call] = []
         self._lease_term = 0
@@ -101,8 +112,14 @@ class CommittedHistory:
         self._calls.append(call)
         return _NUMBER_FIELD + struct.pack("<I", len(self._calls) - 1)
 
+    def announce(self, session_id: int, number: int, method: str, request: Any) -> Write:
+        """Return the write of which a client is about to send a copy."""
+        checksum = zlib.crc32(request.SerializeToString(), _KINDS[method])
+        return self.writes.setdefault((session_id, number, checksum), Write(session_id, number, method, request))
+
     def append_entry(self, commands: list[bytes]) -> None:
         for command in commands:
+            self._unencoded.append(command)
             user, requested = _split_name(command[1:]) if command[:1] == b"u" else ("", command)
             self.outcomes.append(outcome := self._execute(user, requested))
             if outcome.events:
@@ -115,7 +132,7 @@ class CommittedHistory:
     def _execute(self, user: str, command: bytes) -> Outcome:
         kind, payload = command[:1], command[1:]
         if kind == b"w":
-            return self._execute_once(user, *struct.unpack_from(">QQ", payload), payload[20:])
+            return self._execute_once(user, struct.unpack_from(">QQI", payload), payload[20:])
         method, payload = _split_name(payload) if kind == b"A" else (_METHODS.get(kind), payload)
         if not method:
             return self._execute_own_command(user, kind, payload)
@@ -134,22 +151,56 @@ class CommittedHistory:
             self.lease_timers[request.ID] = _LeaseTimer(renewals, self._scheduler.now_s)
         return outcome
 
-    def _execute_once(self, user: str, session_id: int, number: int, command: bytes) -> Outcome:
-        state, write = self.state, self.writes[number]
-        verdict = state.sessions.verdict(state.auth, user, session_id, number)
+    def _execute_once(self, user: str, write_id: tuple[int, int, int], command: bytes) -> Outcome:
+        state, fail = self.state, self._scheduler.fail
+        if not (write := self.writes.get(write_id)):
+            fail("a repeat gets the first response", f"no write has the logged id and checksum {write_id}")
+            return Outcome(state)
+        if not state.sessions.incarnation:
+            fail("an upgrade can be undone", "a write with an id is logged before the first session")
+        verdict = state.sessions.verdict(state.auth, user, *write_id)
         write.verdicts.add((user, verdict))
+        write.logged_copies += verdict != errors.USER_EMPTY.text
+        if write.logged_copies > sum(not call.is_refused for call in write.calls):
+            fail("a refused write does not happen", f"{write.calls[0]} is logged more often than it was accepted")
         if verdict != NEW:
             self._scheduler.reach("a repeated write" if verdict == REPEAT else f"a write that gets {verdict!r}")
             return Outcome(state)
         write.is_refusal = command[:1] == b"n"
         if write.is_refusal:
             self._scheduler.reach("a refusal in place of a write")
-            write.outcome = Outcome(state, errors=(msgspec.msgpack.decode(command[1:])[1],))
+            refusal = errors.EtcdErrorKind(*msgspec.msgpack.decode(command[1:]))
+            if refusal.code == "UNAVAILABLE" or refusal in _PASSING_ERRORS:
+                fail("a repeat gets the first response", f"{refusal.text!r} invites a retry, but becomes the outcome")
+            write.outcome = Outcome(state, errors=(refusal.text,))
         else:
             write.outcome = self._execute(user, command)
-        return write.outcome._replace(
-            state=write.outcome.state._replace(sessions=state.sessions.used(session_id, number))
-        )
+        session = Session(state.sessions.by_id[write.session_id].user, state.sessions.ticks, *write_id[1:])
+        session = self._with_outcome(session, write)
+        used = state.sessions.used(write.session_id, session, sessions.SMALL_RESPONSE_BYTES, sessions._LARGEST_SHARE)
+        return write.outcome._replace(state=write.outcome.state._replace(sessions=used))
+
+    def _with_outcome(self, session: Session, write: Write) -> Session:
+        """The model does not encode responses. Their bytes come from a state machine that has had no fault."""
+        *_, result = map(self._encoder.apply, self._unencoded)
+        self._unencoded.clear()
+        if isinstance(result, ApplyResult) and not write.outcome.errors:
+            return session._replace(revision=write.outcome.state.kv.revision, response=bytes(result.body))
+        if isinstance(result, errors.EtcdError) and result.text in write.outcome.errors:
+            return session._replace(error=result.kind)
+        self._scheduler.fail("a write has the model's result", f"{write.calls[0]} gives {result!r}")
+        return session
+
+    def _open_session(self, user: str, session_id: int, incarnation: int, count_max: int, bytes_max: int) -> Outcome:
+        state, limits = self.state, self._limits
+        if self._old_members:
+            self._scheduler.fail("an upgrade can be undone", f"{sorted(self._old_members)} cannot apply a session")
+        if any(session_id in earlier.sessions.by_id for earlier in self.states_since(0)):
+            self._scheduler.fail("a write happens at most once", f"two sessions get the id {session_id}")
+        if not {count_max / limits.sessions_max, bytes_max / limits.large_responses_bytes_max} <= {1, 2}:
+            self._scheduler.fail("limits fit together", f"no member has the limits {count_max} and {bytes_max}")
+        opened = state.sessions.opened(user, session_id, incarnation, count_max, bytes_max)
+        return Outcome(state._replace(sessions=opened))
 
     def _record_execution(self, call: "Call", user: str, payload: bytes, outcome: Outcome) -> None:
         fail = self._scheduler.fail
@@ -178,8 +229,7 @@ class CommittedHistory:
     def _execute_own_command(self, user: str, kind: bytes, payload: bytes) -> Outcome:
         state = self.state
         if kind == b"s" and (user or not state.auth.is_enabled):
-            session_id, _, count_max, _ = struct.unpack(">QQQQ", payload)
-            return Outcome(state._replace(sessions=state.sessions.opened(session_id, user, count_max)))
+            return self._open_session(user, *struct.unpack(">QQQQ", payload))
         if kind == b"S" and int.from_bytes(payload, "big") == state.sessions.ticks:
             return self._tick()
         if kind == b"x":
@@ -210,6 +260,9 @@ class CommittedHistory:
         return store_model.end_lease(self.state, lease)
 
     def _on_published(self, member: Any) -> None:
+        self._old_members.discard(member.name)
+        if member.clientURLs and member.stateFormat == 2:
+            self._old_members.add(member.name)
         if member.clientURLs:
             self.published_at_index.setdefault(member.name, len(self.position_of_index))
         else:

@@ -117,6 +117,9 @@ class DiskPath:
                 raise os_error(errno.ENOENT)
         return node
 
+    def absolute(self) -> "DiskPath":
+        return self
+
     def exists(self) -> bool:
         return not self.parts or (self.parent.exists() and self.name in self.parent.node().names)
 

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING, Any
 
 from minik8s.store import errors
+from minik8s.store.state import sessions
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.store.verify import history as h
 from tests.sim.store import member_state, store_model
@@ -24,6 +25,7 @@ _LOCAL_READS = ("Hash", "HashKV", "Defragment")
 # Their clients judge these calls, but for the permission.
 _UNMODELLED = ("Lock", "Campaign", "MemberAdd", "MemberRemove", "MemberPromote", "MemberUpdate", "MoveLeader")
 _UNJUDGED = ("Unlock", "Proclaim", "Resign", "Status")
+_CODES = {kind.text: kind.code for kind in vars(errors).values() if isinstance(kind, errors.EtcdErrorKind)}
 
 
 class Judge:
@@ -52,6 +54,7 @@ class Judge:
 
     def _compare(self, name: str, machine: StoreStateMachine, index: int, *, is_whole: bool) -> None:
         comparisons = [("the revision", machine.space.mvcc.revision, self._history.at_index(index).kv.revision)]
+        comparisons += member_state.session_comparisons(machine, self._history.at_index(index).sessions)
         if is_whole and comparisons[0][1] == comparisons[0][2]:
             comparisons += member_state.comparisons(machine, self._history, index)
         for what, actual, expected in comparisons:
@@ -62,6 +65,8 @@ class Judge:
     def check_call(self, call: "Call") -> None:
         if call.is_refused and call.outcome:
             self._fail("a refused write does not happen", call, "its outcome")
+        if call.error and call.identified and call.code != _CODES.get(call.error, call.code):
+            self._fail("a repeat gets the first response", call, f"the code {_CODES[call.error]}")
         if call.is_unavailable or (call.method in _UNJUDGED and not call.expected_error):
             return
         if self._history.differing and call.method in ("LeaseLeases", "Alarm"):
@@ -71,7 +76,7 @@ class Judge:
                 self._fail("an invalid request is refused", call, call.expected_error)
         elif call.identified:
             self._check_identified_write(call)
-        elif call.method == "Open":
+        elif call.method in ("Open", "Identify"):
             self._check_opening(call)
         elif call.method in _UNMODELLED:
             self._check_permission(call, call.position)
@@ -87,10 +92,21 @@ class Judge:
 
     def _check_opening(self, call: "Call") -> None:
         states = self._history.states_since(call.local_position)
-        if call.error and (call.error != errors.USER_EMPTY.text or not any(state.auth.is_enabled for state in states)):
-            self._fail("a write has the model's result", call, "a session")
-        if call.response and not any(call.response.ID in state.sessions.by_id for state in states):
+        if call.code == "UNIMPLEMENTED":
+            if not self._settings.is_old or self._history.outcomes[call.position].state.sessions.incarnation:
+                self._fail("a write has the model's result", call, "a session")
+        elif call.error:
+            if call.error != errors.USER_EMPTY.text or not any(state.auth.is_enabled for state in states):
+                self._fail("a write has the model's result", call, "a session")
+        elif not call.caller.user and not self._saw_auth_disabled(call):
+            self._fail("permissions", call, "a denial")
+        elif call.method == "Identify":
+            if not 0 < call.response.ID == states[0].sessions.incarnation:
+                self._fail("a response shows a state during its call", call, states[0].sessions.incarnation)
+        elif not any(call.response.ID in state.sessions.by_id for state in states):
             self._fail("an acknowledged write is committed", call, "no response yet")
+        elif (ttl_s := int(sessions.IDLE_TICKS_MAX * sessions.TICK_INTERVAL_S)) != call.response.TTL:
+            self._fail("a session lasts its TTL", call, f"a TTL of {ttl_s} s")
 
     def _check_identified_write(self, call: "Call") -> None:
         """Each answer comes from the log. Only a member that does not know the user answers by itself."""
@@ -100,12 +116,11 @@ class Judge:
             return
         if call.error == errors.USER_EMPTY.text and (not call.caller.user or self._saw_auth_disabled(call)):
             return
+        had_sessions = self._history.outcomes[call.position].state.sessions.incarnation
+        if call.error == errors.SESSION_NOT_FOUND.text and not had_sessions:
+            return
         if verdicts.isdisjoint((NEW, REPEAT)):
             self._fail("a repeat gets the first response", call, verdicts or "no response yet")
-        elif call.error == errors.RESPONSE_FORGOTTEN.text and "large_responses_bytes_max" in self._settings.service:
-            self._scheduler.reach("a response that was too large to keep")
-            if write.outcome.errors or REPEAT not in verdicts:
-                self._fail("a repeat gets the first response", call, write.outcome.errors or write.outcome.answer)
         elif not _agrees(call, write.outcome):
             self._fail("a repeat gets the first response", call, write.outcome.errors or write.outcome.answer)
         elif write.is_refusal and not (call.error == errors.REQUEST_TOO_LARGE.text and self._is_too_large(call)):

@@ -67,6 +67,8 @@ class Machine:
         """No older state than this may permit a call."""
         self.was_full = self.lacks_record = False
         self.last_exit = ""
+        self.is_old = world.settings.is_old
+        """Whether it runs a release without sessions."""
         self.mistakes: dict[str, Any] = {}
         """Fields of Config that only the next start gets."""
         self.excuse = ""
@@ -137,8 +139,16 @@ class MemberProcess(NetworkedLoop):
         machine.mistakes, machine.excuse = {}, ""
         self.member = Member(config, clock=TickingClock(self, rng.uniform(0, 1000)), rng=random.Random(rng.random()))
         self.raft = self.member.service.consensus
+        self._vary_session_limits()
         self.main = self.create_task(self.member.run())
         self.main.add_done_callback(self._on_exit)
+
+    def _vary_session_limits(self) -> None:
+        """Members must agree on the sessions although their limits differ."""
+        service = self.member.service
+        for name in ("sessions_max", "large_responses_bytes_max"):
+            if (limit := self.world.settings.service.get(name)) and self.rng.random() < 0.3:
+                service.config = replace(service.config, **{name: 2 * limit})
 
     def run_in_executor(self, thread: Thread | None, function: Any, *arguments: Any) -> asyncio.Future[Any]:
         return (thread or Thread()).call(function, *arguments)

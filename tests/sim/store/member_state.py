@@ -4,6 +4,8 @@ import itertools
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from msgspec.structs import astuple
+
 from minik8s.store.errors import EtcdError
 from minik8s.store.state import sessions as state_sessions
 from minik8s.store.state.state_machine import StoreStateMachine
@@ -11,6 +13,7 @@ from minik8s.store.verify import history as h
 from tests.sim.store.auth_model import READ, WRITE
 from tests.sim.store.committed_history import CommittedHistory
 from tests.sim.store.messages import key_value_of, text
+from tests.sim.store.session_model import Sessions
 from tests.sim.store.store_model import denials
 
 _STRAY_TTL_S = 1_000_000  # `Member.damage_state` adds a longer lease.
@@ -39,18 +42,23 @@ def comparisons(machine: StoreStateMachine, history: CommittedHistory, index: in
     yield "the term and the renewals of leases", guards, history.lease_guards_of_index[index]
     for lease in leases:
         yield f"on lease {lease.id} the keys", sorted(map(text, lease.keys)), state.keys_of_lease(lease.id)
-    sessions = machine.sessions.pin()
-    known = [(session.id, (session.user, session.used_at_tick, session.number)) for session in sessions]
-    yield "the sessions", known, list(state.sessions.by_id.items())
-    kept = (len(session.response or b"") for session in sessions)
-    large_bytes = sum(size_bytes for size_bytes in kept if size_bytes > state_sessions.SMALL_RESPONSE_BYTES)
-    yield "of large responses the bytes", large_bytes, min(large_bytes, machine.sessions.head.large_responses_bytes_max)
     yield "authentication", (machine.auth.is_enabled, machine.auth.records.revision), (auth.is_enabled, auth.revision)
     for user, key in itertools.product(auth.users if auth.is_enabled else (), ("a", "ab", "b", "c", "d")):
         end = _ENDS[(index + len(user) + ord(key[-1])) % len(_ENDS)]
         for access, request in ((READ, h.Range(key, end)), (WRITE, h.Delete(key, end))):
             actual = _denials(machine, user, access, key, end)
             yield f"for {request} of {user} the errors", actual, denials(state, user, "Txn", request)
+
+
+def session_comparisons(machine: StoreStateMachine, model: Sessions) -> Iterator[tuple[str, Any, Any]]:
+    """As `comparisons`. The next write of a session hides a wrong outcome, so these are made after each entry."""
+    table = machine.sessions
+    yield "the incarnation, ticks and limit", astuple(table.head), model[1:]
+    sessions = [(session.id, astuple(session)[1:]) for session in table.pin()]
+    for actual, expected in itertools.zip_longest(sessions, model.by_id.items()):
+        yield "the session", actual, expected
+    large_sizes = model.large_sizes(state_sessions.SMALL_RESPONSE_BYTES)
+    yield "of large responses the bytes", table.large_responses_bytes, sum(large_sizes.values())
 
 
 def _versions(keys: Iterable[h.KeyValue]) -> list[tuple[bytes, int]]:

@@ -25,6 +25,9 @@ _MACHINES = {
     "socket_bytes": (2000, None),
     "write_bytes_max": (1024, None, None),
     "pause_s": (0.15, 0.3, 0.5),
+    "has_users": (None,),
+    "is_old": (None,),
+    "restores": (None,),
 }
 _FLAGS = {
     "heartbeat_s": (0.1, 0.2, 0.2, 0.2, 0.2),
@@ -65,6 +68,8 @@ _SERVICE = {
     "large_responses_bytes_max": (600, 600, None),
 }
 _CONSTANTS = {
+    "client.connection._ASK_AGAIN_S": (0.5,),
+    "services.sessions.ROLLBACK_WINDOW_S": (2.4,),
     "member._LOG_ENTRY_SLACK_BYTES": (100,),
     "raft.config._FRAME_SLACK_BYTES": (200,),
     "backups.backup._PIECE_BYTES": (1000, None),
@@ -90,7 +95,7 @@ _CONSTANTS = {
     "state.long_reads._KEYS_AT_ONCE_MAX": (1, None),
     "state.mvcc._PURGED_AT_ONCE": (2, None),
     "state.mvcc._COUNTS_MAX": (2, None),
-    "state.sessions.IDLE_TICKS_MAX": (1, 3, None),
+    "state.sessions.IDLE_TICKS_MAX": (2, 3, None),
     "state.sessions.SMALL_RESPONSE_BYTES": (10, None),
     "state.sessions.TICK_INTERVAL_S": (0.7,),
     "state.sessions._LARGEST_SHARE": (1, None),
@@ -115,6 +120,9 @@ class Settings:
     socket_bytes: int = 1 << 20
     write_bytes_max: int = 1 << 30
     pause_s: float = 0.2  # between two calls of a client
+    has_users: bool = False  # The Python clients log in.
+    is_old: bool = False  # The members begin with a release without sessions.
+    restores: float = 0.3  # the share of runs that end with a restore
     flags: Mapping[str, Any] = field(default_factory=dict)
     raft: Mapping[str, Any] = field(default_factory=dict)
     service: Mapping[str, Any] = field(default_factory=dict)
@@ -151,8 +159,12 @@ def draw_plan(
     duration_s = machines.pop("duration_s")
     settings = Settings(**machines, **dict(zip(("flags", "raft", "service", "constants"), limits, strict=True)))
     kinds = [*theme.clients, *rng.sample(clients, rng.randint(0, 1) if theme.faults else 3)]
+    if "strain_python_client" not in kinds and rng.random() < 0.7:
+        kinds.append("use_python_client")
     actors = [Actor(kind, rng.getrandbits(32)) for kind in kinds]
     others = [f"{fault}@{rng.choice(('', rng.choice(MOMENTS)))}" for fault in rng.sample(faults, 5)]
+    if settings.is_old:  # The upgrade expects that the members stay the same.
+        others = []
     mix = [*rng.choices(theme.faults or others, k=6), *others[: rng.randint(0, 2)]]
     for at_s in sorted(rng.uniform(0, duration_s) for _ in range(int(duration_s * rng.choice((0.7, 1, 2))))):
         fault, _, moment = rng.choice(mix).partition("@")

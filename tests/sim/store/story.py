@@ -8,15 +8,17 @@ from collections.abc import Collection
 from minik8s.store import errors
 from minik8s.store.backups import restore_member_data
 from minik8s.store.initial_cluster import InitialCluster
-from tests.sim.store import administration, clients, repeats
+from tests.sim.store import administration, clients, repeats, upgrades
 from tests.sim.store.auth_model import ROOT
 from tests.sim.store.calls import Caller, Client, wait_for_end
+from tests.sim.store.client_restore import outlast_restore
 from tests.sim.store.committed_history import Write
 from tests.sim.store.faults import FAULTS
 from tests.sim.store.machines import Machine, peer_url
 from tests.sim.store.messages import key_value_of
 from tests.sim.store.mistakes import MISTAKES
 from tests.sim.store.plan import Actor, Plan, draw_plan
+from tests.sim.store.python_client import client_seams
 from tests.sim.store.raft_rules import is_majority
 from tests.sim.store.reversals import REVERSALS
 from tests.sim.store.world import World
@@ -27,13 +29,14 @@ _LAST_PHASE_S = 2
 
 
 def plan_of(seed: int, *, members: int | None = None, duration_s: float | None = None) -> Plan:
-    return draw_plan(seed, list(clients.CLIENTS), list(_TROUBLES), members, duration_s)
+    kinds = [kind for kind in clients.CLIENTS if "python_client" not in kind]  # Themes and plans add those.
+    return draw_plan(seed, kinds, list(_TROUBLES), members, duration_s)
 
 
 def simulate(plan: Plan) -> World:
     """Run a plan. The world's scheduler has the violation, if there is one."""
     world = World(plan.seed, plan.settings)
-    world.run(functools.partial(_tell, plan))
+    world.run(functools.partial(_tell, plan), client_seams(), upgrades.release_seams(world))
     return world
 
 
@@ -41,6 +44,8 @@ async def _tell(plan: Plan, world: World) -> None:
     spawn, root = world.loop.spawn, Client(world, plan.seed)
     keepers = [spawn(_keep_members_running(Client(world, plan.seed))), spawn(_look_after(Client(world, plan.seed)))]
     workers = [spawn(_work(world, actor)) for actor in plan.actors if actor.kind in clients.CLIENTS]
+    if plan.settings.is_old:
+        workers.append(spawn(upgrades.upgrade_members(Client(world, plan.seed))))
     troubles = [spawn(_strike(world, actor)) for actor in plan.actors if actor.kind in _TROUBLES]
     await asyncio.sleep(max(0, plan.duration_s - _LAST_PHASE_S))
     lost = await _draw_minority(root) if root.rng.random() < 0.5 else await asyncio.sleep(_LAST_PHASE_S, [])
@@ -51,11 +56,15 @@ async def _tell(plan: Plan, world: World) -> None:
             world.scheduler.reach("a majority that is lost for good")
             return
         await asyncio.wait([ending], timeout=1)
-    is_restored = root.rng.random() < 0.3 and not (world.history.differing or world.history.state.alarms)
+    for check in world.last_checks:
+        check()
+    is_restored = root.rng.random() < plan.settings.restores and not (
+        world.history.differing or world.history.state.alarms
+    )
     for keeper in keepers:
         keeper.cancel()
     if is_restored and not _short_leases(world):
-        restoration = spawn(_restore_cluster(root))
+        restoration = spawn(outlast_restore(root, functools.partial(_restore_cluster, root)))
         await world.expect("a restored store works", lambda: not restoration.done() and "it does not answer")
 
 
@@ -181,6 +190,7 @@ async def _come_to_rest(plan: Plan, root: Client, workers: list[asyncio.Task[Non
     await world.expect("every waiter gets its answer", waiters, within_s=40)
     if root.rng.random() < 0.3 or len(world.members()) == 1:  # Waiting costs heartbeats.
         await world.expect("a lease expires", lambda: _short_leases(world))
+        await _let_sessions_age(world)
     await world.expect("a state that differs is noticed", lambda: _differing_members(world))
     if any(actor.kind == "spoil_snapshot" for actor in plan.actors):
         await administration.spoil_snapshot(root)
@@ -188,6 +198,16 @@ async def _come_to_rest(plan: Plan, root: Client, workers: list[asyncio.Task[Non
     workers.append(world.loop.spawn(_ask_all_members(root)))
     await world.expect("every member answers", waiters)
     await world.expect("an ended call leaves nothing behind", lambda: _leftovers(world))
+
+
+async def _let_sessions_age(world: World) -> None:
+    ticks = world.history.state.sessions.ticks
+
+    def complaint() -> object:
+        sessions = world.history.state.sessions
+        return sessions.by_id and sessions.ticks == ticks and "the sessions get no older"
+
+    await world.expect("a session expires", complaint, within_s=10)
 
 
 def _laggards(world: World, without: Collection[Machine] = ()) -> list[str]:
@@ -246,8 +266,11 @@ async def _ask_all_members(root: Client) -> None:
 
 
 def _last_writes(world: World) -> list[tuple[Caller, Write]]:
-    sessions = [session for session in world.history.state.sessions.by_id.values() if session.number]
-    return [(Caller(session.user or ROOT), world.history.writes[session.number]) for session in sessions[-3:]]
+    return [
+        (Caller(session.user or ROOT), world.history.writes[session_id, session.number, session.checksum])
+        for session_id, session in world.history.state.sessions.by_id.items()
+        if session.number
+    ][-3:]
 
 
 async def _restore_cluster(root: Client) -> None:
@@ -261,9 +284,14 @@ async def _restore_cluster(root: Client) -> None:
         machine.kill(cuts_power=True)
     world.is_restored = True
     world.scheduler.reach("a restored cluster")
-    names = ["r0", "r1", "r2"]
+    # It has the first member's address. With the same members, it has the old cluster id, too.
+    names = root.rng.choice(([machine.name for machine in old], [old[0].name, "r1", "r2"]))
+    world.seed += 1 << 32  # for other random numbers than the old members had
     world.machines = {name: Machine(world, name, names) for name in names}
-    folders = [world.machines[name].data_dir for name in names[: root.rng.randint(2, 3)]]
+    is_downgrade = root.rng.random() < 0.3
+    for machine in world.machines.values():
+        machine.is_old = is_downgrade
+    folders = [world.machines[name].data_dir for name in names[: root.rng.randint(len(names) // 2 + 1, len(names))]]
     if is_rescue:
         restore_member_data.create_from_stopped_members({lost.name: lost.data_dir for lost in old}, folders, ())
     else:
@@ -279,7 +307,7 @@ async def _restore_cluster(root: Client) -> None:
         is_whole = any(state.kv.keys == keys for state in world.history.states_since(position))
         if not is_whole or response.header.revision <= world.history.state.kv.revision:
             world.scheduler.fail("a restored store works", f"{process.name} has {keys} at {response.header.revision}")
-        for caller, write in _last_writes(world):
+        for caller, write in [] if is_downgrade else _last_writes(world):
             await wait_for_end(call := repeats.send(process, caller, write), None)
             if call.error != errors.SESSION_NOT_FOUND.text and not call.is_unavailable:
                 world.scheduler.fail("a restored store works", f"{call} gets {call.error or 'a response'}")

@@ -19,6 +19,23 @@ class Theme(NamedTuple):
 _CRASHES = ("kill", "cut_power")
 _BEHIND = {"members": (3,), "snapshot_entries": (8, 20), "keep_entries": (0, 2)}
 _LONG_LOG = {"snapshot_entries": (50, None, None)}
+_RETRIES = {
+    "members": (1,),
+    "duration_s": (4,),
+    "pause_s": (0.1,),
+    "latency_s": (0.002,),
+    "slow_syncs": (0,),
+    "large_values": (0, 0.05, 0.2),
+    "restores": (1,),
+    "snapshot_entries": (20,),
+    "quota_bytes": (None, None, None, 6000),
+    "sessions_max": (3, 8, None),
+    "large_responses_bytes_max": (100, 200, 2500),
+    "state.sessions.SMALL_RESPONSE_BYTES": (12, 22, 30),
+    "state.sessions._LARGEST_SHARE": (1, 2, 2),
+    "state.sessions.IDLE_TICKS_MAX": (2, 3),
+    "state.snapshot._RECORDS_PER_CHUNK": (2, 5),
+}
 
 
 def _at(moments: tuple[str, ...], faults: tuple[str, ...]) -> tuple[str, ...]:
@@ -27,6 +44,7 @@ def _at(moments: tuple[str, ...], faults: tuple[str, ...]) -> tuple[str, ...]:
 
 THEMES = {
     "anything": Theme(("write",), ()),
+    "retries": Theme(("strain_python_client", "repeat_writes"), ("pause", "stall_disk", "cut_power"), _RETRIES),
     "elections": Theme(
         ("write", "read"),
         (
@@ -47,7 +65,7 @@ THEMES = {
         {**_LONG_LOG, "members": (2, 3, 3), "large_values": (0, 0.6), "max_batch_bytes": (300, 2500, 2500)},
     ),
     "repeated writes": Theme(
-        ("repeat_writes", "repeat_writes", "write"),
+        ("repeat_writes", "repeat_writes", "strain_python_client"),
         (
             *("leave_behind", "leave_behind", "crash_all", "depose_leaders", "move_leader", "delay_links"),
             *_at(("commits", "forwards a write"), ("kill", "isolate", "pause")),
@@ -58,6 +76,9 @@ THEMES = {
         ("write", "watch"),
         ("leave_behind", "leave_behind", "kill"),
         {**_LONG_LOG, "members": (3,), "large_values": (0.6, 1), "max_batch_bytes": (2500,), "duration_s": (3,)},
+    ),
+    "retries of users": Theme(
+        ("strain_python_client", "strain_python_client", "act_as_user"), ("pause",), {**_RETRIES, "has_users": (True,)}
     ),
     "files": Theme(
         ("write", "compact"),
@@ -91,6 +112,11 @@ THEMES = {
             *_at(("changes the voters",), ("isolate", "cut_power", "cut_links", "change_twice")),
         ),
         {**_LONG_LOG, "pause_s": (0.5,), "sync_s": (0.003, 0.05), "duration_s": (8, 12)},
+    ),
+    "retries during an upgrade": Theme(
+        ("strain_python_client", "repeat_writes"),
+        ("reset_connections",),
+        {**_RETRIES, "members": (1, 1, 2, 3), "duration_s": (7,), "pause_s": (0.15,), "is_old": (True,)},
     ),
     "reversals": Theme(
         ("write",),

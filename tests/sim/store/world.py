@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Coroutine
+from contextlib import AbstractContextManager, ExitStack
 from typing import Any
 
 from tests.sim.store import seams
@@ -25,7 +26,7 @@ class World:
         self.scheduler = scheduler or Scheduler()
         self.loop = ProcessLoop(self.scheduler)
         self.network = network or Network(settings)
-        self.history = CommittedHistory(self.scheduler, settings.flags.get("retention"))
+        self.history = CommittedHistory(self.scheduler, settings)
         self.judge = Judge(self.scheduler, self.history, settings)
         names = [f"m{number}" for number in range(settings.members)]
         self.rules = RaftRules(self.scheduler, names, self.history.append_entry)
@@ -34,6 +35,8 @@ class World:
         """A checksum of all messages and responses, in their order."""
         self.is_restored = False
         """Whether another cluster has replaced the one that `rules` and `history` describe."""
+        self.last_checks: list[Callable[[], None]] = []
+        """They run when no request is on its way any more."""
         self._awaited: dict[str, list[asyncio.Future[Machine]]] = {}
 
     @property
@@ -45,7 +48,9 @@ class World:
         """Whether the faults have ended."""
         return self.network.is_calm
 
-    def run(self, story: Callable[["World"], Coroutine[Any, Any, None]]) -> None:
+    def run(
+        self, story: Callable[["World"], Coroutine[Any, Any, None]], *more_seams: AbstractContextManager[Any]
+    ) -> None:
         """Start the members, and run until the story ends or a rule is violated. Raises what the story raises."""
 
         async def start_and_tell() -> None:
@@ -53,7 +58,9 @@ class World:
                 machine.start()
             await story(self)
 
-        with seams.replaced(self.settings):
+        with seams.replaced(self.settings), ExitStack() as stack:
+            for seam in more_seams:
+                stack.enter_context(seam)
             main = self.loop.create_task(start_and_tell())
             self.scheduler.run(main)
         if not self.scheduler.violation:
