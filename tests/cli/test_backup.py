@@ -7,10 +7,8 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.backup import command
-from minik8s.cluster.backups import backup
 from minik8s.cluster.directory.requested_settings import resolve_settings
-from minik8s.kit.time.clock import SystemClock
-from tests.cluster.factories import running, wanted
+from tests.cluster.factories import wanted
 
 
 def refusal(*arguments: object) -> str:
@@ -45,23 +43,3 @@ def test_regular_backups_stay_with_the_cluster_of_the_first(tmp_path: Path, monk
     monkeypatch.setattr("time.sleep", create_default_or_end)
     done = CliRunner().invoke(command, [str(tmp_path), "--data-dir", str(tmp_path), "--every", "1h"])
     assert done.output.count("cluster a is not running") == 2
-
-
-def test_slow_backup_keeps_the_later_one_of_another_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    now_s = 1000.0
-
-    def save_while_another_command_overtakes(cluster, directory, file, check, **options) -> backup.BackupSummary:
-        nonlocal now_s
-        now_s += 5
-        file.touch()
-        file.with_name(backup.backup_file_name("a", now_s)).touch()
-        return backup.BackupSummary(cluster="a", made="", revision=1, keys=1, has_volumes=False, size_bytes=0)
-
-    resolve_settings(tmp_path / "a", wanted())
-    monkeypatch.setattr(SystemClock, "now_s", lambda self: now_s)
-    monkeypatch.setattr(backup, "save_backup", save_while_another_command_overtakes)
-    monkeypatch.setattr("signal.signal", lambda number, handler: None)
-    with running(tmp_path / "a"):
-        done = CliRunner().invoke(command, [str(tmp_path), "--data-dir", str(tmp_path), "--keep", "1"])
-    assert done.exit_code == 0, done.output
-    assert [file.name for file in tmp_path.glob("*.backup")] == [backup.backup_file_name("a", 1005.0)]

@@ -4,6 +4,7 @@ The releases run from the repository's history, with today's dependencies.
 """
 
 import json
+import shutil
 import sys
 import tomllib
 from collections.abc import Callable, Iterator
@@ -69,6 +70,10 @@ def test_cluster_and_backups_of_a_release_open_whole(release: Release, cluster: 
     cluster.up()
     assert kept_objects(cluster) == written
     cluster.kubectl("create", "configmap", "new")
+    if release != RELEASES[0]:  # Its backups are known as this cluster's.
+        earlier = shutil.copy(tmp_path / "cluster.backup", tmp_path / f"{cluster.name}-20200101T000000Z.backup")
+        cluster.minik8s("backup", str(tmp_path), "--keep=1")
+        assert not earlier.exists()
     cluster.down("--delete")
     assert not cluster.directory.exists()
 

@@ -4,18 +4,24 @@ import functools
 import signal
 import sys
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.option_types import DURATION, FILE, exit_with_message_on_error
 from minik8s.cluster.backups import backup, bound_claims
 from minik8s.cluster.backups.archive import ArchiveError
+from minik8s.cluster.backups.backup_folder import BackupFolder
 from minik8s.cluster.backups.volumes import VolumesError
 from minik8s.cluster.clients.store_members import StoreCallError
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.identity import read_cluster_uid
+from minik8s.cluster.directory.volume_inventory import list_volumes
+from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
@@ -34,6 +40,19 @@ def read_passphrase_file(ctx: click.Context, param: click.Parameter, value: Path
     if not text:
         raise click.BadParameter(f"{value} is empty")
     return text
+
+
+@contextmanager
+def exiting_on_signals() -> Iterator[None]:
+    """Ends the command by an exception on SIGTERM or when its terminal closes, so that incomplete files are deleted."""
+    numbers = [number for number in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(number) == signal.SIG_DFL]
+    for number in numbers:
+        signal.signal(number, lambda received, frame: sys.exit(128 + received))
+    try:
+        yield
+    finally:
+        for number in numbers:
+            signal.signal(number, signal.SIG_DFL)
 
 
 @click.command()
@@ -68,7 +87,8 @@ def read_passphrase_file(ctx: click.Context, param: click.Parameter, value: Path
     "--keep",
     type=click.IntRange(1),
     help="Number of backups of this cluster to keep in the directory FILE, which must exist. After each backup, older "
-    "ones there are deleted, also those of earlier commands. Refused with --check.  [default: keep all]",
+    "ones there are deleted, also those of earlier commands. Backups of another cluster with the same name remain, and "
+    "so do those that cannot be read. Refused with --check.  [default: keep all]",
 )
 @click.option(
     "--check",
@@ -110,41 +130,16 @@ def command(
         raise click.UsageError(f"--every and --keep need a directory, but {file} is not one")
     if every_s == 0:
         raise click.UsageError("--every must be longer than 0s")
+    if keep:
+        refuse_empty_selection(name)
 
-    # Chosen once: a later backup must not be that of another cluster.
+    # Chosen once: a later backup must not be that of a cluster with another name.
     chosen = functools.cache(lambda: select_cluster_directory(name, data_dir))
+    job = functools.cache(lambda: _BackupJob(chosen(), file, secret, keep, has_volumes=has_volumes))
 
     def save() -> None:
-        directory = select_cluster_directory(chosen().name, data_dir)
-        cluster = load_cluster(directory)
-        if cluster is None:
-            raise ClusterError(
-                f"{directory.name} is a node without a control plane: run this command on a control plane machine"
-            )
-        if not is_running(directory):
-            raise ClusterError(
-                f"cluster {cluster.name} is not running: start it with {advised_command(directory, 'up')}"
-            )
-        # On SIGTERM, exit by an exception, so that incomplete files are deleted.
-        signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
-        is_one_of_many = file.is_dir()
-        target = file / backup.backup_file_name(cluster.name, SystemClock().now_s()) if is_one_of_many else file
-        summary = backup.save_backup(
-            cluster, directory, target, restore_member_data.check_backup, passphrase=secret, has_volumes=has_volumes
-        )
-        click.echo(f"{target}: {summary}; {'encrypted' if secret else 'not encrypted'}, readable by its owner only")
-        volumes = [*directory.glob("volumes/*"), *directory.glob("disks/volumes/[!.]*")]
-        if volumes and not has_volumes:
-            click.echo(f"the data of {len(volumes)} volumes is not included: use --volumes to add it", err=True)
-        if summary.foreign_claims:
-            claims = bound_claims.join_claim_names(summary.foreign_claims)
-            click.echo(f"warning: the data of these claims is not in {directory}, and not included: {claims}", err=True)
-        if keep:
-            names = [path.name for path in file.iterdir()]
-            # Another command may have made a later backup meanwhile. Both must agree which is the newest.
-            newest = max(target.name, backup.backup_file_name(cluster.name, SystemClock().now_s()))
-            for old in backup.backups_to_delete(names, cluster.name, keep, newest):
-                (file / old).unlink(missing_ok=True)
+        with exiting_on_signals():
+            job().save()
 
     while every_s is not None:
         begun_s = SystemClock().monotonic_s()
@@ -157,3 +152,79 @@ def command(
             time.sleep(every_s - (SystemClock().monotonic_s() - begun_s))
     with exit_with_message_on_error(*BACKUP_ERRORS):
         save()
+
+
+class _BackupJob:
+    """Makes the backups of one command, and reports them."""
+
+    def __init__(self, directory: Path, file: Path, passphrase: str, keep: int | None, *, has_volumes: bool) -> None:
+        self._directory = directory
+        self._file = file
+        self._passphrase = passphrase
+        self._keep = keep
+        self._has_volumes = has_volumes
+        self._folder = BackupFolder(file, directory.name, passphrase) if file.is_dir() else None
+        self._uid = ""
+        self._reported: set[str] = set()
+
+    def save(self) -> None:
+        """Makes a backup, and deletes old ones. Raises one of BACKUP_ERRORS, or OSError."""
+        cluster = self._running_cluster()
+        if self._folder is None:
+            self._write(cluster, self._file, 0)
+            return
+        uid = read_cluster_uid(cluster, self._directory)
+        if self._uid not in ("", uid):
+            _warn(f"{self._directory} has another cluster now. The backups of the earlier one remain")
+        self._uid = uid
+        self._folder.delete_abandoned_parts()
+        number = self._folder.next_number(uid, reads_all=bool(self._keep))
+        target = self._folder.next_file(SystemClock().now_s())
+        self._write(cluster, target, number)
+        others = self._folder.delete_old_backups(uid, self._keep, target) if self._keep else []
+        if not self._reported.issuperset(others):
+            _warn(
+                "--keep leaves these backups alone, because they are of another cluster, are damaged, or have another "
+                f"passphrase: {others[-1]}" + (f", and {len(others) - 1} earlier ones" if others[1:] else "")
+            )
+        self._reported = set(others)
+
+    def _running_cluster(self) -> Cluster:
+        directory = select_cluster_directory(self._directory.name, self._directory.parent)
+        cluster = load_cluster(directory)
+        if cluster is None:
+            raise ClusterError(
+                f"{directory.name} is a node without a control plane: run this command on a control plane machine"
+            )
+        if not is_running(directory):
+            start = advised_command(directory, "up")
+            raise ClusterError(f"cluster {directory.name} is not running: start it with {start}")
+        return cluster
+
+    def _write(self, cluster: Cluster, target: Path, number: int) -> None:
+        from minik8s.store.backups.restore_member_data import check_backup
+
+        directory = self._directory
+        try:
+            summary = backup.save_backup(
+                cluster,
+                directory,
+                target,
+                check_backup,
+                passphrase=self._passphrase,
+                has_volumes=self._has_volumes,
+                number=number,
+            )
+        except StoreCallError as error:
+            raise ClusterError("\n".join(filter(None, (str(error), full_disk_message(directory))))) from error
+        protection = "encrypted" if self._passphrase else "not encrypted"
+        click.echo(f"{target}: {summary}; {protection}, readable by its owner only")
+        if not self._has_volumes and (volumes := list_volumes(directory)):
+            click.echo(f"the data of {len(volumes)} volumes is not included: use --volumes to add it", err=True)
+        if summary.foreign_claims:
+            claims = bound_claims.join_claim_names(summary.foreign_claims)
+            _warn(f"the data of these claims is not in {directory}, and not included: {claims}")
+
+
+def _warn(message: str) -> None:
+    click.echo(f"warning: {message}", err=True)

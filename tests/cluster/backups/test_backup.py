@@ -209,5 +209,6 @@ def test_ipv6_cluster_cannot_be_restored_with_an_advertise_address():
 
 def test_backups_from_before_the_clock_was_set_back_are_deleted_first():
     names = [backup.backup_file_name("a", now_s) for now_s in (5000, 6000, 100, 200)]
-    assert backup.backups_to_delete(names, "a", 3, newest=names[-1]) == names[:1]
-    assert backup.backups_to_delete(names, "a", 1, newest=names[-1]) == names[:3]
+    numbers = {name: number for number, name in enumerate(names)}
+    assert backup.backups_to_delete(names, "a", 3, newest=names[-1], numbers=numbers) == names[:1]
+    assert backup.backups_to_delete(names, "a", 1, newest=names[-1], numbers=numbers) == names[:3]

@@ -156,3 +156,10 @@ def test_volumes_are_restored_to_an_empty_place_that_the_user_has_prepared(tmp_p
     (tmp_path / "restored").symlink_to("large")
     restored(tmp_path)
     assert (tmp_path / "large/pvc-1").is_dir()
+
+
+def test_lost_and_found_of_a_partition_is_no_volume(tmp_path):
+    for name in ("lost+found", "pvc-1"):
+        (tmp_path / name).mkdir()
+    archive = io.BytesIO(b"".join(volumes.stream_volume_archive(tmp_path)))
+    assert [path.name for path in volumes.saved_paths(archive)] == ["pvc-1"]

@@ -9,7 +9,7 @@ gives full access to the cluster.
 import fcntl
 import os
 import re
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import UTC, datetime
 from importlib import metadata
@@ -32,6 +32,7 @@ from minik8s.kit.process.file_locks import is_locked
 from minik8s.kit.time.clock import SystemClock, rfc3339
 
 SUFFIX = ".backup"
+PART_SUFFIX = ".part"
 
 Check = Callable[[BinaryIO], tuple[int, int]]
 """Reads a backup of the store, and returns its revision and its number of keys. Raises ValueError if it is damaged."""
@@ -58,19 +59,26 @@ class BackupSummary(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def save_backup(
-    cluster: Cluster, directory: Path, file: Path, check: Check, *, passphrase: str = "", has_volumes: bool = False
+    cluster: Cluster,
+    directory: Path,
+    file: Path,
+    check: Check,
+    *,
+    passphrase: str = "",
+    has_volumes: bool = False,
+    number: int = 0,
 ) -> BackupSummary:
     """Save a cluster. Raises ClusterError, ArchiveError, StoreCallError, VolumesError, and then creates no file."""
     if cluster.store:
         raise ClusterError(f"cluster {cluster.name} uses an external store: back it up with the tools of that store")
     cluster = with_known_members(cluster, directory)
-    part = file.with_name(f"{file.name}.part")
+    part = file.with_name(f"{file.name}{PART_SUFFIX}")
     claims = read_bound_claims(cluster, directory, _store_urls(cluster)) if has_volumes else set()
     held = ExitStack()
     try:
         with os.fdopen(os.dup(held.enter_context(_create_part(part))), "wb") as target:
             writer = ArchiveWriter(target, passphrase)
-            _write_entries(writer, cluster, directory)
+            _write_entries(writer, cluster, directory, number)
             if has_volumes:
                 _write_volumes(writer, directory, part.parent)
             writer.write_end_marker()
@@ -104,6 +112,8 @@ def _create_part(part: Path) -> Iterator[int]:
     descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)
+        if not os.fstat(descriptor).st_nlink:  # Before it was locked, it looked like that of a killed backup.
+            raise ClusterError(f"another backup is writing to {part.parent}: try again when it has ended")
         yield descriptor
     finally:
         with suppress(FileNotFoundError):
@@ -150,13 +160,21 @@ def backup_file_name(cluster: str, now_s: float) -> str:
     return f"{cluster}-{datetime.fromtimestamp(now_s, UTC):%Y%m%dT%H%M%SZ}{SUFFIX}"
 
 
-def backups_to_delete(names: Iterable[str], cluster: str, keep: int, newest: str = "") -> list[str]:
-    """Return the names of backups to delete, so that the newest `keep` remain. Ignores other files.
+def backup_name_pattern(cluster: str) -> str:
+    """Return a regular expression for the results of `backup_file_name`."""
+    return re.escape(cluster) + r"-\d{8}T\d{6}Z" + re.escape(SUFFIX)
 
-    Names that sort after `newest` are from before the clock was set back, and count as the oldest.
+
+def backups_to_delete(
+    names: Iterable[str], cluster: str, keep: int, newest: str = "", numbers: Mapping[str, int] | None = None
+) -> list[str]:
+    """Return the names of backups to delete, so that the last `keep` remain, and `newest`. Ignores other files.
+
+    They are ordered by their `numbers`, and then by name. So two commands at once agree on which ones remain.
     """
-    pattern = re.compile(re.escape(cluster) + r"-\d{8}T\d{6}Z" + re.escape(SUFFIX))
-    return sorted(filter(pattern.fullmatch, names), key=lambda name: (name <= newest, name))[:-keep]
+    backups = [name for name in names if re.fullmatch(backup_name_pattern(cluster), name)]
+    backups.sort(key=lambda name: ((numbers or {}).get(name, 0), name))
+    return [name for name in backups[:-keep] if name != newest]
 
 
 def _compare_with_claims(summary: BackupSummary, claims: set[BoundClaim]) -> BackupSummary:
@@ -174,9 +192,9 @@ def _store_urls(cluster: Cluster) -> list[str]:
     return [*cluster.store_urls, *(place.client for place in cluster.others.values())]
 
 
-def _write_entries(writer: ArchiveWriter, cluster: Cluster, directory: Path) -> None:
+def _write_entries(writer: ArchiveWriter, cluster: Cluster, directory: Path, number: int) -> None:
     now = datetime.fromtimestamp(SystemClock().now_s(), UTC)
-    about = BackupMetadata(made=rfc3339(now.timestamp()), release=metadata.version("minik8s"))
+    about = BackupMetadata(made=rfc3339(now.timestamp()), release=metadata.version("minik8s"), number=number)
     writer.add_entry(contents.ABOUT, [msgspec.json.encode(about)])
     writer.add_entry(RECORD, [msgspec.json.encode(with_first_machine_nodes(cluster, directory))])
     pki = directory / "pki"

@@ -19,6 +19,7 @@ class BackupMetadata(msgspec.Struct, frozen=True, kw_only=True):
 
     made: str  # the time, in the format of the API
     release: str
+    number: int = 0  # its place among the backups of its cluster in a directory; 0 if it has none
 
 
 class BackupContents(msgspec.Struct, frozen=True):

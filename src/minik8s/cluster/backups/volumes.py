@@ -14,6 +14,7 @@ import sys
 import tarfile
 from collections.abc import Callable, Generator, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
+from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Any, BinaryIO, Protocol
 
@@ -112,11 +113,12 @@ def pack(root: Path, still: Still | None = None) -> None:
 
     The user may have moved the volumes, or one of them, and left a link. Links within a volume are saved as links.
     """
+    includes = partial(_holds_volumes, root, are_disks=bool(still))
     first_names: dict[tuple[object, ...], str] = {}
     with tarfile.open(
         fileobj=sys.stdout.buffer, mode="w|", format=tarfile.PAX_FORMAT, copybufsize=sparse_tar.PIECE_BYTES
     ) as archive:  # type: ignore[call-overload]
-        for entry in walk_tree(root, linked_levels=_DISK_LEVELS if still else 1):
+        for entry in walk_tree(root, linked_levels=_DISK_LEVELS if still else 1, includes=includes):
             if still and any(part.startswith(".") for part in entry.parts):
                 continue  # The driver's temporary files.
             path = root.joinpath(*entry.parts)
@@ -158,6 +160,14 @@ def run_and_report(work: Callable[[Path], str | None], root: str) -> None:
     sys.stderr.flush()
     if report.error:
         os._exit(1)  # An ordinary exit would flush standard output, and report another error if nobody reads it.
+
+
+def _holds_volumes(root: Path, name: str, *, are_disks: bool) -> bool:
+    """Whether an entry of `root` is saved. The place may be a partition, or a disk with other files of the user."""
+    if are_disks:
+        return name in ("volumes", "snapshots")
+    # A PersistentVolume of the user can refer to any other entry, so these are saved if they can be read.
+    return name.startswith("pvc-") or (name != "lost+found" and os.access(root / name, os.R_OK))
 
 
 def _start_tar_process(what: str, root: Path, **options: Any) -> "subprocess.Popen[bytes]":

@@ -7,7 +7,7 @@ So the walk does not recurse, opens each name relative to its directory, and giv
 import errno
 import os
 import stat
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -29,11 +29,13 @@ class TreeEntry:
         return Path(f"/proc/self/fd/{self.descriptor}")
 
 
-def walk_tree(root: Path, *, linked_levels: int = 0) -> Iterator[TreeEntry]:
+def walk_tree(
+    root: Path, *, linked_levels: int = 0, includes: Callable[[str], bool] = lambda name: True
+) -> Iterator[TreeEntry]:
     """Yields all entries below a directory, each after its parent. Entries that vanish meanwhile are omitted.
 
     Links are followed only in `root`, and in the first `linked_levels` below it. Raises OSError, whose `filename` is
-    the path of the entry.
+    the path of the entry. `includes` selects among the names directly in `root`.
     """
     pending: list[tuple[str, ...]] = [()]
     while pending:
@@ -41,6 +43,8 @@ def walk_tree(root: Path, *, linked_levels: int = 0) -> Iterator[TreeEntry]:
         subdirectories = []
         with _unless_replaced(root, parts), _open_directory(root, parts, linked_levels) as directory:
             for name in sorted(os.listdir(f"/proc/self/fd/{directory}")):  # noqa: PTH208
+                if not parts and not includes(name):
+                    continue
                 inner = (*parts, name)
                 with _unless_replaced(root, inner):
                     descriptor = os.open(name, _flags(len(inner), linked_levels), dir_fd=directory)
