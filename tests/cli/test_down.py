@@ -109,3 +109,29 @@ def test_leave_finishes_its_interrupted_deletion(home: Path) -> None:
     (home / "a/cluster.json").rename(home / "a/deleted.json")
     assert CliRunner().invoke(main, ["leave", "--name", "a", "--data-dir", str(home)]).exit_code == 0
     assert not (home / "a").exists()
+
+
+@pytest.mark.parametrize("flag", ["--name", "--data-dir"])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "down --delete",
+        "leave",
+        "remove-machine b",
+        "store member remove store-0",
+        "store member repair store-0",
+        "backup . --keep 1",
+        "restore default/cluster.json --store-only",
+        "up --force-new-cluster",
+        "image remove web",
+        "fault damage store-0",
+    ],
+)
+def test_destructive_command_refuses_an_empty_selection(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, line: str, flag: str
+) -> None:
+    resolve_settings(tmp_path / "default", wanted("default", kubeconfig=str(tmp_path / "config")))
+    monkeypatch.chdir(tmp_path)
+    done = CliRunner().invoke(main, [*line.split(), "--data-dir", str(tmp_path), flag, ""])
+    assert f"{flag} is empty" in done.output
+    assert (tmp_path / "default/cluster.json").exists()

@@ -13,6 +13,7 @@ from minik8s.cluster.directory.certificate_renewal import LATE, list_certificate
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
+from minik8s.cluster.directory.other_users import check_user
 from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection import kubeconfig
@@ -91,6 +92,7 @@ def renew(name: str | None, data_dir: Path | None, names: tuple[str, ...], due: 
     """
     with exit_with_message_on_error(ClusterError, kubeconfig.KubeconfigError):
         directory = select_cluster_directory(name, data_dir)
+        check_user(directory)
         pki = directory / "pki"
         own = [cert.name for cert in list_certificates(pki) if cert.renewed_by == _OWN]
         if unknown := set(names) - set(own):

@@ -171,6 +171,12 @@ Example:
     "`allowedTopologies` in the StorageClass to the nodes on this one.  [default: no such volumes are made]",
 )
 @click.option(
+    "--local-claims-dir",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Directory that gets a file with the name of the PVC for each volume of this machine, so that commands can "
+    "name it while the store is down. Ignored without --local-volumes-dir.  [default: no such files are written]",
+)
+@click.option(
     "--local-disks-dir",
     type=click.Path(file_okay=False, path_type=Path),
     help="Directory for the volumes of StorageClasses with the provisioner disks.minik8s.io, which are disk images on "
@@ -217,6 +223,7 @@ def command(
     cluster_signing_duration: float,
     apiserver_cert_file: Path | None,
     local_volumes_dir: Path | None,
+    local_claims_dir: Path | None,
     local_disks_dir: Path | None,
     local_kubelets: str,
     server_monitor_grace_period: float,
@@ -267,6 +274,7 @@ def command(
         autoscaling=autoscaling,
         reserved_names=_apiserver_certificate_names(apiserver_cert_file),
         local_volumes=LocalVolumeDirectories(local_volumes_dir.absolute()) if local_volumes_dir else None,
+        claim_records=local_claims_dir,
         local_disks=disks,
         leader_elect=leader_elect,
         timing=timing,

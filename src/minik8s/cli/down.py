@@ -10,6 +10,7 @@ from minik8s.cli.options.cluster_selection import (
     select_cluster_directory,
     select_cluster_to_delete,
 )
+from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.access_errors import why_unreadable
@@ -19,6 +20,7 @@ from minik8s.cluster.directory.latest_start import forget_latest_start
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.cluster.snapshots.fork_saving import stop_fork
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.teardown import ClusterTeardown, stop_cluster
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
@@ -31,8 +33,8 @@ _OTHER_COMMAND_S = 120.0
 @click.option(
     "--delete",
     is_flag=True,
-    help="Also delete the cluster's data on this machine, including its volumes. Your own files and mounts in its "
-    "directory remain, and so does data in an external etcd. If the control plane continues on other machines, use "
+    help="Also delete the cluster's data on this machine, including its volumes. Your own files beside its folders "
+    "remain, and so do mounts, and data in an external etcd. If the control plane continues on other machines, use "
     "`minik8s leave` instead: they would still count this one as a member.  [default: keep the data for the next "
     "start]",
 )
@@ -43,6 +45,8 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
     minik8s down
     minik8s down --name b --delete
     """
+    if delete:
+        refuse_empty_selection(name)
     progress = StartupProgress()
     with exit_with_message_on_error(ClusterError, KubeconfigError):
         directory = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
@@ -52,7 +56,10 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
             directory = select_cluster_to_delete(name, data_dir, "down --delete")
         # A command that waits for the cluster gives up when that stops.
         with lock_cluster(
-            directory, _OTHER_COMMAND_S, while_waiting=lambda: is_running(directory) and stop_cluster(directory)
+            directory,
+            _OTHER_COMMAND_S,
+            creates_files=False,
+            while_waiting=lambda: is_running(directory) and stop_cluster(directory),
         ):
             # If the command is repeated without a name, it must not go on to another cluster.
             forget_latest_start(directory.parent, None if delete and not name else directory.name)
@@ -74,6 +81,7 @@ def _stop(directory: Path, progress: StartupProgress, *, delete: bool) -> str:
         return f"deleted the remaining data of cluster {directory.name}"
     if cluster := load_cluster(directory):
         what = f"cluster {directory.name}"
+        stop_fork(directory, keeps_data=not delete)
         killed = ClusterTeardown(cluster, directory).run(delete=delete, report=progress.print_line)
     elif node := node_record.load(directory):
         what = f"node {node.node} of {node.url}"

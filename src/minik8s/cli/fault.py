@@ -17,8 +17,10 @@ from minik8s.cli.options.cluster_selection import (
     running_components,
     select_control_plane,
 )
+from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error, option_group
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.other_users import check_user
 from minik8s.cluster.faults import schedule as fault_schedule
 from minik8s.cluster.faults.connection_faults import DIRECTIONS
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
@@ -96,7 +98,10 @@ def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
         from minik8s.cluster.faults.outage import FaultError
 
         with exit_with_message_on_error(FaultError, ClusterError):
+            if click.get_current_context().command is damage:
+                refuse_empty_selection(name)
             cluster, directory = select_control_plane(name, data_dir)
+            check_user(directory)
             # No component recovers on a full disk, but a paused one can continue.
             if click.get_current_context().command is not resume and (error := full_disk_message(directory)):
                 raise ClusterError(error)

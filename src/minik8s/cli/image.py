@@ -18,8 +18,10 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.registry import image_limit_flags, registry_flags
 from minik8s.cluster.directory.cluster import ClusterError, image_pool_directory, load_cluster
+from minik8s.cluster.directory.other_users import check_user
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.process.umask import node_umask
 from minik8s.kit.rootless import run_as_namespace_root
@@ -54,8 +56,12 @@ def _with_image_store(command: Callable[..., None]) -> Callable[..., None]:
         from minik8s.node.runtime.images.content_store import current_user_subdirectory
         from minik8s.node.runtime.images.store import ImageStore
 
+        subcommand = click.get_current_context().command
+        if subcommand is remove:
+            refuse_empty_selection(name)
         try:
             directory = root or _cluster_directory(name, data_dir)
+            check_user(directory, creates_files=subcommand is not list_images)
             if os.getuid() != 0 and (cluster := load_cluster(directory)) and cluster.is_rootless:
                 # The files belong to many users, who only exist in the user namespace of the cluster.
                 raise SystemExit(run_as_namespace_root.run([*PYTHON, "-c", _AGAIN, *sys.argv[1:]]))

@@ -23,6 +23,7 @@ from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.cluster import RECORD, ClusterError, default_data_directory
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
+from minik8s.cluster.directory.relocation import adapt_to_place
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.machines.control_plane_bundle import BundleError
 from minik8s.cluster.machines.token_discovery import DiscoveryError, JoinCredentials, enroll_node
@@ -187,7 +188,8 @@ def command(
         if control_plane:
             if record:
                 raise ClusterError(
-                    f"this machine is already a node of {record.url}: run minik8s leave --name {name}, then join"
+                    f"this machine is already a node of {record.url}: run "
+                    f"{_advised_node_deletion(directory)}, then join"
                 )
             if not certificate_key:
                 raise click.UsageError("--certificate-key is missing: minik8s token create --control-plane prints it")
@@ -249,6 +251,7 @@ def command(
                 f"restore it, or run {_advised_node_deletion(directory)} and join with a new token"
             )
         ownership.record_claim(directory)
+        adapt_to_place(directory)
         configured = (
             record if extra_config is None else node_record.update_extra_config(record, extra_config, directory)
         )
@@ -315,4 +318,4 @@ def _source_address_for(endpoint: str) -> str:
 
 
 def _advised_node_deletion(directory: Path) -> str:
-    return advised_deletion(directory, "the node's images, and the logs and emptyDir volumes of its pods")
+    return advised_deletion(directory, "the node's images, and the logs and emptyDir volumes of its pods", "leave")

@@ -5,6 +5,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import DEFAULT, cluster_flags_of_deletion, select_cluster_to_delete
+from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory import deletion, node_record
@@ -30,6 +31,7 @@ def command(name: str | None, data_dir: Path | None) -> None:
     minik8s kubectl drain NODE --ignore-daemonsets
     minik8s leave
     """
+    refuse_empty_selection(name)
     progress = StartupProgress()
     with exit_with_message_on_error(ClusterError, StartupError, KubeconfigError):
         directory = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)

@@ -5,6 +5,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags_of_removal, select_cluster_to_shrink
+from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
@@ -29,6 +30,7 @@ def command(machine: str, name: str | None, data_dir: Path | None, force: bool) 
     minik8s remove-machine 192.0.2.1
     """
     with exit_with_message_on_error(ClusterError):
+        refuse_empty_selection(name)
         directory = select_cluster_to_shrink(name, data_dir, f"remove-machine {machine}{' --force' if force else ''}")
         cluster = load_cluster(directory)
         if cluster is None:

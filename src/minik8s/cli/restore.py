@@ -5,8 +5,9 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from minik8s.cli.backup import BACKUP_ERRORS, read_passphrase_file
+from minik8s.cli.backup import BACKUP_ERRORS, exiting_on_signals, read_passphrase_file
 from minik8s.cli.options.cluster_selection import new_data_dir_flag, new_kubeconfig_flag
+from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.option_types import FILE, exit_with_message_on_error
 from minik8s.cluster import force_new_cluster, launch
 from minik8s.cluster.backups import restore_notes
@@ -94,6 +95,8 @@ def command(
     """
     from minik8s.store.backups import restore_member_data
 
+    if store_only:
+        refuse_empty_selection(name)
     progress = StartupProgress()
     is_name_chosen = click.get_current_context().get_parameter_source("name") is not ParameterSource.DEFAULT
     notes: list[str] = []
@@ -112,7 +115,7 @@ def command(
             forget_nodes=forget_nodes,
         )
         write_members = restore_member_data.create_from_backup
-        with lock_cluster(directory, may_create=True):
+        with lock_cluster(directory, may_create=True), exiting_on_signals():
             replaced = None
             if store_only:
                 check = restore_member_data.check_backup

@@ -1,12 +1,14 @@
 """`minik8s snapshot`: saves the state of a whole cluster, and forks new clusters from it within a moment."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import click
 import msgspec
 
 from minik8s.cli.options.cluster_selection import cluster_flags, new_kubeconfig_flag, select_cluster_directory
+from minik8s.cli.options.empty_selection import DATA_DIRECTORY, refuse_empty_selection
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import node_record, ownership
@@ -42,7 +44,7 @@ _ERRORS = (ClusterError, StartupError, kubeconfig.KubeconfigError, OSError)
 def _data_dir_flag(function: Callable[..., None]) -> Callable[..., None]:
     return click.option(
         "--data-dir",
-        type=click.Path(path_type=Path),
+        type=DATA_DIRECTORY,
         help="Directory in which the command looks for snapshots: the --data-dir of the clusters from which they were "
         "saved. Forks are created there, too.  [default: $XDG_DATA_HOME/minik8s, or ~/.local/share/minik8s]",
     )(function)
@@ -129,6 +131,7 @@ def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
     """Delete SNAPSHOT. Its forks are stopped; `minik8s up --name NAME` starts them again with their data."""
     from minik8s.cluster.teardown import stop_cluster
 
+    refuse_empty_selection()
     with exit_with_message_on_error(*_ERRORS):
         target = _snapshot_directory(snapshot_name, data_dir)
         if not (snapshot_name in ownership.list_entries(_snapshot_directory("", data_dir)) and _is_snapshot(target)):
@@ -168,6 +171,8 @@ def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconf
             if load_cluster(directory) or node_record.load(directory):
                 again = f"give another --name, or delete that cluster first: {advised_deletion(directory)}"
                 raise ClusterError(f"{directory} exists already: {again}")
+            with suppress(OSError, ClusterError), lock_cluster(directory):  # Another command may have just created it.
+                directory.rmdir()  # only if it is empty
             if directory.exists():
                 raise ClusterError(f"{directory} exists already: give another --name")
             response = request_fork(source, ForkRequest(str(directory), saves_data=True), _FORK_S)

@@ -6,6 +6,7 @@ store.backup, nodes/ ─▶ all components run ─▶ no more writes: the proces
 import asyncio
 import importlib
 import json
+import signal
 import ssl
 import time
 from functools import partial
@@ -16,6 +17,7 @@ import click
 from minik8s.cli.options.component import ComponentGroup
 from minik8s.cluster.backups import keys_dropped_on_restore
 from minik8s.cluster.snapshots.fork_requests import ForkRequest
+from minik8s.cluster.snapshots.fork_saving import save_until_done
 from minik8s.cluster.snapshots.fork_server import serve_fork_requests
 from minik8s.cluster.snapshots.snapshot import STORE
 from minik8s.control.apiserver.in_process import InProcessTransport
@@ -77,7 +79,8 @@ def command(
     accepted: list[ForkRequest] = []
     code = run.run_until_signalled("snapshot", main, ForkableLoop)
     if accepted and accepted[0].saves_data:
-        restore_member_data.write_member_data(store.service.machine, Path("store-0"))
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)  # A repeated `down` must not end it without its data.
+        save_until_done(Path(), partial(restore_member_data.write_member_data, store.service.machine))
     raise SystemExit(code)
 
 

@@ -18,6 +18,7 @@ from minik8s.cli.options.cluster_selection import (
     select_cluster_directory,
     select_cluster_to_shrink,
 )
+from minik8s.cli.options.empty_selection import DATA_DIRECTORY, refuse_empty_selection
 from minik8s.cli.options.option_types import exit_with_message_on_error, option_group
 from minik8s.cli.store_client import ENDPOINTS, StoreClient, make_store_client_decorator, with_store_client
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -43,7 +44,7 @@ _REFUSED = "Refused without the arguments NAME and PEER_URL."
 _DATA_DIR = "$XDG_DATA_HOME/minik8s, or ~/.local/share/minik8s"
 _CLUSTER_DATA_DIR = click.option(
     "--data-dir",
-    type=click.Path(path_type=Path),
+    type=DATA_DIRECTORY,
     help="Directory in which the command looks for the cluster in --name: the --data-dir with which the cluster "
     f"was created. If you pass it, --endpoints is ignored.  [default: {_DATA_DIR}]",
 )
@@ -58,7 +59,7 @@ _grown_cluster = option_group(
     ),
     click.option(
         "--data-dir",
-        type=click.Path(path_type=Path),
+        type=DATA_DIRECTORY,
         help="Directory in which the command looks for the cluster in --name: the --data-dir with which the cluster "
         "was created. Ignored with the argument NAME, which is for stores that you started yourself.  "
         f"[default: {_DATA_DIR}]",
@@ -213,6 +214,7 @@ def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path |
     In a cluster on this machine, the member's process ends and its data is deleted. A member that you started yourself,
     which you can also name by its ID, stops; its data cannot be used again.
     """
+    refuse_empty_selection(cluster)
     with exit_with_message_on_error(ClusterError):
         directory = _find_member_cluster(name, cluster, data_dir)
     if directory:
@@ -235,7 +237,7 @@ def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path |
 )
 @click.option(
     "--data-dir",
-    type=click.Path(path_type=Path),
+    type=DATA_DIRECTORY,
     help="Directory in which the command looks for the cluster in --name: the --data-dir with which the cluster was "
     f"created. Refused with --member-dir.  [default: {_DATA_DIR}]",
 )
@@ -270,6 +272,7 @@ def repair(
     minik8s store member repair s1 --member-dir s1 --endpoints 127.0.0.1:2479
     """
     if member_dir is None:
+        refuse_empty_selection(cluster)
         for option in ("endpoints", "cacert", "cert", "key", "user"):
             if click.get_current_context().get_parameter_source(option) is ParameterSource.COMMANDLINE:
                 raise click.UsageError(f"--{option} needs --member-dir, the data directory of {name}")

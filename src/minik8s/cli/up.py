@@ -10,6 +10,7 @@ import msgspec
 
 from minik8s.api import releases
 from minik8s.cli.options.cluster_selection import complete_cluster_name, new_data_dir_flag
+from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.external_store import external_store_flags
 from minik8s.cli.options.extra_config import extra_config, resolve_extra_config
 from minik8s.cli.options.feature_gates import feature_gates_flag
@@ -354,6 +355,8 @@ def command(
         ExitStack() as lock,
     ):
         directory = (data_dir or default_data_directory()).absolute() / name
+        if force_new_cluster:
+            refuse_empty_selection(name)
         forget_other_start(directory)
         existing = load_cluster(directory)
         engine = None if dump or source_context else requested_engine(engine, existing)

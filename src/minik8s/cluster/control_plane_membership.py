@@ -245,7 +245,7 @@ def remove_lost_machine(cluster: Cluster, directory: Path, machine: str, *, forc
             raise ClusterError(f"there is no other machine {machine} in the control plane (there: {listed})")
         for member in matches:
             if not force and member.clientURLs and not fetch_member_status(member.clientURLs[0], identity).error:
-                raise ClusterError(f"{machine} is running: run minik8s leave there, or use --force")
+                raise ClusterError(f"{machine} is running: let it leave the cluster itself, or use --force")
         for member in matches:
             store.remove(member.ID)
     except StoreCallError as error:

@@ -25,6 +25,7 @@ from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path, requested_kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
+from minik8s.cluster.directory.relocation import adapt_to_place
 from minik8s.cluster.directory.requested_settings import (
     RequestedSettings,
     are_addresses_still_free,
@@ -72,6 +73,8 @@ def start_cluster(
     """
     check_settings(directory, settings)
     with lock_cluster(directory, may_create=True), ExitStack() as promises:
+        if load_cluster(directory):
+            adapt_to_place(directory)  # First, so that a failed start does not bring the old paths back.
         previous = load_cluster(directory)
         for is_last in (False, False, True):
             cluster = resolve_settings(directory, settings, promises=promises)

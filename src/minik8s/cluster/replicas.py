@@ -39,7 +39,7 @@ from minik8s.cluster.startup.own_membership import describe_removal
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.kit.linux.file_trees import delete_tree_or_raise
-from minik8s.kit.process.advice import advised_command, advised_store_recovery
+from minik8s.kit.process.advice import advised_command, advised_leave, advised_store_recovery
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2
 
@@ -202,7 +202,8 @@ class StoreReplicas:
     def _remove_member(self, name: str) -> None:
         self._require_member(name)
         if len(self.cluster.store_names) == 1:
-            way = "remove this machine with minik8s leave" if self.cluster.others else "it has all data of the cluster"
+            leave = f"remove this machine with {advised_leave(self._directory)}"
+            way = leave if self.cluster.others else "it has all data of the cluster"
             raise ClusterError(f"{name} cannot be removed: it is the only store of this machine; {way}")
         self._save_cluster_record(changing=name)
         refusal = ""

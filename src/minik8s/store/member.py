@@ -13,6 +13,7 @@ from prometheus_client import CollectorRegistry, ProcessCollector
 from minik8s.kit.crypto import tls
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process import health
+from minik8s.kit.process.advice import advised_member_repair
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store import cluster_record
@@ -101,7 +102,11 @@ class Member(StoreIdentity):
         )
         self.service = KvWatchLeaseService(_service_config(config), machine, self._raft, clock=clock, rng=rng)
         self._upkeep = PeriodicTasks(_periodic_tasks_config(config), self.service, clock=clock)
-        self._corruption_check = CorruptionCheck(self.service, interval_s=config.corrupt_check_interval_s)
+        self._corruption_check = CorruptionCheck(
+            self.service,
+            interval_s=config.corrupt_check_interval_s,
+            remedy=advised_member_repair(config.data_dir, config.name),
+        )
         addresses = [parse_url(url)[:2] for url in config.listen_client_urls]
         server_config = ServerConfig(
             addresses,

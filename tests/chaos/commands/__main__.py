@@ -6,14 +6,16 @@ import importlib
 import subprocess
 import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 
+from tests.chaos.commands.advice import try_advice
 from tests.chaos.commands.catalog import CASES
 from tests.chaos.commands.home import Home
 from tests.chaos.commands.trials import CaseTrials, try_reading, try_refusals
 
 ISOLATED = ("unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child")
-_WITHOUT_STEPS = {"refused": try_refusals, "reading": try_reading}
+_WITHOUT_STEPS = {"refused": try_refusals, "reading": try_reading, "advice": try_advice}
 _COMMANDS = (
     "main",
     "up",
@@ -51,13 +53,14 @@ def main() -> int:
     gc.freeze()
     home, faults = Home(flags.root), 0
     usual = [name for name, case in CASES.items() if not flags.short or case.short_steps or name == "down"]
+    checks = _WITHOUT_STEPS | {"advice": partial(try_advice, is_short=flags.short, only=flags.only)}
     for name in flags.cases or [*_WITHOUT_STEPS, *usual]:
         trials = (
             CaseTrials(home, CASES[name], is_short=flags.short, sample=flags.sample, only=flags.only)
             if name in CASES
             else None
         )
-        for fault in trials.run() if trials else _WITHOUT_STEPS[name](home):
+        for fault in trials.run() if trials else checks[name](home):
             faults += 1
             print(f"FAULT: {fault}", flush=True)
         print(

@@ -63,6 +63,7 @@ CASES = {
     "up-again": Case(Start.STOPPED, "up --name shop --extra-config apiserver.event-ttl=2h", Home.serves),
     "up-force": Case(Start.STOPPED, "up --name shop --force-new-cluster", Home.serves),
     "restore": Case(Start.NOTHING, "restore shop.backup --name shop", Home.serves, 1),
+    "restore-store": Case(Start.STOPPED, "restore shop.backup --name shop --store-only", Home.serves),
     "down": Case(Start.RUNNING, "down --name shop", Home.is_stopped),
     "delete": Case(Start.STOPPED, "down --name shop --delete", Home.is_deleted, 6),
     "backup": Case(Start.RUNNING, "backup backups --name shop --keep 1", _has_backup, 3, keeps_start=True),

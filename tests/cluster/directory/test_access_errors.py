@@ -1,6 +1,7 @@
 """Commands say so if a cluster's directory belongs to another user, as after sudo, or cannot be created."""
 
 import os
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -82,3 +83,19 @@ def test_file_in_place_of_the_data_directory_is_named(tmp_path: Path) -> None:
     (tmp_path / "data").touch()
     with pytest.raises(ClusterError, match="/data is not a directory"):
         resolve_settings(tmp_path / "data/a", wanted())
+
+
+@pytest.mark.long
+def test_root_does_not_lock_the_owner_out_and_an_owner_who_is_gets_the_remedy(home: Path) -> None:
+    def start_as_owner() -> str:
+        line = [sys.executable, "-c", _AS_NOBODY, "up a"]
+        return subprocess.check_output(line, env=os.environ | {"XDG_DATA_HOME": str(home)}, text=True).strip()
+
+    directory = home / "minik8s/a"
+    assert start_as_owner() == "a"
+    with pytest.raises(ClusterError, match="belongs to nobody"):
+        resolve_settings(directory, wanted())
+    (directory / "runtime-node-0/containers/1").mkdir(parents=True, mode=0o700)
+    resolve_settings(directory, wanted())  # Whoever has always used sudo can continue.
+    subprocess.run(shlex.split(start_as_owner().partition("run sudo ")[2]), check=True)
+    assert start_as_owner() == "a"

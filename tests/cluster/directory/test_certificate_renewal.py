@@ -55,3 +55,9 @@ def test_clock_may_be_set_back_by_a_time_zone_and_is_named_beyond_that(tmp_path:
     assert renew_due_certificates(tmp_path, now_s - 14 * 3600) == []
     assert "correct the clock" in clock_error(tmp_path, now_s - 2 * DAY_S)
     assert renew_due_certificates(tmp_path, now_s - 2 * DAY_S) == ["admin"]
+
+
+def test_certificates_of_the_user_are_left_alone(tmp_path: Path) -> None:
+    CertificateAuthority(tmp_path).issue("developer", user="developer", days=-0.01)
+    (tmp_path / "notes.crt").write_text("no certificate")
+    assert renew_due_certificates(tmp_path, MachineClock().now_s()) == []

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
+from minik8s.cluster.directory.certificate_names import is_own_pki_file
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
@@ -46,3 +47,8 @@ def test_start_without_the_key_of_the_ca_is_refused(tmp_path: Path) -> None:
     (pki / "ca.key").unlink()
     with pytest.raises(OSError, match=r"missing: put it back: .*ca\.key"):
         ClusterCertificates(cluster, pki).issue_all()
+
+
+def test_each_issued_file_is_known_to_renewal_and_deletion(tmp_path):
+    ClusterCertificates(resolve_settings(tmp_path / "a", wanted()), tmp_path / "a/pki").issue_all()
+    assert [file.name for file in (tmp_path / "a/pki").iterdir() if not is_own_pki_file(file.name)] == []

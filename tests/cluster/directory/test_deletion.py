@@ -16,6 +16,8 @@ from minik8s.cluster.directory.cluster import ClusterError, image_pool_directory
 from minik8s.cluster.directory.ownership import CLAIM, list_entries
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.node.runtime.images.content_store import current_user_subdirectory
+from minik8s.node.runtime.images.image import ImageConfig
+from minik8s.node.runtime.images.records import ImageRecords
 from minik8s.node.runtime.images.store import ImageStore
 from tests.e2e.harness import interpreter_of_anyone
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
@@ -28,7 +30,7 @@ def made(tmp_path: Path) -> Path:
     resolve_settings(directory, RequestedSettings(name="a"))
     for place in ("store-0/wal", "pki", "volumes/pvc-1"):
         (directory / place).mkdir(parents=True)
-        (directory / place / "file").write_text("old")
+        (directory / place / ("ca.crt" if place == "pki" else "file")).write_text("old")
     return directory
 
 
@@ -150,3 +152,21 @@ def test_failed_creation_leaves_no_directory(tmp_path: Path, is_there: bool) -> 
         (directory / "pki").mkdir()
         raise KeyError
     assert directory.exists() == is_there
+
+
+@pytest.mark.parametrize("is_copy", [False, True])
+def test_renamed_or_copied_cluster_keeps_its_images_when_another_one_is_deleted(made: Path, is_copy: bool) -> None:
+    records = ImageRecords(made / "images", current_user_subdirectory(made.parent / ".images"))
+    with records.prevent_garbage_collection():
+        layer = records.content.layer_path("sha256:1")
+        layer.mkdir()
+        records.save("sha256:2", size_bytes=1, layers=["sha256:1"], config=ImageConfig(), documents=[])
+    shutil.copytree(made, made.with_name("b"), symlinks=True)
+    if not is_copy:
+        shutil.rmtree(made)
+    for _ in range(2):
+        resolve_settings(made, RequestedSettings(name="a"))
+        deletion.delete(made)
+    assert layer.exists()
+    deletion.delete(made.with_name("b"))
+    assert not layer.exists()

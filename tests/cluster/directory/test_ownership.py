@@ -7,6 +7,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from minik8s.cli.main import main
+from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.ownership import CLAIM, list_entries
@@ -150,3 +151,31 @@ def test_damaged_record_stops_no_other_cluster(tmp_path: Path) -> None:
     listed = CliRunner().invoke(main, ["clusters", "--data-dir", str(tmp_path)])
     assert "minik8s-b" in listed.output
     assert f"warning: {tmp_path}/a/cluster.json" in listed.output
+
+
+def test_manifests_and_keys_of_the_user_are_set_aside(tmp_path: Path) -> None:
+    directory = tmp_path / "a"
+    make_cluster(directory)
+    write(directory, "install", "pki/encryption.yaml", "pki/ca.key", "kubelet-node-0/manifests/web.yaml")
+    said = delete(directory).output
+    left = sorted(str(path.relative_to(directory)) for path in directory.rglob("*") if path.is_file())
+    assert left == [CLAIM, "install", "manifests.kept-1/web.yaml", "pki.kept-1/encryption.yaml"]
+    assert all(name in said for name in ("install", "web.yaml", "encryption.yaml", "deleted the volume pvc-1"))
+    make_cluster(directory)
+
+
+def test_older_logs_in_a_private_folder_of_an_earlier_release_stay(tmp_path: Path) -> None:
+    make_cluster(tmp_path / "a")
+    (tmp_path / "a" / CLAIM).unlink()
+    write(tmp_path / "a", "logs/app.log", is_old=True)
+    delete(tmp_path / "a")
+    assert list_entries(tmp_path / "a") == [CLAIM, "logs"]
+
+
+def test_removed_machine_keeps_its_volumes_when_it_leaves(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    make_cluster(tmp_path / "a")
+    monkeypatch.setattr(control_plane_membership, "removal_error", lambda cluster, directory: "it was removed")
+    done = CliRunner().invoke(main, ["leave", "--name", "a", "--data-dir", str(tmp_path)])
+    assert (tmp_path / "a/volumes/pvc-1/rows").exists()
+    assert "kept the volume pvc-1" in done.output
+    make_cluster(tmp_path / "a")

@@ -56,3 +56,11 @@ def test_disk_deleted_during_a_copy_is_reported_as_missing(shelf, monkeypatch):
     monkeypatch.setattr(loop_devices, "find_device", lambda disk: shelf.delete("a") or "")
     with pytest.raises(FileNotFoundError), volume_store.consistent_disk_copy(shelf.disk_path("a")):
         pass
+
+
+def test_cleanup_deletes_only_temporary_files_of_the_driver(shelf, tmp_path):
+    names = ["project/.git", "volumes/.notes", f"volumes/.{shelf.id_for_name('b')}", "snapshots/.gone-snap-1"]
+    for name in names:
+        (tmp_path / name).mkdir(parents=True)
+    volume_store.delete_leftover_temp_files(tmp_path)
+    assert [name for name in names if (tmp_path / name).exists()] == names[:2]

@@ -9,6 +9,7 @@ from typing import Any
 
 import click
 
+from minik8s.cli.options.empty_selection import DATA_DIRECTORY
 from minik8s.cluster.directory.access_errors import unreadable_cluster_errors, why_unreadable
 from minik8s.cluster.directory.cluster import (
     CONTEXT_PREFIX,
@@ -70,13 +71,13 @@ _NAME_TO_SHRINK = click.option(
 )
 _DATA_DIR = click.option(
     "--data-dir",
-    type=click.Path(path_type=Path),
+    type=DATA_DIRECTORY,
     help="Directory in which the command looks for the cluster: the --data-dir with which the cluster was "
     "created.  [default: $XDG_DATA_HOME/minik8s, or ~/.local/share/minik8s]",
 )
 new_data_dir_flag = click.option(
     "--data-dir",
-    type=click.Path(path_type=Path),
+    type=DATA_DIRECTORY,
     help="Directory that contains the clusters' data, one subdirectory for each. It is created if it does not "
     "exist. Later commands for this cluster need the same --data-dir.  [default: $XDG_DATA_HOME/minik8s, "
     "or ~/.local/share/minik8s]",

@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 from cryptography import x509
 
+from minik8s.cluster.directory.certificate_names import is_own_pki_file
 from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.time.clock import rfc3339
 
@@ -35,9 +36,11 @@ class CertificateFile(msgspec.Struct, frozen=True):
 
 
 def list_certificates(pki: Path) -> list[CertificateFile]:
-    """Return all certificates in a cluster's `pki` directory, sorted by name. Raises OSError."""
+    """Return the cluster's own certificates in its `pki` directory, sorted by name. Raises OSError."""
     entries = []
     for file in sorted([*pki.glob("*.crt"), *pki.glob(f"*{_ROTATED}")]):
+        if not is_own_pki_file(file.name):
+            continue
         name = file.name.removesuffix(_ROTATED).removesuffix(".crt")
         keeper = "the kubelet" if file.name.endswith(_ROTATED) else "nobody" if name in _AUTHORITIES else "minik8s"
         entries.append(parse_certificate(name, file, file.read_bytes(), keeper))

@@ -13,6 +13,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.other_users import check_user
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.kit.time.clock import SystemClock
 
@@ -22,12 +23,19 @@ _held: set[tuple[int, int, int]] = set()  # thread, device and inode
 
 @contextmanager
 def lock_cluster(
-    directory: Path, wait_s: float = 0.0, *, may_create: bool = False, while_waiting: Callable[[], object] | None = None
+    directory: Path,
+    wait_s: float = 0.0,
+    *,
+    may_create: bool = False,
+    creates_files: bool = True,
+    while_waiting: Callable[[], object] | None = None,
 ) -> Iterator[None]:
     """Hold the lock of a cluster. The same thread can take it again. Raises ClusterError after `wait_s`, and OSError.
 
-    With `may_create`, a missing directory is created, and deleted at the end if it is empty.
+    With `may_create`, a missing directory is created, and deleted at the end if it is empty. Unless `creates_files`
+    is False, only the cluster's owner gets the lock.
     """
+    check_user(directory, creates_files=creates_files)
     deadline_s = SystemClock().monotonic_s() + wait_s
     is_created = False
     while True:

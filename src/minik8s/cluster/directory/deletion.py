@@ -15,10 +15,12 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.directory import ownership
+from minik8s.cluster.directory.added_files import set_added_files_aside
 from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, image_pool_directory
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kubelet_directories import delete_custom_root_directory
 from minik8s.cluster.directory.ownership import CLAIM, DELETED_RECORD, has_only_leftovers, read_deleted_record
+from minik8s.cluster.directory.volume_inventory import list_volumes
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.kit.linux.file_trees import Leftover, delete_tree
 from minik8s.kit.process.advice import advised_deletion
@@ -39,7 +41,7 @@ if sys.argv[1]:
 
 
 def delete(directory: Path) -> list[str]:
-    """Delete a cluster, or continue to delete it. Returns a sentence for each thing of the user that stays.
+    """Delete a cluster, or continue to delete it. Returns a sentence for each volume, and for all that stays.
 
     The directory stays if it has such things, or if it is a mount or a link. Raises ClusterError, OSError.
     """
@@ -60,8 +62,16 @@ def delete_contents(directory: Path) -> list[str]:
             (directory / name).replace(directory / DELETED_RECORD)
     names = [name for name in ownership.list_entries(directory) if name not in (DELETED_RECORD, CLAIM)]
     # A claim that is derived depends on the age of the CA, so that is deleted last.
-    own = [directory / name for name in sorted(filter(claim.covers, names), key="pki".__eq__)]
-    notes = [f"kept {path.resolve()}, to which {path} was a link" for path in own if path.is_symlink()]
+    entries = [directory / name for name in sorted(names, key="pki".__eq__)]
+    own = [entry for entry in entries if ownership.is_own_entry(entry, claim)]
+    volumes = {volume: volume.path.resolve() for volume in list_volumes(directory)}
+    notes = [
+        f"kept {path.resolve()}, to which {path} was a link: link it again if the next cluster shall use it"
+        for path in own
+        if path.is_symlink()
+    ]
+    set_aside = list(filter(None, map(set_added_files_aside, own)))
+    notes += set_aside
     record = read_deleted_record(directory)
     leftovers = delete_custom_root_directory(directory, lambda path: _delete_trees([path]))
     leftovers += _delete_trees(own, directory, is_rootless=isinstance(record, Cluster) and record.is_rootless)
@@ -72,11 +82,16 @@ def delete_contents(directory: Path) -> list[str]:
             again = advised_deletion(directory, "the rest")
             raise OSError(left.error.errno, f"not deleted: {left.reason}. Resolve that, then: {again}", str(left.path))
     notes += [f"kept {left}" for left in leftovers]
-    if others := [name for name in names if not claim.covers(name)]:
+    notes += [f"kept {volume} in {path}" if path.exists() else f"deleted {volume}" for volume, path in volumes.items()]
+    if others := sorted(entry.name for entry in entries if entry not in own):
         listed = ", ".join(others[:8]) + (f" and {len(others) - 8} more" if others[8:] else "")
         notes.append(f"kept what is not recorded as the cluster's own in {directory}: {listed}")
+        if claim.is_shared:
+            notes.append(f"{directory} may be older than the cluster: move it away before you use this name again")
     (directory / DELETED_RECORD).unlink(missing_ok=True)
-    if claim.is_shared or not (others or leftovers):  # Otherwise it lets the next cluster use the directory.
+    if claim.is_shared or not (
+        others or leftovers or set_aside
+    ):  # Otherwise it lets the next cluster use the directory.
         (directory / CLAIM).unlink(missing_ok=True)
     return notes
 

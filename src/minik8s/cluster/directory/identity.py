@@ -8,7 +8,7 @@ The record contains the UID only if that rule does not hold: after the store was
 import hashlib
 from pathlib import Path
 
-from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 
 
 def cluster_uid(cluster: Cluster, ca_certificate: bytes) -> str:
@@ -22,3 +22,13 @@ def read_cluster_uid(cluster: Cluster, directory: Path) -> str:
         return cluster_uid(cluster, (directory / "pki/ca.crt").read_bytes())
     except FileNotFoundError:
         return cluster.uid
+
+
+def is_same_cluster(directory: Path, other: Path) -> bool:
+    """Whether both directories have a cluster, with the same UID."""
+    try:
+        first = load_cluster(directory)
+        second = load_cluster(other)
+        return bool(first and second and read_cluster_uid(first, directory) == read_cluster_uid(second, other))
+    except (ClusterError, OSError):
+        return False

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
-from minik8s.cluster.directory.ownership import read_deleted_record
+from minik8s.cluster.directory.ownership import read_claim, read_deleted_record
 from minik8s.kit.linux import kernel, mount_propagation
 from minik8s.kit.linux.file_trees import Leftover, delete_tree
 
@@ -71,9 +71,20 @@ def _own_content(root: Path) -> list[Path]:
     return [root / name for name in _CONTENT if name not in earlier]
 
 
+def follow_moved_cluster(directory: Path) -> None:
+    """Record the new directory of a cluster in its kubelet's root directory. Raises OSError."""
+    if (root := custom_root_directory(directory)) and _is_owned_by_cluster(root, directory):
+        (root / _OWNER).write_text(str(directory))
+
+
 def _is_owned_by_cluster(root: Path, directory: Path) -> bool:
-    with suppress(OSError):
-        return (root / _OWNER).read_text() == str(directory)
+    """A cluster that was moved still owns it, unless a cluster at its old place uses it, as the original of a copy."""
+    with suppress(OSError, ClusterError):
+        owner = (root / _OWNER).read_text()
+        if owner == str(directory):
+            return True
+        claim = read_claim(directory)
+        return bool(owner and claim and claim.place == owner and custom_root_directory(Path(owner)) != root)
     return False
 
 

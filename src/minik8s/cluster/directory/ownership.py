@@ -45,6 +45,7 @@ class DirectoryClaim(msgspec.Struct, frozen=True, kw_only=True):
     format: int = FORMAT
     kept: list[str] = []
     is_shared: bool = False  # The directory may have been the user's before, so no later cluster gets it.
+    place: str = ""  # the path of the directory at the last start; "" if that is unknown
 
     def covers(self, name: str) -> bool:
         """Whether the entry with this name is the cluster's own."""
@@ -101,6 +102,16 @@ def record_claim(directory: Path) -> None:
             _write_claim(directory, _derive_claim(directory))
 
 
+def record_place(directory: Path) -> None:
+    """Record the present path of a cluster's directory. Raises ClusterError, OSError."""
+    _write_claim(directory, msgspec.structs.replace(claim_of(directory), place=str(directory)))
+
+
+def is_own_entry(path: Path, claim: DirectoryClaim) -> bool:
+    """Whether an entry of a cluster's directory is the cluster's own. A file with the name of a folder is not."""
+    return claim.covers(path.name) and not (path.name in _COMMON - {"kubeconfig"} and path.is_file())
+
+
 def disown(directory: Path, names: Iterable[str]) -> None:
     """Leave these entries to the user, so that no deletion takes them. Raises ClusterError, OSError."""
     claim = claim_of(directory)
@@ -112,7 +123,9 @@ def claim_for_new_cluster(directory: Path) -> None:
     check_is_free(directory)
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
     paths = [directory / name for name in list_entries(directory) if name in _COMMON or _DISTINCTIVE.fullmatch(name)]
-    claim = DirectoryClaim(kept=[path.name for path in paths if path.is_symlink() or not _is_prepared_place(path)])
+    claim = DirectoryClaim(
+        kept=[path.name for path in paths if path.is_symlink() or not _is_prepared_place(path)], place=str(directory)
+    )
     if claim != read_claim(directory):
         _write_claim(directory, claim)
 
@@ -174,7 +187,13 @@ def _derive_claim(directory: Path) -> DirectoryClaim:
         is_shared = any(_has_older_file(directory / name, created_ns) for name in others)
     else:
         is_shared = bool(others) or any(_has_older_file(directory / name, created_ns) for name in set(common) - {"pki"})
-    return DirectoryClaim(kept=common, is_shared=True) if is_shared else DirectoryClaim()
+    if is_shared:
+        return DirectoryClaim(kept=common, is_shared=True)
+    if not (directory / "pki/ca.crt").exists():
+        return DirectoryClaim()
+    # A restore writes the other folders before the CA, so their age says nothing.
+    later = {"logs", "images", "history", "install"}.intersection(common)
+    return DirectoryClaim(kept=sorted(name for name in later if _has_older_file(directory / name, created_ns)))
 
 
 def _has_older_file(entry: Path, time_ns: int) -> bool:

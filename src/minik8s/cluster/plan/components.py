@@ -14,6 +14,7 @@ from minik8s.cluster.directory.addresses import network_lock_names
 from minik8s.cluster.directory.certificates import FRONT_PROXY, ClusterCertificates
 from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, KUBELETS, NODES_PER_PROCESS, Cluster
 from minik8s.cluster.directory.kubelet_directories import kubelet_directory
+from minik8s.cluster.directory.volume_inventory import claim_records_directory
 from minik8s.cluster.plan import copies, network_components, nodes, servers
 from minik8s.cluster.plan.network import egress_link_addresses, plan_network_namespaces
 from minik8s.cluster.plan.network_components import egress_socket_path
@@ -303,6 +304,7 @@ class _TaskBuilder:
     def _local_volume_flags(self) -> Flags:
         """Return the flags for controllers that create volumes on this machine."""
         flags: Flags = {"local-volumes-dir": self._directory / "volumes"}
+        flags["local-claims-dir"] = claim_records_directory(self._directory)
         if self._cluster.nodes and self._cluster.engine != "fake" and not self._cluster.is_rootless:
             kubelets = (f"{node}={self._kubelet_directory(node)}" for node in self._cluster.node_names)
             flags |= {"local-disks-dir": self._directory / "disks", "local-kubelets": ",".join(kubelets)}

@@ -16,17 +16,17 @@ def mark_member_has_data(directory: Path, member: str) -> None:
     """Record that a member of the cluster in `directory` has data, if it does."""
     if any((directory / member).glob("wal/*.wal")):
         with suppress(OSError):  # The next start records it.
-            _marker_file(directory, member).write_text("")
+            marker_file(directory, member).write_text("")
 
 
 def mark_member_as_forked(directory: Path, member: str) -> None:
     """Record that a member has data, which is only in memory until it is stopped. Raises OSError."""
-    _marker_file(directory, member).write_text(_FORKED)
+    marker_file(directory, member).write_text(_FORKED)
 
 
 def unsaved_fork_error(directory: Path, member: str) -> str:
     """Return the error and its remedy if a fork has ended without saving its data; otherwise ""."""
-    marker = _marker_file(directory, member)
+    marker = marker_file(directory, member)
     if _has_data(directory / member) or not marker.exists() or marker.read_text() != _FORKED:
         return ""
     return (
@@ -38,13 +38,13 @@ def unsaved_fork_error(directory: Path, member: str) -> str:
 
 def forget_member_data(directory: Path, member: str) -> None:
     """Let a member start without data, as it has been removed from the store."""
-    _marker_file(directory, member).unlink(missing_ok=True)
+    marker_file(directory, member).unlink(missing_ok=True)
 
 
 def data_loss_error(directory: Path, member: str) -> str:
     """Return the error and its remedies if a member has lost its data; otherwise ""."""
     data = directory / member
-    if _has_data(data) or not _marker_file(directory, member).exists():
+    if _has_data(data) or not marker_file(directory, member).exists():
         return ""
     return f"{member} has lost its data: its log is missing in {data}. {advised_member_recovery(data, member)}"
 
@@ -55,5 +55,6 @@ def _has_data(data: Path) -> bool:
     return any(data.glob("wal/*.wal")) or (any(data.glob("snap/*.snap")) and not is_log_deleted)
 
 
-def _marker_file(directory: Path, member: str) -> Path:
+def marker_file(directory: Path, member: str) -> Path:
+    """Return the file that records that a member has had data."""
     return directory / "run" / f"{member}.has-data"

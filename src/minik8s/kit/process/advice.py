@@ -13,7 +13,9 @@ from pathlib import Path
 _DESTRUCTIVE_WORDS = frozenset({"--delete", "leave", "--store-only", "--force-new-cluster"})
 
 
-def advised_command(directory: Path, command: str, *arguments: str | Path, is_short: bool = False) -> str:
+def advised_command(
+    directory: Path, command: str, *arguments: str | Path, is_short: bool = False, as_root: bool = False
+) -> str:
     """Return a command line for the cluster in `directory`, such as `minik8s up --name shop --stores 3`.
 
     `command` is split at spaces, and each of the `arguments` stays one word. With `is_short`, `--name default` is left
@@ -22,10 +24,11 @@ def advised_command(directory: Path, command: str, *arguments: str | Path, is_sh
     words = [*command.split(), *map(str, arguments)]
     selection = [] if is_short and directory.name == "default" else ["--name", directory.name]
     data_directory = directory.absolute().parent
-    if data_directory != find_default_data_directory() or _DESTRUCTIVE_WORDS.intersection(words):
+    if as_root or data_directory != find_default_data_directory() or _DESTRUCTIVE_WORDS.intersection(words):
         selection += ["--data-dir", str(data_directory)]
     first_flag = next((index for index, word in enumerate(words) if word.startswith("--")), len(words))
-    return shlex.join(["minik8s", *words[:first_flag], *selection, *words[first_flag:]])
+    program = ["sudo", "minik8s"] if as_root else ["minik8s"]
+    return shlex.join([*program, *words[:first_flag], *selection, *words[first_flag:]])
 
 
 def advised_deletion(directory: Path, loss: str = "its objects and volumes", command: str = "down --delete") -> str:

@@ -8,6 +8,7 @@ visible one is complete. The id is a hash of the requested name: a repeated requ
 
 import builtins
 import contextlib
+import itertools
 import os
 import tempfile
 from collections.abc import Iterator
@@ -172,8 +173,9 @@ def _copy_with_record(disk: Path, target: Path) -> DiskContent:
 
 
 def delete_leftover_temp_files(root: Path) -> None:
-    """Deletes the temporary directories of a driver that was killed."""
-    for place in root.glob("*/.*"):
+    """Deletes the temporary directories of a driver that was killed. The user may have other files in `root`."""
+    patterns = ("volumes/.volu-*", "volumes/.gone-*", "snapshots/.snap-*", "snapshots/.gone-*")
+    for place in itertools.chain.from_iterable(map(root.glob, patterns)):
         for leftover in file_trees.delete_tree(place):
             log.warning("a temporary file of a disk stays", error=str(leftover))
 

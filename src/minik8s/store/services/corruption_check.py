@@ -62,7 +62,9 @@ class _OpenComparison:
 class CorruptionCheck:
     """Takes part in comparisons while `run` runs. As leader, it starts one every `interval_s`; with 0, never."""
 
-    def __init__(self, service: KvWatchLeaseService, *, interval_s: float) -> None:
+    def __init__(self, service: KvWatchLeaseService, *, interval_s: float, remedy: str) -> None:
+        """`remedy` is the command that repairs this member."""
+        self._remedy = remedy
         self._service, self._consensus, self._life = service, service.consensus, service.life
         self._interval_s = interval_s or math.inf
         self._due_s = math.inf
@@ -161,7 +163,7 @@ class CorruptionCheck:
             return
         damage = ""
         if is_damaged:
-            remedy = f"minik8s store member repair {self._consensus.name}"
+            remedy = self._remedy
             damage = f"its state differs from that of the majority (alarm CORRUPT): {remedy}"
             log.error("this member's state differs from that of the majority, so it serves nothing", remedy=remedy)
         self._is_requested = True  # Disarming the alarm repairs nothing.

@@ -4,6 +4,7 @@ To add a controller, add a file to the package `control.controllers` and an entr
 describes the interface of controllers.
 """
 
+from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 import msgspec
@@ -66,6 +67,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     signing_lifetime_s: float = 365 * 86400.0  # the maximum lifetime of signed certificates
     reserved_names: frozenset[str] | None = None  # not allowed in serving certificates of kubelets; None: approves none
     local_volumes: "VolumeDirectories | None" = None  # None: no volumes from directories
+    claim_records: Path | None = None  # the directory that records the PVC of each local volume
     local_disks: "DiskDriverRunner | None" = None  # None: no volumes from disks of this machine
     server_probe: "Probe | None" = None  # probes API and DNS servers; None: no probes
     server_grace_s: float = 10.0  # time without a response until such a server is not ready

@@ -9,6 +9,7 @@ name, never read from the object: otherwise users who may write PersistentVolume
 controller's permissions.
 """
 
+import asyncio
 from collections.abc import Iterable
 from typing import Any
 
@@ -28,6 +29,7 @@ from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING, InvolvedObject
 from minik8s.client.victims import Victim, read_again, read_live
+from minik8s.control.controllers.shared.claim_records import update_claim_record
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.volumes.claim_binder import patch_claim_or_volume
 
@@ -120,6 +122,7 @@ class LocalVolumeProvisioner:
         self._client = context.client
         self._events = context.events
         self._directories = context.config.local_volumes
+        self._claim_records = context.config.claim_records
         self._claims = context.informer(PERSISTENTVOLUMECLAIMS)
         self._volumes = context.informer(PERSISTENTVOLUMES)
         self._classes = context.informer(STORAGECLASSES)
@@ -136,6 +139,8 @@ class LocalVolumeProvisioner:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if "/" not in key:
+            if self._claim_records:
+                await asyncio.to_thread(update_claim_record, self._claim_records, key, self._volumes.get(key))
             volume = self._volumes.get(key)
             if volume and should_delete_volume(volume):
                 await self._delete_volume(volume, writes)

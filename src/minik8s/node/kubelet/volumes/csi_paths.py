@@ -100,6 +100,8 @@ def write_volume_use_record(root: Path, use: PodVolumeUseRecord) -> None:
     _write_atomically(_volume_devices_directory(root) / use.name / "data" / _DATA, _use_record_document(use))
     link = device_path(root / "pods" / use.uid, use.name)
     link.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
+    if link.is_symlink() and link.readlink() != target:  # The kubelet's directory was moved or copied.
+        link.unlink()
     if not link.is_symlink():
         link.symlink_to(target)
 

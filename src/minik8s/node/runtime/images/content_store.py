@@ -64,10 +64,7 @@ class ContentStore:
         with (self.root / "lock").open("ab") as lock:
             fcntl.flock(lock, fcntl.LOCK_SH)
             if store != self.root:
-                link = self.root / "stores" / hashlib.sha256(bytes(store)).hexdigest()
-                with contextlib.suppress(FileExistsError):
-                    # The link is relative, so that it can be moved together with its target.
-                    link.symlink_to(relative_link_target(store, link.parent))
+                self._link_store(store)
             yield
 
     @contextlib.asynccontextmanager
@@ -104,14 +101,30 @@ class ContentStore:
                 yield True
 
     def linked_image_stores(self) -> list[Path]:
-        """Returns the image stores that use this content. Removes the links to deleted stores."""
-        stores = [self.root]
-        for link in (self.root / "stores").glob("*"):
-            if link.exists():
-                stores.append(link.resolve())
-            else:
-                link.unlink(missing_ok=True)
-        return stores
+        """Returns the image stores that use this content. Removes the links to deleted stores.
+
+        A store has no link yet if the directory around it was renamed or copied, so the directories beside that count.
+        """
+        links = list((self.root / "stores").glob("*"))
+        stores = {link.resolve() for link in links if link.exists()}
+        moved = set()
+        for parent, name in {(target.parent.parent, target.name) for target in map(Path.resolve, links)}:
+            for directory in parent.glob("*"):
+                if os.path.realpath(directory / name / "shared") == os.path.realpath(self.root):
+                    moved.add((directory / name).resolve())
+        with contextlib.suppress(OSError):  # On a full disk, the old links lead to the moved stores next time, too.
+            for store in moved - stores:
+                self._link_store(store)
+            for link in links:
+                if not link.exists():
+                    link.unlink(missing_ok=True)
+        return [self.root, *sorted(stores | moved)]
+
+    def _link_store(self, store: Path) -> None:
+        link = self.root / "stores" / hashlib.sha256(bytes(store)).hexdigest()
+        with contextlib.suppress(FileExistsError):
+            # The link is relative, so that it can be moved together with its target.
+            link.symlink_to(relative_link_target(store, link.parent))
 
     def move_garbage_to_scratch(self, needed: Collection[str]) -> list[Path]:
         """Moves all content except `needed` (file names) away, within `try_garbage_collection_lock`.

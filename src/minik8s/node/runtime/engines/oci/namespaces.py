@@ -12,6 +12,7 @@ from pathlib import Path
 
 from minik8s.api.nodes import sysctls as api_sysctls
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.file_trees import delete_tree_or_raise
 from minik8s.node.runtime.errors import invalid_argument, operation_failed
 
 KINDS = {"net": kernel.CLONE_NEWNET, "ipc": kernel.CLONE_NEWIPC, "uts": kernel.CLONE_NEWUTS}
@@ -66,8 +67,7 @@ def remove(directory: Path) -> None:
     for kind in KINDS:
         kernel.unmount(directory / kind)
         (directory / kind).unlink(missing_ok=True)
-    if directory.exists():
-        directory.rmdir()  # The directory is empty if the pod uses only namespaces of the node.
+    delete_tree_or_raise(directory)  # A file manager may have left a file there.
 
 
 def open_socket(network: Path, family: socket.AddressFamily = socket.AF_INET) -> socket.socket:

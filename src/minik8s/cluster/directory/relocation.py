@@ -1,0 +1,74 @@
+"""Adapts a stopped cluster whose directory was renamed, moved or copied, so that it writes nothing to its old place.
+
+The claim records where the cluster was last. A copy gets a UID of its own, so that its backups replace none of the
+original's.
+"""
+
+import re
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from minik8s.cluster.directory import ownership
+from minik8s.cluster.directory.cluster import load_cluster, new_store_token, save_cluster
+from minik8s.cluster.directory.identity import is_same_cluster
+from minik8s.cluster.directory.kubelet_directories import custom_root_directory, follow_moved_cluster
+from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.node.runtime.state import RuntimeStateStore
+
+_POD_LOGS = re.compile(r"(/.*)/(kubelet|kubelet-node-\d+|nodes/[^/]+(/kubelet)?)/logs/[^/]+")
+
+
+def adapt_to_place(directory: Path) -> None:
+    """Correct the paths that the cluster in a locked directory has stored. Raises ClusterError, OSError."""
+    place = ownership.claim_of(directory).place
+    if place == str(directory) or is_running(directory):
+        return
+    if not custom_root_directory(directory):
+        for root in (*directory.glob("runtime-node*"), *directory.glob("nodes/*/runtime")):
+            if ownership.is_name_of_clusters(root.relative_to(directory).parts[0]):
+                _move_pod_paths(RuntimeStateStore(root), directory)
+    if place and Path(place).resolve() != directory.resolve():
+        follow_moved_cluster(directory)
+        _move_record(Path(place), directory)
+    with suppress(OSError):  # The disk is full. The next start does the same again.
+        ownership.record_place(directory)
+
+
+def _move_record(old: Path, directory: Path) -> None:
+    if cluster := load_cluster(directory):
+        moved = msgspec.structs.replace(
+            cluster,
+            uid=new_store_token() if is_same_cluster(old, directory) else cluster.uid,
+            kubeconfig=_moved(cluster.kubeconfig, old, directory),
+            extra_config={flag: _moved(value, old, directory) for flag, value in cluster.extra_config.items()},
+        )
+        save_cluster(moved, directory)
+
+
+def _move_pod_paths(state: RuntimeStateStore, directory: Path) -> None:
+    """Each sandbox shows its own old place, which earlier releases have not recorded."""
+    from minik8s.wire.cri.api_pb2 import ContainerConfig, PodSandboxConfig  # Few starts need protobuf.
+
+    containers = state.load_containers()
+    for sandbox in state.load_sandboxes():
+        config = PodSandboxConfig.FromString(sandbox.config)
+        match = _POD_LOGS.fullmatch(config.log_directory)
+        if not match or (old := Path(match[1])) == directory:
+            continue
+        for container in containers:
+            if container.sandbox_id == sandbox.id:
+                settings = ContainerConfig.FromString(container.config)
+                for mount in settings.mounts:
+                    mount.host_path = _moved(mount.host_path, old, directory)
+                container.config = settings.SerializeToString()
+                container.log_path = _moved(container.log_path, old, directory)
+                state.save_container(container)
+        config.log_directory = _moved(config.log_directory, old, directory)
+        sandbox.config = config.SerializeToString()
+        state.save_sandbox(sandbox)
+
+
+def _moved(path: str, old: Path, new: Path) -> str:
+    return f"{new}/{path.removeprefix(f'{old}/')}" if path.startswith(f"{old}/") else path

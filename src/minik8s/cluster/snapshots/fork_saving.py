@@ -1,0 +1,65 @@
+"""Lets a fork, whose data is only in memory, end only after it has saved that data.
+
+A fork that cannot write keeps trying. Meanwhile it locks a file, which needs no space, so that `down` can report it.
+"""
+
+import signal
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
+
+from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.processes.failure_diagnosis import full_disk_message
+from minik8s.cluster.processes.process_identity import wait_for_exit
+from minik8s.cluster.processes.store_data_loss_guard import marker_file, unsaved_fork_error
+from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.kit.linux.file_trees import delete_tree
+from minik8s.kit.process.advice import advised_command
+from minik8s.kit.process.file_locks import hold_shared_lock, is_locked
+
+_MEMBER = "store-0"
+_RETRY_S = 1.0
+_WAIT_S = 3 * _RETRY_S
+_WAITS_MAX = 20
+
+
+def save_until_done(directory: Path, write_member: Callable[[Path], None]) -> None:
+    """Write the data of this fork, and retry until that succeeds or the fork is deleted."""
+    marker = marker_file(directory, _MEMBER)
+    with ExitStack() as lock:
+        while marker.exists():
+            try:
+                write_member(directory / _MEMBER)
+                return
+            except FileExistsError:
+                raise  # That data is not from an earlier try.
+            except OSError:
+                delete_tree(directory / _MEMBER)
+                if not is_locked(marker):
+                    lock.enter_context(hold_shared_lock(marker))
+                time.sleep(_RETRY_S)
+
+
+def stop_fork(directory: Path, *, keeps_data: bool) -> None:
+    """Stop the cluster if it is a running fork. Raises ClusterError if its data shall be kept, and is not saved."""
+    state = read_state(directory)
+    if state is None or not state.is_fork or not state.supervisor.is_alive():
+        return
+    if not keeps_data:
+        state.supervisor.kill(signal.SIGKILL)
+        return
+    unsaved = f"cluster {directory.name} is a fork, and its data is still only in memory"
+    again = f"Then run {advised_command(directory, 'down')} again"
+    if error := full_disk_message(directory):
+        raise ClusterError(f"{unsaved}, because {error}. {again}")
+    state.supervisor.kill(signal.SIGTERM)
+    state.supervisor.kill(signal.SIGCONT)
+    for _ in range(_WAITS_MAX):
+        if not wait_for_exit([state.supervisor], _WAIT_S):
+            if error := unsaved_fork_error(directory, _MEMBER):
+                raise ClusterError(error)
+            return
+        if is_locked(marker_file(directory, _MEMBER)):
+            raise ClusterError(f"{unsaved}, because it cannot write to {directory}: free some space. {again}")
+    raise ClusterError(f"{unsaved}, because it has not ended yet: wait for it. {again}")

@@ -1,0 +1,42 @@
+"""The store of an existing cluster is replaced only by a whole backup of that cluster."""
+
+from pathlib import Path
+
+import pytest
+
+from minik8s.cluster.backups.archive import ArchiveError
+from minik8s.cluster.backups.restore import RestoreOptions
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.identity import read_cluster_uid
+from minik8s.cluster.store_restore import restore_store
+from minik8s.store.backups.restore_member_data import LEAP, check_backup, create_from_backup, read_stopped_member
+from tests.chaos.commands.home import contents
+from tests.cluster.backups.saved_clusters import saved
+
+
+def restore(file: Path, directory: Path) -> int:
+    """Returns the revision of the new store."""
+    restore_store(file, directory, RestoreOptions(), check_backup, create_from_backup, "")
+    (member,) = load_cluster(directory).store_names
+    return read_stopped_member(directory / member, member).machine.space.mvcc.revision
+
+
+def test_cluster_keeps_its_uid_and_a_second_restore_repeats_no_revision(tmp_path: Path) -> None:
+    file, directory = tmp_path / "a.backup", tmp_path / "a"
+    saved(tmp_path, file, kept=3)
+    uid = read_cluster_uid(load_cluster(directory), directory)
+    assert restore(file, directory) + LEAP < restore(file, directory)
+    assert read_cluster_uid(load_cluster(directory), directory) == uid
+
+
+def test_foreign_or_incomplete_backup_changes_nothing(tmp_path: Path) -> None:
+    own, foreign, directory = tmp_path / "own.backup", tmp_path / "foreign.backup", tmp_path / "a"
+    saved(tmp_path, own)
+    saved(tmp_path / "elsewhere", foreign)
+    own.write_bytes(own.read_bytes()[:-10])
+    before = contents(directory)
+    with pytest.raises(ClusterError, match="backup of another cluster"):
+        restore(foreign, directory)
+    with pytest.raises(ArchiveError, match="incomplete"):
+        restore(own, directory)
+    assert contents(directory) == before

@@ -1,0 +1,124 @@
+"""Data survives a damaged store, a copied directory, and a full disk."""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import sqlite3
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from minik8s.kit.linux import kernel
+from tests.chaos.commands.home import changes, contents
+from tests.e2e.harness import MINIK8S, ROOT, Cluster, run
+from tests.factories import pod_document
+from tests.waiting import wait_until
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
+
+_DATABASE = """
+import os, signal, sqlite3
+database = sqlite3.connect(os.environ["DATA"] + "/shop.db", isolation_level=None)
+database.execute("create table if not exists orders (day)")
+database.execute("insert into orders values (?)", [os.environ["DAY"]])
+print(*(day for day, in database.execute("select day from orders")), flush=True)
+signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+signal.pause()
+"""
+
+
+@pytest.fixture
+def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    data_directory = tmp_path_factory.mktemp("drill")
+    yield Cluster(data_directory, "shop")
+    for record in data_directory.glob("*/cluster.json"):
+        Cluster(data_directory, record.parent.name).minik8s("down", "--delete", check=False)
+    if os.path.ismount(data_directory):
+        kernel.unmount(data_directory)
+
+
+def write_row(shop: Cluster, day: str, claim: str) -> None:
+    """Runs the pod `day`, which adds its name to the database at each start, and prints all rows."""
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
+    pvc = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": claim}, "spec": spec}
+    pod = pod_document(day) | {"apiVersion": "v1", "kind": "Pod"}
+    pod["spec"]["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]
+    pod["spec"]["containers"][0] |= {
+        "command": [sys.executable, "-c", _DATABASE],
+        "env": [{"name": "DATA", "value": "/mnt/data"}, {"name": "DAY", "value": day}],
+        "volumeMounts": [{"name": "data", "mountPath": "/mnt/data"}],
+    }
+    shop.kubectl("apply", "-f-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": [pvc, pod]}))
+    wait_for_log(shop, day, day)
+
+
+def wait_for_log(shop: Cluster, pod: str, text: str) -> None:
+    wait_until(lambda: text in shop.kubectl("logs", pod, check=False), lambda: shop.kubectl("describe", "pods"))
+
+
+def test_database_has_todays_rows_after_yesterdays_store_was_restored(shop: Cluster, tmp_path: Path) -> None:
+    file = str(tmp_path / "yesterday.backup")
+    shop.up("--engine=process", "--stores=3", "--apiservers=1", "--nodes=1")
+    write_row(shop, "yesterday", "data")
+    shop.minik8s("backup", file)
+    write_row(shop, "today", "data")
+    write_row(shop, "newer", "reports")
+    shop.down()
+    for log in shop.directory.glob("store-*/wal/*.wal"):
+        data = bytearray(log.read_bytes())
+        data[5000] ^= 1
+        log.write_bytes(data)
+    assert "--store-only" in shop.up(check=False).stdout
+
+    (line,) = re.findall(r"^minik8s (restore .*--store-only)$", (ROOT / "docs/backup.md").read_text(), re.MULTILINE)
+    said = shop.minik8s(*shlex.split(line.replace("yesterday.backup", file)), "--wait=240").stdout
+    wait_for_log(shop, "yesterday", "yesterday today yesterday")
+    (newer,) = re.findall(r"kept the volume of the PVC default/reports, .* in (\S+)", said)
+    with closing(sqlite3.connect(f"{newer}/shop.db")) as database:
+        assert database.execute("select day from orders").fetchall() == [("newer",)]
+    assert len(list(shop.directory.glob("store-*.replaced/wal"))) == 3
+    assert "deleted the volume of the PVC default/data" in shop.minik8s("down", "--delete", check=False).stdout
+
+
+def test_copy_of_a_directory_writes_nothing_to_the_original(shop: Cluster) -> None:
+    shop.up("--engine=process", "--stores=1", "--apiservers=1", "--nodes=1")
+    write_row(shop, "today", "data")
+    shop.down()
+    copy = Cluster(shop.data_directory, "copy")
+    subprocess.run(["cp", "-a", shop.directory, copy.directory], check=True)
+    before = contents(shop.directory)
+    shop.minik8s("up", "--name=copy", f"--kubeconfig={copy.kubeconfig}", "--wait=240")  # It holds their network.
+    wait_for_log(copy, "today", "today today")
+    copy.kubectl("delete", "pod,pvc", "--all")
+    copy.down("--delete")
+    assert changes(before, contents(shop.directory)) == []
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_fork_keeps_its_data_until_the_disk_has_room_for_it(shop: Cluster) -> None:
+    kernel.mount("none", shop.data_directory, "tmpfs", data="size=100m")
+    fork, filler = Cluster(shop.data_directory, "fork"), shop.data_directory / "filler"
+    shop.up("--engine=fake", "--stores=1", "--apiservers=1", "--nodes=0")
+    shop.minik8s("snapshot save base")
+    try:
+        shop.down()
+        fork.minik8s("snapshot fork base", f"--kubeconfig={fork.kubeconfig}")
+        for number in range(5):
+            rows = {"metadata": {"name": f"rows-{number}"}, "data": {"rows": os.urandom(450_000).hex()}}
+            fork.kubectl("create", "-f-", stdin=json.dumps({"apiVersion": "v1", "kind": "ConfigMap"} | rows))
+        for room_bytes in (100_000, 1_500_000):  # The second looks like enough, until the fork has tried.
+            filler.write_bytes(bytes(shutil.disk_usage(filler.parent).free - room_bytes))
+            refused = fork.minik8s("down", check=False)
+            filler.unlink()
+            assert "still only in memory" in refused.stdout
+        fork.down()
+        shop.minik8s("up", "--name=fork", "--wait=240")  # It holds their network.
+        assert fork.get("configmap", "rows-4")["data"] == rows["data"]
+    finally:
+        run([MINIK8S, "snapshot", "delete", "base", "--data-dir", str(filler.parent)], environment=shop.environment)
