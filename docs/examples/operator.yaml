@@ -1,5 +1,4 @@
 # An operator in a pod, written with kopf (`pip install kopf kubernetes`): it greets ConfigMaps that ask for it.
-# With the engine oci, the pod sees only the system's python3, so that one needs both packages.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: greeter-code}
