@@ -17,6 +17,7 @@ import msgspec
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci.etc_files import render_resolv_conf
+from minik8s.node.runtime.engines.readonly_volumes import check_can_create
 from minik8s.node.runtime.errors import invalid_argument
 
 TABLE = "mounts"  # the table of mounts in the container's directory, in the format of fstab(5)
@@ -63,10 +64,10 @@ def prepare_rootfs(bundle: EngineContainerSpec, *, has_proc: bool) -> None:
     for mount, outer in _with_outer_mounts(mounts):
         if not mount.source.exists():
             mount.source.mkdir(parents=True)  # as in containerd
-        _add_mount_point(mount.path, mount.source.is_dir(), outer, mount_points)
+        _add_mount_point(bundle, mount.path, mount.source.is_dir(), outer, mount_points)
     cwd = Path("/", bundle.config.working_dir)
     if _host_path_in_mounts(cwd, mounts) or not os.access(cwd, os.F_OK):
-        _add_mount_point(cwd, True, mounts, mount_points)
+        _add_mount_point(bundle, cwd, True, mounts, mount_points)
     # First mount the entry that contains `rootfs` itself. Later it would contain, and so duplicate, all other mounts.
     host = sorted(
         mirror_host_directory(Path("/"), root, mount_points), key=lambda pair: not root.is_relative_to(pair[0])
@@ -153,11 +154,17 @@ def _sorted_bind_mounts(bundle: EngineContainerSpec) -> list[BindMount]:
 
 def _host_path_in_mounts(path: Path, mounts: Sequence[BindMount]) -> Path | None:
     """Returns the host's path for a path within one of the container's mounts; None if it is in none."""
+    within = _find_in_mounts(path, mounts)
+    return within[1] if within else None
+
+
+def _find_in_mounts(path: Path, mounts: Sequence[BindMount]) -> tuple[BindMount, Path] | None:
+    """Returns the innermost mount that contains a path, and the host's path for it."""
     seen, real = Path(os.path.normpath(path)), path.resolve()
     for mount in reversed(mounts):
         for here, above in ((seen, mount.path), (real, mount.target)):
             if here.is_relative_to(above):
-                return mount.source / here.relative_to(above)
+                return mount, mount.source / here.relative_to(above)
     return None
 
 
@@ -174,11 +181,17 @@ def _with_outer_mounts(mounts: Sequence[BindMount]) -> Iterator[tuple[BindMount,
 
 
 def _add_mount_point(
-    path: Path, is_directory: bool, mounts: Sequence[BindMount], mount_points: dict[Path, bool]
+    bundle: EngineContainerSpec,
+    path: Path,
+    is_directory: bool,
+    mounts: Sequence[BindMount],
+    mount_points: dict[Path, bool],
 ) -> None:
     """Adds a mount point to `mount_points`, or creates it in the mount that contains it, as runc does."""
-    if within := _host_path_in_mounts(path, mounts):
-        _create_mount_point(within, is_directory=is_directory)
+    if within := _find_in_mounts(path, mounts):
+        outer, place = within
+        check_can_create(bundle, path, place, is_readonly=outer.is_readonly)
+        _create_mount_point(place, is_directory=is_directory)
     else:
         mount_points[path.resolve()] = is_directory
 

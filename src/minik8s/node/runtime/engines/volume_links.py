@@ -5,10 +5,12 @@ paths are the host's. Read-only mounts are not enforced.
 """
 
 import os
+from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
+from minik8s.node.runtime.engines.readonly_volumes import check_can_create
 from minik8s.node.runtime.errors import invalid_argument
 
 
@@ -16,6 +18,7 @@ def link_volumes(bundle: EngineContainerSpec) -> None:
     """Creates the container's root directory with links to its volumes. Raises OSError, CriCallError."""
     root = bundle.home / "rootfs"
     (root / "tmp").mkdir(parents=True, mode=0o700)
+    readonly: dict[Path, bool] = {}
     # Outer mounts first, so that /data/sub is made inside /data.
     for mount in sorted(bundle.config.mounts, key=lambda mount: len(PurePosixPath(mount.container_path).parts)):
         place = _path_below_root(root, mount.container_path)
@@ -25,8 +28,12 @@ def link_volumes(bundle: EngineContainerSpec) -> None:
             raise invalid_argument(
                 f'the engine "process" cannot mount "{mount.container_path}": the path already exists'
             )
+        _check_outer_volume(bundle, place, readonly)
+        readonly[place] = mount.readonly
         place.parent.mkdir(parents=True, exist_ok=True)
         place.symlink_to(mount.host_path)
+    if not os.access(Path("/", bundle.config.working_dir), os.X_OK):
+        _check_outer_volume(bundle, _path_below_root(root, bundle.config.working_dir), readonly)
 
 
 def container_paths(bundle: EngineContainerSpec) -> ContainerPaths:
@@ -34,6 +41,12 @@ def container_paths(bundle: EngineContainerSpec) -> ContainerPaths:
     root = bundle.home / "rootfs"
     env = {"HOME": str(root), "TMPDIR": str(root / "tmp"), "CONTAINER_ROOT": str(root)}
     return ContainerPaths(_working_directory(root, bundle.config.working_dir), env, lambda path: path)
+
+
+def _check_outer_volume(bundle: EngineContainerSpec, place: Path, readonly: Mapping[Path, bool]) -> None:
+    """Raises CriCallError if creating `place` would change a read-only volume. `readonly` has all volumes so far."""
+    is_readonly = next((readonly[outer] for outer in place.parents if outer in readonly), False)
+    check_can_create(bundle, "/" / place.relative_to(bundle.home / "rootfs"), place.resolve(), is_readonly=is_readonly)
 
 
 def _working_directory(root: Path, working_dir: str) -> Path:
