@@ -70,6 +70,8 @@ def _read_proc_file(path: str) -> bytes:
 
 def list_container_processes(programs: Programs) -> Iterator[ContainerProcess]:
     """Yields all processes of these containers."""
+    if not programs:
+        return
     sessions = {program.pid: home for home, program in programs.items() if program and _still_owns_session_id(program)}
     own_uid = os.getuid()
     for entry in os.scandir("/proc"):

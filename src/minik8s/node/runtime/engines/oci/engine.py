@@ -257,8 +257,14 @@ class OciEngine:
         self._runtime_for(bundle).update(bundle.id, render_resources(resources, self._host.missing))
 
     def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
-        usages = {bundle.id: _container_usage(bundle.home) for bundle in bundles}
-        return {name: usage for name, usage in usages.items() if usage}
+        usages = {}
+        without_cgroup = {}
+        for bundle in bundles:
+            if path := cgroup_path(bundle.home):
+                usages[bundle.id] = cgroup.usage(path)
+            elif first := _init_pid(bundle.home):
+                without_cgroup[bundle.id] = first
+        return {name: usage for name, usage in usages.items() if usage} | processes.usages(without_cgroup)
 
     def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         return overlay.writable_layer_usage(bundle.home)
@@ -326,13 +332,6 @@ def _init_pid(home: Path) -> int:
         if runc and parent_pid(program) == runc.pid and runc.is_alive():
             return program
     return 0
-
-
-def _container_usage(home: Path) -> ContainerResourceUsage | None:
-    if path := cgroup_path(home):
-        return cgroup.usage(path)
-    first = _init_pid(home)
-    return processes.usage(first) if first else None
 
 
 async def _wait_until_started(home: Path, program: ShimmedProgram) -> None:

@@ -1,11 +1,10 @@
 """Kills and measures containers that have no cgroup, by finding the processes in their mount namespaces."""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import reduce
 from operator import add
-from pathlib import Path
 
 from minik8s.node.runtime.engines.container_processes import ContainerProcess, read_stat
 from minik8s.node.runtime.engines.engine import ContainerResourceUsage
@@ -14,24 +13,43 @@ from minik8s.node.runtime.engines.kill import kill_processes
 
 def kill(first: int) -> None:
     """Sends SIGKILL to all processes of the container."""
-    kill_processes(_find_container_pids(first))
+    namespace = _mount_namespace(first)
+    with suppress(OSError):
+        kill_processes(_pids_by_mount_namespace().get(namespace, ()))
 
 
 def usage(first: int) -> ContainerResourceUsage | None:
     """Returns the resource usage of the container's processes and their ended children; None if all have ended."""
-    usages = []
-    for pid in _find_container_pids(first):
-        with suppress(OSError):
-            usages.append(ContainerProcess("", pid, read_stat(pid)).usage())
-    return reduce(add, usages) if usages else None
+    return usages({"": first}).get("")
 
 
-def _find_container_pids(first: int) -> Iterator[int]:
-    with suppress(OSError):
-        view = Path(f"/proc/{first}/ns/mnt").readlink()
-        if view == Path("/proc/self/ns/mnt").readlink():
-            return  # The container has ended, and its PID was reused by one of our own processes.
-        for entry in os.scandir("/proc"):
+def usages(first_pids: Mapping[str, int]) -> dict[str, ContainerResourceUsage]:
+    """Returns the usage of those containers that still have processes. It reads /proc once for all of them."""
+    pids = _pids_by_mount_namespace() if first_pids else {}
+    totals = {}
+    for container, first in first_pids.items():
+        parts = []
+        for pid in pids.get(_mount_namespace(first), ()):
             with suppress(OSError):
-                if entry.name.isdigit() and Path(entry.path, "ns/mnt").readlink() == view:
-                    yield int(entry.name)
+                parts.append(ContainerProcess("", pid, read_stat(pid)).usage())
+        if parts:
+            totals[container] = reduce(add, parts)
+    return totals
+
+
+def _pids_by_mount_namespace() -> dict[str, list[int]]:
+    """Leaves out our own namespace: one of our processes may have got the PID of a container that has ended."""
+    own = _mount_namespace("self")
+    pids: dict[str, list[int]] = {}
+    for entry in os.scandir("/proc"):
+        if own and entry.name.isdigit() and (namespace := _mount_namespace(entry.name)) not in ("", own):
+            pids.setdefault(namespace, []).append(int(entry.name))
+    return pids
+
+
+def _mount_namespace(pid: int | str) -> str:
+    """Returns "" if the process has ended, or belongs to another user."""
+    try:
+        return os.readlink(f"/proc/{pid}/ns/mnt")  # noqa: PTH115 (Path takes several times as long)
+    except OSError:
+        return ""
