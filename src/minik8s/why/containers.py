@@ -14,6 +14,7 @@ from minik8s.why.cluster_objects import LOG_END, ClusterObjects
 from minik8s.why.connections import diagnose_failed_connections
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.diagnosis import Diagnosis, current_first, kubectl_command, unknown_diagnosis
+from minik8s.why.engine_limits import diagnose_ignored_user, diagnose_taken_probe_port, replaced_image_text
 from minik8s.why.environment_variables import diagnose_outdated_values, diagnose_unexpanded_variables
 from minik8s.why.event_log import event_messages
 from minik8s.why.images import container_of
@@ -91,6 +92,9 @@ def diagnose_running_containers(pod: Document, objects: ClusterObjects) -> Diagn
                 if not container.failures:
                     return diagnosis.with_subject(f"container {status['name']}")
                 return diagnosis.with_symptom(f"container {status['name']} reports: {container.failures[0]}")
+    for spec in pod["spec"]["containers"]:
+        if ignored := diagnose_ignored_user(ContainerContext(pod, spec["name"], objects)):
+            return ignored
     unused = diagnose_unused_volumes(ContainerContext(pod, pod["spec"]["containers"][0]["name"], objects))
     return unused.as_hint() if unused else None
 
@@ -126,7 +130,7 @@ def _diagnose_running_init_container(pod: Document, status: Document, objects: C
     if _ENDLESS.search(container.command_line) or listening_addresses(container):
         why += "; its command keeps running, but without the restartPolicy Always it is no sidecar"
     advice = f"The other containers start after it. If it should keep running, give it the restartPolicy Always. {log}"
-    return Diagnosis(why, advice=advice)
+    return Diagnosis(why + replaced_image_text(container), advice=advice)
 
 
 def _last_termination(pod: Document, status: Document) -> Document:
@@ -193,7 +197,8 @@ def _diagnose_hook(pod: Document, name: str, message: str, objects: ClusterObjec
     fix = template_of(pod, objects).change_command(
         [FieldEdit((field, name, "lifecycle", "postStart"), action=REMOVE)], pod
     )
-    return Diagnosis(why.removesuffix(": "), fix, assumption="the container works without the hook")
+    why = why.removesuffix(": ") + replaced_image_text(ContainerContext(pod, name, objects))
+    return Diagnosis(why, fix, assumption="the container works without the hook")
 
 
 def _split_command(pod: Document, name: str) -> list[str]:
@@ -231,6 +236,8 @@ def _diagnose_termination(pod: Document, status: Document, ended: Document, obje
     if not code:
         why = f"container {name} is started again and again: its program ends with exit code 0{again}"
         why = "; ".join(filter(None, (f"{why}, and the restartPolicy is Always", early_end_reason(container))))
+    else:
+        why += replaced_image_text(container)
     if fix := rollout_undo_command(template, objects, pod=pod):
         return Diagnosis(why, fix, _UNDONE)
     if fix := rollout_undo_command(template, objects, is_ready=False, pod=pod):
@@ -287,6 +294,8 @@ def _diagnose_probe(
         detail = message.partition(": ")[2]
         assumption, edits = suggest_probe_fixes(container, FIELDS[kind], detail)
         why = f"the {kind.lower()} probe of container {name} fails: {_first_line(detail)}".removesuffix(": ")
+        if taken := diagnose_taken_probe_port(why):
+            return taken
         why += probe_patience_text(container, FIELDS[kind])
         log, context = _kubectl_logs_advice(pod, name), _running_container(pod, name, objects)
         cause = diagnose_probe_target(context, FIELDS[kind], detail)
@@ -294,6 +303,8 @@ def _diagnose_probe(
             return cause.with_symptom(why, log)
         if context.failures and not edits:
             why += f". The program reports: {context.failures[0]}"
+        if container[FIELDS[kind]].get("exec"):
+            why += replaced_image_text(context)
         fix = template_of(pod, objects).change_command([edit.with_prefix((field, name)) for edit in edits], pod)
         return Diagnosis(why, fix, log, assumption=assumption)
     return None

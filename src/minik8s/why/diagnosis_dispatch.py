@@ -11,11 +11,12 @@ from minik8s.why.deletion import diagnose_deletion
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, unknown_diagnosis
 from minik8s.why.disruption_budgets import diagnose_budget
 from minik8s.why.drains import diagnose_node_or_drain
+from minik8s.why.engine_limits import diagnose_policy_and_engine
 from minik8s.why.event_log import last_events_table
 from minik8s.why.gateways import GATEWAYS, ROUTES, diagnose_gateway, diagnose_route
 from minik8s.why.ingresses import diagnose_ingress
 from minik8s.why.missing_references import diagnose_references_of
-from minik8s.why.network_policies import POLICIES, diagnose_policy
+from minik8s.why.network_policies import POLICIES
 from minik8s.why.pods import diagnose_pod
 from minik8s.why.quotas import diagnose_quota
 from minik8s.why.referring_kinds import REFERRING_KINDS, diagnose_named_services, diagnose_referring_object
@@ -43,7 +44,7 @@ QUESTIONS: Mapping[str, Question] = {
     "ingresses.networking.k8s.io": diagnose_ingress,
     "poddisruptionbudgets.policy": diagnose_budget,
     "resourcequotas": diagnose_quota,
-    POLICIES: diagnose_policy,
+    POLICIES: diagnose_policy_and_engine,
     GATEWAYS: diagnose_gateway,
     **dict.fromkeys(ROUTES, diagnose_route),
     **dict.fromkeys(REFERRING_KINDS, diagnose_referring_object),

@@ -11,6 +11,7 @@ from minik8s.why.conditions import condition_table
 from minik8s.why.containers import diagnose_containers, diagnose_running_containers, is_being_created
 from minik8s.why.deletion import diagnose_deletion
 from minik8s.why.diagnosis import DetailsTable, Diagnosis, healthy_diagnosis, object_command, unknown_diagnosis
+from minik8s.why.engine_limits import diagnose_port_conflict
 from minik8s.why.event_log import event_messages, last_events_table
 from minik8s.why.missing_references import diagnose_first_broken, diagnose_references, find_references
 from minik8s.why.near_misses import nearest_object
@@ -53,6 +54,8 @@ def _find_pod_problem(pod: Document, objects: ClusterObjects) -> Diagnosis:
         return _diagnose_eviction(pod, objects)
     if not pod["spec"].get("nodeName"):
         return diagnose_unscheduled(pod, objects)
+    if conflict := diagnose_port_conflict(pod):
+        return conflict
     is_ready = is_condition_true(pod, "Ready")
     if is_ready and (resize := _diagnose_resize(pod)):
         return resize  # It comes first, because an earlier resize may have restarted a container.

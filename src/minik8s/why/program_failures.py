@@ -10,6 +10,7 @@ from minik8s.why.api_access import diagnose_api_access
 from minik8s.why.connections import diagnose_configured_addresses, diagnose_failed_connections
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.diagnosis import Diagnosis
+from minik8s.why.engine_limits import diagnose_missing_users, diagnose_replaced_image, diagnose_separate_localhost
 from minik8s.why.environment_variables import (
     diagnose_quoted_values,
     diagnose_secret_values,
@@ -24,6 +25,8 @@ from minik8s.why.shared_state import diagnose_locked_volume, diagnose_passwords
 Check = Callable[[ContainerContext], Diagnosis | None]
 
 LOG_CHECKS: Sequence[Check] = (
+    diagnose_missing_users,
+    diagnose_separate_localhost,
     diagnose_api_access,
     diagnose_service_links,
     diagnose_unexpanded_variables,
@@ -33,6 +36,7 @@ LOG_CHECKS: Sequence[Check] = (
     diagnose_unset_variables,
     diagnose_failed_connections,
     diagnose_architecture,
+    diagnose_replaced_image,
 )
 """The checks that start from an error in the log."""
 

@@ -1,0 +1,85 @@
+"""`minik8s why` names the engine where a manifest would work in another cluster, and only there."""
+
+import pytest
+
+from tests.why.cluster_states import CRASHED, RUNNING, Document, ask, document, event, node, pod, service
+
+PROGRAM = {"containerID": "minik8s://1"}
+IMAGE = PROGRAM | {"user": {"linux": {"uid": 0}}}
+REPLACED = "instead of the image web:1, container c runs a program of this machine"
+CHOWN = "chown: changing ownership of '/data': Invalid argument"
+
+
+def node_that_runs(what: str = "programs.images") -> Document:
+    machine = node()
+    machine["status"]["nodeInfo"] = {"containerRuntimeVersion": f"minik8s://0.6.0+{what}"}
+    return machine
+
+
+def cause(container: str, log: str, state: Document = PROGRAM, runs: str = "programs.images") -> str:
+    front = service("front")
+    unserved = event(front[0], "FailedToServe", "10.0.0.7:80/TCP: a port below 1024 needs root")
+    others = [*front, pod("front"), unserved, node_that_runs(runs)]
+    return ask([pod(container=container, state=CRASHED | state), *others], {"web/c": log}).cause
+
+
+@pytest.mark.parametrize(
+    ("command", "log", "limit"),
+    [
+        ("[sh, -c, exec redis-server]", "sh: 1: exec: redis-server: not found", "the files of the image"),
+        ("[chown, '7', /data]", CHOWN, "no user but yours"),
+        ("[nslookup, front]", "** server can't find front: NXDOMAIN", "the cluster's DNS"),
+        ("[wget, 'http://front']", "Connecting to front (front)|10.0.0.7|:80... failed: Connection refused.", "1024"),
+        ("[sh, -c, exit 1]", "something else", "If it needs the image"),
+    ],
+)
+def test_failure_of_a_program_that_replaced_its_image_is_explained(command: str, log: str, limit: str) -> None:
+    answer = cause(f"command: {command}", log)
+    assert REPLACED in answer and limit in answer and "--engine oci" in answer
+    assert "this machine" not in cause(f"command: {command}", log, IMAGE)
+    assert "this machine" not in cause(f"command: {command}", log, runs="nothing")
+    assert "this machine" not in cause(f"command: {command}, image: any", log)
+
+
+def test_mistake_in_the_manifest_is_not_blamed_on_the_engine() -> None:
+    answer = cause("command: [wget, 'http://front:81']", "wget: can't connect to remote host: Connection refused")
+    assert "has no port 81" in answer and REPLACED not in answer
+
+
+@pytest.mark.parametrize(("neighbour", "is_separate"), [(IMAGE, True), (PROGRAM, False)])
+def test_program_and_image_share_no_localhost(neighbour: Document, is_separate: bool) -> None:
+    web = pod(container="command: [wget, 'http://localhost']", state=CRASHED | PROGRAM)
+    web["spec"]["containers"].append({"name": "server", "image": "nginx"})
+    web["status"]["containerStatuses"].append({"name": "server"} | RUNNING | neighbour)
+    answer = ask([web, node_that_runs()], {"web/c": "wget: can't connect to remote host: Connection refused"})
+    assert ("shares no localhost with the image of container server" in answer.cause) is is_separate
+
+
+def test_ignored_user_of_a_ready_pod_is_a_hint() -> None:
+    web = pod(state=RUNNING | PROGRAM)
+    answer = ask([web, node_that_runs(), event(web, "SecurityContextNotEnforced", "these fields: fsGroup, runAsUser")])
+    assert answer.is_hint and f"{REPLACED}, which ignores fsGroup, runAsUser" in answer.cause
+
+
+@pytest.mark.parametrize(
+    "log",
+    [
+        CHOWN,
+        'nginx: [emerg] chown("/var/cache/nginx", 101) failed (22: Invalid argument)',
+        "setpriv: setresuid failed: Invalid argument",
+        'error: failed switching to "postgres": operation not permitted',
+        "su: can't set groups: Operation not permitted",
+    ],
+)
+def test_missing_users_are_named_if_the_node_has_reported_them(log: str) -> None:
+    web = pod(state=CRASHED | IMAGE)
+    reported = event(web, "OnlyRootUser", "Install the package uidmap")
+    assert "uidmap" in ask([web, reported], {"web/c": log}).cause
+    assert "uidmap" not in ask([web], {"web/c": log}).cause
+    assert "uidmap" not in ask([web, reported], {"web/c": "error: no database"}).cause
+
+
+@pytest.mark.parametrize(("runs", "is_ignored"), [("programs.images", True), ("images", False)])
+def test_network_policy_has_no_effect_with_the_default_engine(runs: str, is_ignored: bool) -> None:
+    policy = document("networking.k8s.io/v1/NetworkPolicy", "closed", "spec: {podSelector: {}, policyTypes: [Ingress]}")
+    assert ("enforces no NetworkPolicies" in ask([policy, pod(), node_that_runs(runs)]).cause) is is_ignored
