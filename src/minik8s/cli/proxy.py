@@ -70,6 +70,15 @@ Example:
     "before the API reports these as NotReady. Ignored with --proxy-mode userspace, the default.",
 )
 @click.option(
+    "--check-listeners",
+    type=bool,
+    default=False,
+    show_default=True,
+    help="For pods with loopback addresses, as with the engine `process`: refuse TCP connections to a Service while "
+    "none of its pods listens, and forward none to another program that listens on all addresses. Ignored unless "
+    "--proxy-mode is userspace, the default.",
+)
+@click.option(
     "--gate",
     type=click.Path(path_type=Path),
     help="Unix socket of the process that opens sockets in this machine's network for a rootless cluster. `minik8s "
@@ -94,6 +103,7 @@ def command(
     hostname_override: str,
     cluster_cidr: str,
     skip_silent_nodes: bool,
+    check_listeners: bool,
     gate: Path | None,
     forward: str,
     **server: Any,
@@ -125,6 +135,7 @@ def command(
         node=hostname_override.lower() if is_kernels else "",
         cluster_cidr=cluster_cidr,
         skips_silent=skip_silent_nodes,
+        checks_listeners=check_listeners and not is_kernels,
         gate=None if is_kernels else gate,
         forwards=dict(map(_parse_forward_flag, filter(None, forward.split(",")))),
     )

@@ -62,6 +62,24 @@ def test_service_connections_follow_endpoint_changes_until_the_service_is_delete
     asyncio.run(main())
 
 
+def test_external_ipv6_address_that_the_machine_cannot_reach_gets_an_event(tmp_path):
+    async def main():
+        async with asyncio.timeout(30), local_api(config=CoreConfig(service_cidr="10.9.0.0/24,fd00::/112")) as api:
+            client = Client(api.as_user(ADMIN), field_manager="test")
+            spec = {"ipFamilies": ["IPv6"], "externalIPs": ["fd01::1"], "ports": [{"port": 8080}]}
+            await client.create(SERVICES, {"metadata": {"name": "web"}, "spec": spec}, namespace="default")
+            proxy = ServiceProxy(Config(gate=tmp_path / "gate"), client, clock=SystemClock(), rng=random.Random(1))
+
+            async def is_reported() -> bool:
+                events = (await client.list(EVENTS, namespace="default")).items
+                return any("[fd01::1]:8080/TCP: without root, only pods" in event.message for event in events)
+
+            async with running(proxy.run()):
+                await until(is_reported)
+
+    asyncio.run(main())
+
+
 @pytest.mark.parametrize("label", ["service.kubernetes.io/headless", "service.kubernetes.io/service-proxy-name"])
 def test_service_labeled_for_another_proxy_is_not_proxied(label):
     async def main():

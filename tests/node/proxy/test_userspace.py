@@ -5,6 +5,7 @@ import contextlib
 import gc
 import os
 import random
+import select
 import socket
 import struct
 from pathlib import Path
@@ -28,7 +29,7 @@ SERVICE_IP = "127.78.0.1"
 class Proxied:
     """A proxy for one service, and what went wrong with it."""
 
-    def __init__(self, port: int, clock: Clock | None = None) -> None:
+    def __init__(self, port: int, clock: Clock | None = None, **options: bool) -> None:
         self.frontend = ServiceFrontend(SERVICE_IP, port)
         self.troubles: list[str] = []
         self.proxy = UserspaceProxy(
@@ -36,6 +37,7 @@ class Proxied:
             rng=random.Random(1),
             registry=CollectorRegistry(),
             on_trouble=lambda frontend, rule, why: self.troubles.append(f"{frontend} {why}"),
+            **options,
         )
 
     def lead_to(self, *endpoints: ServiceEndpoint) -> None:
@@ -73,6 +75,33 @@ def test_tcp_connections_are_balanced_and_support_half_close(run):
     async def scenario():
         async with backend(b"a") as a, backend(b"b", "127.78.1.2") as b, proxied(a, b) as service:
             assert sorted([await service.ask() for _ in range(4)]) == [b"a hello"] * 2 + [b"b hello"] * 2
+
+    run(scenario)
+
+
+def test_service_is_open_only_while_its_pod_listens_and_leads_to_no_other_program(run):
+    async def scenario():
+        service = Proxied(free_port(SERVICE_IP), checks_listeners=True)
+        with socket.create_server(("0.0.0.0", 0)) as other, socket.socket() as pod:
+            pod.bind(("127.78.1.1", 0))
+            taken = ServiceEndpoint("127.78.1.2", other.getsockname()[1])
+            empty = ServiceFrontend(SERVICE_IP, taken.port)
+            rule = FrontendRule("default/web", (taken, ServiceEndpoint(*pod.getsockname())))
+            service.proxy.apply({service.frontend: rule, empty: FrontendRule("default/empty", ())})
+            serving = asyncio.create_task(service.proxy.run())
+            await until(lambda: service.troubles)
+            assert service.troubles[0].startswith(f"{empty} cannot listen: Address already in use by ")
+            with pytest.raises(ConnectionRefusedError):
+                await service.ask()
+            server = await asyncio.start_server(lambda _, writer: writer.close(), sock=pod)
+            await service.listening()
+            assert [await service.ask(b"") for _ in range(2)] == [b"", b""]
+            server.close()
+            with pytest.raises(OSError):
+                await service.ask()
+            await until(lambda: service.frontend not in service.proxy._servers)
+            assert not select.select([other], [], [], 0)[0]
+            serving.cancel()
 
     run(scenario)
 

@@ -26,6 +26,8 @@ def host_proxy_task(site: SharedFlagBuilder) -> SupervisedTask:
     if site.cluster.is_rootless:
         flags |= {"gate": egress_socket_path(site.directory)}
         flags |= {"forward": ",".join(f"{here}={there}" for here, there in site.cluster.forwards().items())}
+    if site.cluster.engine == "process":
+        flags |= {"check-listeners": "true"}
     return build_task("proxy", "proxy", flags, stage=STAGE_CLIENT, imports=["minik8s.node.proxy"])
 
 

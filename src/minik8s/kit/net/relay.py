@@ -14,6 +14,7 @@ from typing import cast
 from minik8s.kit.net.bytestream import read_remaining_input
 
 HIGH_WATER_BYTES = 256 * 1024
+_IP_BIND_ADDRESS_NO_PORT = 24
 _NO_LINGER = struct.pack("ii", 1, 0)  # With a linger time of zero, close sends RST.
 
 
@@ -134,11 +135,18 @@ async def relay_accepted_socket(connection: socket.socket, connecting: Awaitable
     join_connections(client, server)
 
 
-async def connect_socket(connection: socket.socket, address: tuple[str, int], timeout_s: float) -> RelayConnection:
+async def connect_socket(
+    connection: socket.socket, address: tuple[str, int], timeout_s: float, *, source_ip: str = ""
+) -> RelayConnection:
     """Connects a new socket, which may belong to another network. Raises OSError, and then closes the socket."""
     loop = asyncio.get_running_loop()
     try:
         connection.setblocking(False)
+        if source_ip:
+            # The port is then chosen for this destination, and stays available for others and for listeners.
+            connection.setsockopt(socket.SOL_IP, _IP_BIND_ADDRESS_NO_PORT, 1)
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            connection.bind((source_ip, 0))
         async with asyncio.timeout(timeout_s):
             await loop.sock_connect(connection, address)
         _, side = await loop.create_connection(RelayConnection, sock=connection)

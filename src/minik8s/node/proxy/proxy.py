@@ -78,6 +78,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     """
     forwards: Rules = msgspec.field(default_factory=dict)  # served beside the Services, and before they are listed
     batch_s: float = 0.005  # changes within this time are processed together: a rolling update causes several
+    checks_listeners: bool = False  # in user space: as for `UserspaceProxy`
 
 
 class ServiceProxy:
@@ -107,6 +108,7 @@ class ServiceProxy:
             on_trouble=self._emit_failure_event,
             network=network,
             is_healthy=self._is_healthy,
+            checks_listeners=config.checks_listeners,
         )
         is_kernels = config.mode != "userspace"
         self._kernel = KernelProxy(config.cluster_cidr, userspace, mode=config.mode) if is_kernels else None
@@ -255,6 +257,10 @@ class ServiceProxy:
         else:
             changed = {key: (self._services.get(key), self._slices.by_index("service", key)) for key in keys}
             changes = self._renderer.render_changes(changed, self._host)
+        for frontend, rule in changes.items() if self._config.gate else ():
+            if rule and rule.is_external and ":" in frontend.ip:
+                why = "without root, only pods reach an IPv6 address. From this machine, use one of IPv4"
+                self._emit_failure_event(frontend, rule, why, reason="UnreachableFromMachine")
         return {frontend: rule for frontend, rule in changes.items() if self._can_serve(frontend)}
 
     def _can_serve(self, frontend: ServiceFrontend) -> bool:
@@ -263,12 +269,14 @@ class ServiceProxy:
             return False
         return not self._config.gate or ip_address(frontend.ip).is_loopback
 
-    def _emit_failure_event(self, frontend: ServiceFrontend, rule: FrontendRule, why: str) -> None:
+    def _emit_failure_event(
+        self, frontend: ServiceFrontend, rule: FrontendRule, why: str, *, reason: str = "FailedToServe"
+    ) -> None:
         """Emits an event for a Service that cannot be served."""
         if service := self._services.get(rule.service.partition(":")[0]):
             about = PartialObject(apiVersion="v1", kind="Service", metadata=service.metadata)
             is_expected = why.startswith(PRIVILEGED) and key_of(service) in _BUILT_IN_SERVICES
-            self._events.event(about, NORMAL if is_expected else WARNING, "FailedToServe", f"{frontend}: {why}")
+            self._events.event(about, NORMAL if is_expected else WARNING, reason, f"{frontend}: {why}")
 
 
 def _service_keys(endpoint_slice: EndpointSlice) -> list[str]:

@@ -2,12 +2,14 @@
 
 import asyncio
 import socket
+from collections.abc import Callable
 from typing import Any
 
 from prometheus_client import Counter
 
-from minik8s.kit.net.relay import RelayConnection, relay_accepted_socket
+from minik8s.kit.net.relay import RelayConnection, connect_socket, relay_accepted_socket
 from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
+from minik8s.kit.rootless.port_owners import is_pod_or_service_address
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.balancer import EndpointBalancer
@@ -25,6 +27,7 @@ class TcpServiceForwarder:
     def __init__(self, balancer: EndpointBalancer, tasks: ConnectionTasks, connections: Counter) -> None:
         self._balancer, self._tasks, self._connections = balancer, tasks, connections
         self._acceptor: ConnectionAcceptor | None = None
+        self.on_refusal: Callable[[], None] = lambda: None  # called if no endpoint accepts a connection
 
     @classmethod
     async def start(
@@ -50,23 +53,26 @@ class TcpServiceForwarder:
     async def _connect_to_any_endpoint(self, client_ip: str) -> RelayConnection:
         """Raises ConnectionRefusedError if no endpoint accepts."""
         for endpoint in self._balancer.candidate_endpoints(client_ip):
-            if server := await _connect_to_endpoint(endpoint):
+            if server := await _connect_to_endpoint(endpoint, client_ip):
                 self._balancer.record_success(client_ip, endpoint)
                 self._connections.labels("relayed").inc()
                 return server
             self._balancer.record_failure(endpoint)
         self._connections.labels("refused").inc()
+        self.on_refusal()
         raise ConnectionRefusedError("no endpoint accepts connections")
 
 
-async def _connect_to_endpoint(endpoint: ServiceEndpoint) -> RelayConnection | None:
+async def _connect_to_endpoint(endpoint: ServiceEndpoint, client_ip: str) -> RelayConnection | None:
     """Connects to an endpoint; returns None if that fails."""
     loop = asyncio.get_running_loop()
+    address = endpoint.ip, reachable_port(endpoint.ip, endpoint.port)
     try:
+        # On loopback, every process may use a pod's address. So the server sees its client, as with kube-proxy.
+        if is_pod_or_service_address(client_ip) and endpoint.ip.startswith("127."):
+            return await connect_socket(socket.socket(), address, CONNECT_TIMEOUT_S, source_ip=client_ip)
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            _, side = await loop.create_connection(
-                RelayConnection, endpoint.ip, reachable_port(endpoint.ip, endpoint.port)
-            )
+            _, side = await loop.create_connection(RelayConnection, *address)
             return side
     except OSError:  # TimeoutError is one
         return None

@@ -9,6 +9,7 @@ import os
 import random
 import socket
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 from prometheus_client import CollectorRegistry, Counter
@@ -16,6 +17,7 @@ from prometheus_client import CollectorRegistry, Counter
 from minik8s.kit.data.bounded_cache import ExpiringCache
 from minik8s.kit.process.listener import ConnectionTasks
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.rootless.port_owners import foreign_port_owner, is_pod_port_closed, port_owner
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.time.clock import Clock
 from minik8s.node.endpoints.slices import ServiceEndpoint
@@ -39,6 +41,7 @@ NO_SCTP = "the user-space proxy supports only TCP and UDP: SCTP needs nodes with
 RETRY_S = 2.0  # between attempts to listen on an address that is taken
 REPORT_EVERY_S = 60.0  # while that lasts, so that an old warning means that the address is served
 _REPORTED_LOOPS_MAX = 1024
+_POLL_MIN_S, _POLL_MAX_S = 0.01, 0.5  # while the pods of a frontend do not listen
 
 
 class UserspaceProxy:
@@ -46,6 +49,9 @@ class UserspaceProxy:
 
     `on_trouble` is called every minute for each frontend that cannot be opened or leads back to itself, with the
     reason. Frontends are opened in `network`, connections to endpoints in this process's own network.
+
+    With `checks_listeners`, a TCP frontend is open only while one of its pods listens. Otherwise a client would find it
+    open, because the proxy accepts a connection before it connects to a pod.
     """
 
     def __init__(
@@ -57,7 +63,9 @@ class UserspaceProxy:
         on_trouble: Callable[[ServiceFrontend, FrontendRule, str], None],
         network: SocketOpener = OWN_NETWORK,
         is_healthy: Callable[[], bool] = lambda: True,
+        checks_listeners: bool = False,
     ) -> None:
+        self._checks_listeners = checks_listeners
         self._network = network
         self._on_trouble = on_trouble
         self._is_healthy = is_healthy  # for the health checks of Services
@@ -69,13 +77,16 @@ class UserspaceProxy:
         self._reported_s: dict[ServiceFrontend, float] = {}
         self._own_sockets = OwnSockets()
         self._reported_loops: ExpiringCache[ServiceFrontend, bool] = ExpiringCache(_REPORTED_LOOPS_MAX, clock)
-        self._desired: Rules = {}
+        self._rules: Rules = {}
+        self._desired: Rules = {}  # those that need a socket
+        self._waiting_since_s: dict[ServiceFrontend, float] = {}  # for one of their pods to listen
         self._changed = asyncio.Event()
         self._connections = Counter("kubeproxy_connections", "Connections relayed.", ["result"], registry=registry)
 
     def apply(self, rules: Rules) -> None:
         """Sets the rules. New endpoints are used at once; new frontends are opened by `run`."""
         before = self._desired
+        self._rules = rules
         self._desired = {frontend: rule for frontend, rule in rules.items() if self._needs_socket(frontend, rule)}
         for frontend, server in self._servers.items():
             if (rule := rules.get(frontend)) and rule is not before.get(frontend):
@@ -89,7 +100,9 @@ class UserspaceProxy:
                 group.create_task(self._flows.run())
                 while True:
                     self._changed.clear()
+                    self._find_waiting_frontends()
                     self._close_removed_frontends()
+                    self._report_closed_frontends()
                     await self._open_new_frontends(tasks)
                     await self._wait_for_change_or_retry()
         finally:
@@ -103,7 +116,9 @@ class UserspaceProxy:
         return bool(rule.endpoints or frontend.protocol == HEALTH or (rule.draining and frontend in self._servers))
 
     def _skips_endpoint(self, frontend: ServiceFrontend, endpoint: ServiceEndpoint) -> bool:
-        """Returns whether an endpoint leads back to its frontend, and reports that."""
+        """Returns whether an endpoint does not listen, or leads back to its frontend, which it reports."""
+        if self._is_closed(frontend, endpoint):
+            return True
         if self._network is not OWN_NETWORK or not self._own_sockets.leads_to(frontend, endpoint, self._desired):
             return False
         if (rule := self._desired.get(frontend)) and not self._reported_loops.get(frontend):
@@ -113,26 +128,56 @@ class UserspaceProxy:
             self._on_trouble(frontend, rule, why)
         return True
 
+    def _is_closed(self, frontend: ServiceFrontend, endpoint: ServiceEndpoint) -> bool:
+        is_checked = self._checks_listeners and frontend.protocol == "TCP"
+        return is_checked and is_pod_port_closed(endpoint.ip, reachable_port(endpoint.ip, endpoint.port))
+
+    def _has_to_wait(self, frontend: ServiceFrontend) -> bool:
+        endpoints = self._desired[frontend].endpoints
+        return bool(endpoints) and all(self._is_closed(frontend, endpoint) for endpoint in endpoints)
+
+    def _find_waiting_frontends(self) -> None:
+        now_s = self._clock.monotonic_s()
+        waiting = filter(self._has_to_wait, self._desired if self._checks_listeners else ())
+        self._waiting_since_s = {frontend: self._waiting_since_s.get(frontend, now_s) for frontend in waiting}
+
     async def _wait_for_change_or_retry(self) -> None:
-        try:
-            async with asyncio.timeout(RETRY_S if self._troubles else None):
-                await self._changed.wait()
-        except TimeoutError:
-            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(RETRY_S if self._troubles or self._checks_listeners else None):
+                while not self._changed.is_set() and all(map(self._has_to_wait, self._waiting_since_s)):
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(self._poll_s()):
+                            await self._changed.wait()
+
+    def _poll_s(self) -> float | None:
+        """The kernel has no event for a new listener. Looking for it adds a hundredth to the time of a pod's start."""
+        if not self._waiting_since_s:
+            return None
+        waited_s = self._clock.monotonic_s() - max(self._waiting_since_s.values())
+        return min(max(waited_s / 100, _POLL_MIN_S), _POLL_MAX_S)
 
     def _close_removed_frontends(self) -> None:
-        for frontend in self._servers.keys() - self._desired.keys():
+        for frontend in self._servers.keys() - (self._desired.keys() - self._waiting_since_s.keys()):
             self._servers.pop(frontend).close()
             self._own_sockets.remove(frontend)
             log.info("frontend closed", frontend=str(frontend))
-        for frontend in self._troubles.keys() - self._desired.keys():
+
+    def _report_closed_frontends(self) -> None:
+        """Reports the frontends that should refuse, but at which another program answers. Forgets past troubles."""
+        served = self._desired.keys() - self._waiting_since_s.keys()
+        troubled = set()
+        for frontend in self._rules.keys() - served if self._checks_listeners else ():
+            if frontend.protocol == "TCP" and (why := _closed_frontend_trouble(frontend, self._rules[frontend])):
+                self._record_frontend_error(frontend, self._rules[frontend], why)
+                troubled.add(frontend)
+        for frontend in self._troubles.keys() - served - troubled:
             del self._troubles[frontend]
         for frontend in self._reported_s.keys() - self._troubles.keys():
             del self._reported_s[frontend]
 
     async def _open_new_frontends(self, tasks: ConnectionTasks) -> None:
         for frontend, rule in list(self._desired.items()):
-            if frontend not in self._servers:
+            if frontend not in self._servers and frontend not in self._waiting_since_s:
                 await self._open_frontend(frontend, rule, tasks)
                 if frontend in self._servers:
                     self._own_sockets.add(frontend)
@@ -145,17 +190,17 @@ class UserspaceProxy:
             try:
                 server = await self._start_server(frontend, frontend.port, balancer, tasks)
             except PermissionError:
-                self._record_frontend_error(frontend, rule, PRIVILEGED)
+                self._record_frontend_error(frontend, rule, _privileged_port_trouble(frontend))
                 if (port := reachable_port(frontend.ip, frontend.port)) == frontend.port:
                     return
                 # Pods with images reach it at this port.
                 self._servers[frontend] = await self._start_server(frontend, port, balancer, tasks)
                 return
         except OSError as error:
-            is_unknown = error.errno == errno.EPROTONOSUPPORT
-            self._record_frontend_error(
-                frontend, rule, NO_SCTP if is_unknown else f"cannot listen: {os.strerror(error.errno or 0)}"
-            )
+            why = NO_SCTP if error.errno == errno.EPROTONOSUPPORT else f"cannot listen: {os.strerror(error.errno or 0)}"
+            if self._checks_listeners and frontend.protocol == "TCP":
+                why = _closed_frontend_trouble(frontend, rule) or why
+            self._record_frontend_error(frontend, rule, why)
             return
         self._servers[frontend] = server
         # The rule may have changed while the server was started.
@@ -172,7 +217,10 @@ class UserspaceProxy:
         address = (frontend.ip, port)
         if frontend.protocol == "TCP":
             listener = self._network.listen(socket.SOCK_STREAM, address)
-            return await TcpServiceForwarder.start(listener, balancer, tasks=tasks, connections=self._connections)
+            server = await TcpServiceForwarder.start(listener, balancer, tasks=tasks, connections=self._connections)
+            if self._checks_listeners:
+                server.on_refusal = self._changed.set
+            return server
         if frontend.protocol == "UDP":
             return UdpServiceForwarder(self._network.listen(socket.SOCK_DGRAM, address), balancer, self._flows)
         if frontend.protocol == HEALTH:
@@ -190,3 +238,20 @@ class UserspaceProxy:
             self._reported_s[frontend] = now_s
             self._on_trouble(frontend, rule, why)
         self._troubles[frontend] = why
+
+
+def _closed_frontend_trouble(frontend: ServiceFrontend, rule: FrontendRule) -> str:
+    """Returns what is wrong with a TCP frontend at which the proxy does not listen; "" if nothing is."""
+    if rule.is_endpoint_address:
+        return ""
+    port = reachable_port(frontend.ip, frontend.port)
+    if owner := port_owner(frontend.ip, port) if rule.endpoints else foreign_port_owner(frontend.ip, port):
+        return f"cannot listen: {os.strerror(errno.EADDRINUSE)} by {owner}"
+    if port != frontend.port and (rule.endpoints or foreign_port_owner(frontend.ip, frontend.port)):
+        return _privileged_port_trouble(frontend)
+    return ""
+
+
+def _privileged_port_trouble(frontend: ServiceFrontend) -> str:
+    owner = foreign_port_owner(frontend.ip, frontend.port) if frontend.protocol == "TCP" else ""
+    return f"{PRIVILEGED}. At this address, programs of this machine reach {owner}" if owner else PRIVILEGED

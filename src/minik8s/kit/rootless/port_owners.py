@@ -1,0 +1,99 @@
+"""Finds out who has a TCP port at the address of a pod or Service on this machine's loopback.
+
+A program that listens on all addresses also gets the connections to those of pods and Services. So the relay of pods,
+the service proxy and probes ask here before they connect. Ports are those of the machine (`reachable_port`).
+"""
+
+import functools
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from minik8s.kit.linux import tcp_listeners
+from minik8s.kit.linux.tcp_listeners import TcpListener
+from minik8s.kit.rootless.id_mappings import user_name_of
+
+_CONTAINER_VARIABLE = b"MINIK8S_CONTAINER="
+
+
+class _PortOwner(NamedTuple):
+    text: str
+    is_in_pod: bool = False
+
+
+def is_pod_or_service_address(ip: str) -> bool:
+    """Returns whether an address is on loopback, and stands neither for the machine nor for one of its nodes.
+
+    A cluster has an even number N. Its pods are in 127.N.0.0/16, its nodes in 127.N.255.0/24, and its Services in the
+    next network.
+    """
+    if not ip.startswith("127."):
+        return False
+    _, network, subnet, _ = map(int, ip.split("."))
+    is_node = network % 2 == 0 and subnet == 255
+    return network != 0 and not is_node
+
+
+def port_owner(ip: str, port: int) -> str:
+    """Returns a description of the program that listens at an address; "" if none is known."""
+    listener = _find_listener(ip, port)
+    return _owner_of(listener).text if listener else ""
+
+
+def foreign_port_owner(ip: str, port: int) -> str:
+    """Returns a description of a program outside of pods that would get a connection to a pod or Service, or ""."""
+    listener = _find_listener(ip, port) if is_pod_or_service_address(ip) else None
+    return _owner_of(listener).text if listener and _is_foreign(listener) else ""
+
+
+def is_pod_port_closed(ip: str, port: int) -> bool:
+    """Returns whether the address is that of a pod which is known not to listen there."""
+    if not (is_pod_or_service_address(ip) and tcp_listeners.is_supported()):
+        return False
+    listener = _find_listener(ip, port)
+    return listener is None or _is_foreign(listener)
+
+
+def _is_foreign(listener: TcpListener) -> bool:
+    return listener.has_all_addresses and not _owner_of(listener).is_in_pod
+
+
+def _find_listener(ip: str, port: int) -> TcpListener | None:
+    with suppress(OSError), tcp_listeners.open_diag_socket() as diag:
+        return tcp_listeners.find_listener(diag, ip, port)
+    return None
+
+
+@functools.lru_cache(maxsize=1024)
+def _owner_of(listener: TcpListener) -> _PortOwner:
+    """Searches the files of all processes, and so remembers the result."""
+    where = f"which listens on port {listener.port} of {'all addresses' if listener.has_all_addresses else listener.ip}"
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # It has ended, or belongs to another user.
+            if _has_socket(process, listener.inode):
+                name = (process / "comm").read_text(errors="replace").strip()
+                is_in_pod = _is_in_pod(process)
+                place = "in a pod" if is_in_pod else "of this machine"
+                return _PortOwner(f"{name} (process {process.name} {place}), {where}", is_in_pod)
+    return _PortOwner(f"a program of this machine's user {user_name_of(listener.uid)}, {where}")
+
+
+def _has_socket(process: Path, inode: int) -> bool:
+    with os.scandir(process / "fd") as files:
+        for file in files:
+            with suppress(FileNotFoundError):
+                if os.readlink(file) == f"socket:[{inode}]":  # noqa: PTH115 (Path takes several times as long)
+                    return True
+    return False
+
+
+def _is_in_pod(process: Path) -> bool:
+    """Servers such as nginx and Redis overwrite their environment, but the shim above them has the variable, too."""
+    while process.exists():
+        with suppress(PermissionError):
+            if _CONTAINER_VARIABLE in (process / "environ").read_bytes():
+                return True
+        parent = (process / "stat").read_bytes().rpartition(b")")[2].split()[1]
+        process = process.with_name(parent.decode())
+    return False
