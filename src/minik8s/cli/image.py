@@ -24,7 +24,7 @@ from minik8s.cluster.directory.cluster import ClusterError, image_pool_directory
 from minik8s.cluster.directory.other_users import check_user
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.process.umask import node_umask
-from minik8s.kit.rootless import run_as_namespace_root
+from minik8s.kit.rootless import id_mappings, run_as_namespace_root
 
 if TYPE_CHECKING:
     from minik8s.node.runtime.images.image import Image
@@ -180,6 +180,7 @@ def load_archive(file: str, tag: str, limits: "ImageLimits", open_store: "OpenSt
         raise click.ClickException("standard input is a terminal: docker save IMAGE | minik8s image load -")
     for image in _run_and_report_errors(load()):
         click.echo(f"loaded {', '.join(image.repo_tags)}")
+    _warn_of_missing_users()
 
 
 @command.command()
@@ -216,6 +217,7 @@ def pull(
 
     password = click.prompt("Password", hide_input=True, err=True) if username else ""
     click.echo(f"pulled {image} ({_run_and_report_errors(fetch())})")
+    _warn_of_missing_users()
 
 
 @command.command()
@@ -270,6 +272,12 @@ def build_archive(image: str, items: tuple[str, ...], output: Path, line: str) -
 
     _run_and_report_errors(write())
     click.echo(f"wrote {output} ({output.stat().st_size / _MB:.1f}MB)")
+
+
+def _warn_of_missing_users() -> None:
+    if id_mappings.has_only_root():
+        what = "images have no user but root here, so servers such as nginx and PostgreSQL will not start"
+        click.echo(f"warning: {what}. {id_mappings.ROOT_ONLY_REMEDY}. `minik8s doctor` prints the commands.", err=True)
 
 
 async def _print_progress(progress: object) -> None:

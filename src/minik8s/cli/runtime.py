@@ -1,6 +1,7 @@
 """`minik8s runtime`: runs a container runtime that serves CRI on a Unix socket."""
 
 import os
+import resource
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -146,6 +147,9 @@ def command(
 
     if not listen.startswith("unix:///"):
         raise click.BadParameter("must be unix:// followed by an absolute path", param_hint="--listen")
+    if engine == "process":  # It relays the connections of its pods. They inherit the limit, so it stays moderate.
+        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 16384)), hard))
     config = Config(
         listen=Path(listen.removeprefix("unix://")),
         root=root.absolute(),

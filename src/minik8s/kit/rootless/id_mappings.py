@@ -18,6 +18,10 @@ from minik8s.kit.linux import kernel
 
 PROGRAMS = {"uid": "newuidmap", "gid": "newgidmap"}
 SUBORDINATE_ID_MIN = 100_000  # as for useradd
+ROOT_ONLY_REMEDY = (
+    "Install the package uidmap, give your user ranges in /etc/subuid and /etc/subgid, restart the cluster, and load "
+    "or pull the image again"
+)
 _GRANTS = {"uid": Path("/etc/subuid"), "gid": Path("/etc/subgid")}
 _SBIN_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 
@@ -80,6 +84,11 @@ def first_free_id() -> int:
     grants = "\n".join(map(_read_id_file, _GRANTS.values()))
     ends = [int(start) + int(count) for start, count in re.findall(r":([0-9]+):([0-9]+)$", grants, re.MULTILINE)]
     return max([SUBORDINATE_ID_MIN, *ends])
+
+
+def has_only_root() -> bool:
+    """Returns whether containers have no user but root, within the namespace of a rootless cluster or outside."""
+    return kernel.mapped_id_count() == 1 or current_user_mappings().is_root_only
 
 
 def add_sbin_to_path() -> None:

@@ -2,19 +2,26 @@
 
 The command is `python -m minik8s.kit.rootless.pod HOME ADDRESS PORT`. It runs in the pod's user namespace, whose IDs
 its parent maps, and creates the pod's network namespace. There, all connections that leave the pod are redirected to
-PORT. Its socket broker gives the runtime sockets in this network.
+PORT. Its socket broker gives the runtime sockets in this network, and RELAY gives it those for held_handshakes.py.
 """
 
+import os
 import shutil
+import socket
 import subprocess
 import sys
-from contextlib import suppress
+import threading
+from contextlib import ExitStack, suppress
 from pathlib import Path
+from typing import NamedTuple
 
-from minik8s.kit.linux import kernel
-from minik8s.kit.rootless import id_mappings, socket_broker
+from minik8s.kit.linux import kernel, tcp_listeners
+from minik8s.kit.net.long_socket_paths import short_path
+from minik8s.kit.rootless import held_handshakes, id_mappings, socket_broker
 
 GATE = "gate"  # the file name of the broker's socket in HOME
+RELAY = "relay"  # that of the socket for `request_relay_sockets`
+_RELAY_TIMEOUT_S = 60.0
 
 # The pod's own loopback addresses are 127.0.0.0/16. Services, other pods and everything else are outside of it.
 _RULES = """
@@ -34,6 +41,34 @@ icmp type echo-request reject
 """
 
 
+class RelaySockets(NamedTuple):
+    """The runtime's sockets in a pod's network. Handshakes are held as long as `channel` is open."""
+
+    channel: socket.socket
+    diag: socket.socket
+    held: socket.socket
+    accepted: socket.socket
+    refused: socket.socket
+
+
+def request_relay_sockets(home: Path) -> RelaySockets:
+    """Asks the first process of a pod to hold its handshakes. Blocks. Raises OSError."""
+    with ExitStack() as on_failure:
+        channel = on_failure.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET))
+        channel.settimeout(_RELAY_TIMEOUT_S)
+        with short_path(home / RELAY) as place:
+            channel.connect(place)
+        count = len(RelaySockets._fields) - 1
+        message, descriptors, _, _ = socket.recv_fds(channel, 4096, count)
+        sockets = [on_failure.enter_context(socket.socket(fileno=descriptor)) for descriptor in descriptors]
+        if len(sockets) < count:
+            raise OSError(message.decode(errors="replace").strip() or "no sockets were received")
+        for descriptor in descriptors:
+            os.set_inheritable(descriptor, False)
+        on_failure.pop_all()
+    return RelaySockets(channel, *sockets)
+
+
 def main(home: Path, address: str, port: str) -> None:
     """Sets up the network and serves sockets until it is killed. Raises OSError."""
     id_mappings.add_sbin_to_path()
@@ -48,10 +83,42 @@ def main(home: Path, address: str, port: str) -> None:
         with suppress(OSError):
             Path("/proc/sys/net/ipv4", name).write_text(value)
     commands = "link set lo up\nroute add local default dev lo\n"
+    commands += f"route replace local {address} dev lo\n"  # A client of this address then also comes from it.
     subprocess.run(["ip", "-batch", "-"], input=commands, text=True, check=True)
-    subprocess.run(["nft", "-f", "-"], input=_RULES.format(address=address, port=port), text=True, check=True)
+    _run_nft(_RULES.format(address=address, port=port))
+    relays = socket_broker.open_broker_socket(home / RELAY)
+    threading.Thread(target=_serve_relays, args=(relays, address), daemon=True).start()
     with socket_broker.open_broker_socket(home / GATE) as listener:
         socket_broker.serve(listener)
+
+
+def _serve_relays(listener: socket.socket, address: str) -> None:
+    """Serves one runtime after the other. The rules end with each, as the next may be of release 0.5 or before."""
+    while True:
+        channel, _ = listener.accept()
+        with suppress(OSError), channel:
+            try:
+                _hold_handshakes(channel, address)
+            except (OSError, subprocess.CalledProcessError) as error:
+                channel.send(str(error).encode())
+
+
+def _hold_handshakes(channel: socket.socket, address: str) -> None:
+    with (
+        tcp_listeners.open_diag_socket() as diag,
+        held_handshakes.open_receiver() as held,
+        held_handshakes.open_sender(held_handshakes.ACCEPTED) as accepted,
+        held_handshakes.open_sender(held_handshakes.REFUSED) as refused,
+    ):
+        _run_nft(held_handshakes.render_rules(address))
+        with suppress(OSError):
+            socket.send_fds(channel, [b"\n"], [diag.fileno(), held.fileno(), accepted.fileno(), refused.fileno()])
+            channel.recv(1)
+        _run_nft(f"delete table {held_handshakes.TABLE}\n")
+
+
+def _run_nft(commands: str) -> None:
+    subprocess.run(["nft", "-f", "-"], input=commands, text=True, check=True)
 
 
 if __name__ == "__main__":

@@ -21,7 +21,7 @@ from minik8s.kit.time.clock import Clock
 from minik8s.kit.time.shielded_wait import await_shielded
 from minik8s.node.runtime import cdi
 from minik8s.node.runtime.container import Container
-from minik8s.node.runtime.engines.engine import Engine
+from minik8s.node.runtime.engines.engine import Engine, PortSharingEngine
 from minik8s.node.runtime.errors import CriCallError, failed_precondition, invalid_argument, operation_failed
 from minik8s.node.runtime.events import ContainerEventBroadcaster
 from minik8s.node.runtime.inventory import SandboxAndContainerIndex
@@ -59,6 +59,10 @@ class RuntimeService:
         self._events = ContainerEventBroadcaster()
         self._last_ns = 0
         self._spawn: Spawn | None = None
+        self._port_conflict: Callable[[str], str] = lambda sandbox_id: ""
+        if isinstance(engine, PortSharingEngine):
+            self._port_conflict = engine.port_conflict
+            engine.watch_port_conflicts(self._on_port_conflict_changed)
 
     async def restore_state(self, spawn: Spawn) -> None:
         """Restores the sandboxes and containers of an earlier server. `spawn` runs the tasks of containers."""
@@ -200,7 +204,7 @@ class RuntimeService:
         sandbox = self._all.get_sandbox(request.pod_sandbox_id)
         return cri.PodSandboxStatusResponse(
             status=sandbox.status(),
-            containers_statuses=[container.status() for container in self._all.sandbox_containers(sandbox.record.id)],
+            containers_statuses=map(self._status_of, self._all.sandbox_containers(sandbox.record.id)),
             timestamp=self._now_ns(),
         )
 
@@ -286,7 +290,7 @@ class RuntimeService:
 
     def container_status(self, request: cri.ContainerStatusRequest) -> cri.ContainerStatusResponse:
         container = self._all.get_container(request.container_id)
-        response = cri.ContainerStatusResponse(status=container.status())
+        response = cri.ContainerStatusResponse(status=self._status_of(container))
         if request.verbose and container.unenforced:
             response.info["unenforcedSecurityFields"] = json.dumps(container.unenforced)
         return response
@@ -390,6 +394,20 @@ class RuntimeService:
             await self._stop_sandbox(sandbox)
             return True
         return False
+
+    def _status_of(self, container: Container) -> cri.ContainerStatus:
+        """Our kubelet does not call a running container ready while it has the reason PortInUse."""
+        status = container.status()
+        if container.record.state == "running" and (conflict := self._port_conflict(container.record.sandbox_id)):
+            status.reason = "PortInUse"
+            status.message = conflict
+        return status
+
+    def _on_port_conflict_changed(self, sandbox_id: str) -> None:
+        """CRI has no event for a changed status, but a kubelet reads the status after each event."""
+        for container in self._all.sandbox_containers(sandbox_id):
+            if container.record.state == "running":
+                self._publish_event(container, cri.ContainerEventType.CONTAINER_STARTED_EVENT)
 
     def _publish_event(self, container: Container, kind: "cri.ContainerEventType") -> None:
         sandbox = self._all.sandboxes.get(container.record.sandbox_id)

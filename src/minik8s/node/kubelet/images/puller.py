@@ -15,6 +15,7 @@ from minik8s.api.syntax import image_names
 from minik8s.api.syntax.duration import format_duration
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.rootless.id_mappings import ROOT_ONLY_REMEDY
 from minik8s.node.kubelet.images import pull_secrets
 from minik8s.node.kubelet.images.pull_records import PullRecords
 from minik8s.node.kubelet.images.pull_secrets import RegistryLogin
@@ -67,6 +68,11 @@ class ImagePuller(msgspec.Struct, frozen=True):
             path = container_field_path(pod, container) if container else ""
             self.events.event(event_reference(pod), type_, reason, message, field_path=path)
 
+        def tell_pulled(view: ImageView, message: str) -> None:
+            tell(NORMAL, "Pulled", _unused_image_message(image, view) or message)
+            if container and view.has_only_root and not view.program:  # No warning: many images need no other user.
+                tell(NORMAL, "OnlyRootUser", f"The image has no user but root on this node. {ROOT_ONLY_REMEDY}")
+
         try:
             image_names.parse(image)
         except ValueError as error:
@@ -85,7 +91,7 @@ class ImagePuller(msgspec.Struct, frozen=True):
                     self.records.allows_image_use, view.id, repository, logins
                 ):
                     there = f'Container image "{image}" already present on machine and can be accessed by the pod'
-                    tell(NORMAL, "Pulled", _unused_image_message(image, view) or there)
+                    tell_pulled(view, there)
                     return view.id
             if policy == "Never":
                 message = f'Container image "{image}" is not present with pull policy of Never'
@@ -106,7 +112,7 @@ class ImagePuller(msgspec.Struct, frozen=True):
             view = await self.cri.image_status(image, command)
             pulled = f'Successfully pulled image "{image}" in {took} ({took} including waiting). '
             pulled += f"Image size: {view.size_bytes} bytes."
-            tell(NORMAL, "Pulled", _unused_image_message(image, view) or pulled)
+            tell_pulled(view, pulled)
             return image_id
         except CriError as error:
             reason, message = _waiting_reason_and_message(image, error.message)

@@ -65,7 +65,7 @@ def container_status(
     if is_init and not restarts.is_sidecar(container):
         ready = bool(latest and latest.state == "exited" and latest.exit_code == 0)
     else:
-        ready = bool(latest and started and facts.ready.get(latest.id, True))
+        ready = bool(latest and started and facts.ready.get(latest.id, True) and not latest.port_conflict)
     return {
         "name": container.name,
         "image": (latest.image if latest else "") or container.image or "",

@@ -16,7 +16,7 @@ from minik8s.kit.time.clock import rfc3339
 from minik8s.node.kubelet.lifecycle import pod_actions, resizing, restarts
 from minik8s.node.kubelet.lifecycle.plan import PodSyncInputs
 from minik8s.node.kubelet.pods.container_status import container_status
-from minik8s.node.kubelet.runtime.runtime_view import PodView
+from minik8s.node.kubelet.runtime.runtime_view import PORT_IN_USE, PodView
 from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers
 
 _UNKNOWN_END: Document = {
@@ -217,6 +217,8 @@ def _pod_conditions(
         text = f"containers with unready status: [{' '.join(unready)}]"
         reason = "PodFailed" if phase == "Failed" else "ContainersNotReady"
         ready = (True, "", "") if is_ready else (False, reason, "" if phase == "Failed" else text)
+        if unready and phase != "Failed" and view.port_conflict:
+            ready = (False, PORT_IN_USE, view.port_conflict)
         text = f"containers with incomplete status: [{' '.join(incomplete)}]"
         init = (True, "", "") if initialized else (False, "ContainersNotInitialized", text)
     gates = _unmet_readiness_gates(pod)

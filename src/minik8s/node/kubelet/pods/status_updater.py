@@ -18,7 +18,7 @@ from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.status import has_reported_status, pod_status, with_previous_transition_times
 from minik8s.node.kubelet.pods.status_manager import StatusReporter
 from minik8s.node.kubelet.probes.probes import ContainerHealth
-from minik8s.node.kubelet.runtime.runtime_view import PodView
+from minik8s.node.kubelet.runtime.runtime_view import PORT_IN_USE, PodView
 
 
 class StatusUpdater:
@@ -39,6 +39,7 @@ class StatusUpdater:
         self._clock = clock
         self._runtime_name = runtime_name
         self._make_reporter = make_reporter
+        self._event = event
         self._back_offs = BackOffEventEmitter(event)
         self._reporter: StatusReporter | None = None
         self._reporting: asyncio.Task[None] | None = None
@@ -95,6 +96,8 @@ class StatusUpdater:
             self._reporter.set_status(
                 self._compute_status(pod, view, replace(facts, crash_loops=loops), is_final=is_final)
             )
+        if view.port_conflict and not (self._basis and self._basis[0].port_conflict == view.port_conflict):
+            self._event(WARNING, PORT_IN_USE, f"The pod is not ready: {view.port_conflict}", "")
         self._basis = view, facts
         status = self._compute_status(pod, view, facts, is_final=is_final)
         self._reporter.set_status(status)

@@ -11,6 +11,7 @@ from minik8s.api.core_v1 import Container, GRPCAction, LifecycleHandler, Probe, 
 from minik8s.kit.net.canonical_address import join_host_port
 from minik8s.kit.process.error_text import describe_error
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.rootless.port_owners import foreign_port_owner
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.status import CallNotProcessed, RpcError, StatusCode
@@ -74,6 +75,8 @@ class HandlerRunner:
             if hook.exec:
                 await self._run_exec_hook(hook.exec.command or [], target)
             elif get := hook.httpGet:
+                if conflict := _port_conflict(get.host, get.port, target):
+                    raise HookError(conflict)
                 # Any response will do: the server has received the request.
                 try:
                     await self._http.get(get, target.container, target.pod_ip, "lifecycle")
@@ -105,6 +108,11 @@ class HandlerRunner:
         try:
             if probe.exec:
                 return await self._probe_exec(probe.exec.command or [], target, timeout_s)
+            action = probe.httpGet or probe.tcpSocket
+            if action and (conflict := _port_conflict(action.host, action.port, target)):
+                return HandlerResult("failure", conflict)
+            if probe.grpc and (conflict := _port_conflict(None, probe.grpc.port, target)):
+                return HandlerResult("failure", conflict)
             if probe.httpGet:
                 return await self._probe_http(probe, target, timeout_s)
             if probe.tcpSocket:
@@ -156,6 +164,13 @@ class HandlerRunner:
         if 300 <= response.status < 400:
             return HandlerResult("warning", f"Probe terminated redirects, Response body: {response.body}")
         return HandlerResult("failure", f"HTTP probe failed with statuscode: {response.status}")
+
+
+def _port_conflict(host: str | None, port: int | str, target: HandlerTargetContainer) -> str:
+    """Returns which other program of the machine would answer for the pod; "" if none would. Raises ValueError."""
+    number = port_number(port, target.container)
+    owner = "" if host else foreign_port_owner(target.pod_ip, reachable_port(target.pod_ip, number))
+    return f"the pod's port {number} is in use by {owner}" if owner else ""
 
 
 async def _probe_tcp(action: TCPSocketAction, target: HandlerTargetContainer, timeout_s: float) -> HandlerResult:

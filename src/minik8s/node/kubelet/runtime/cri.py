@@ -218,6 +218,7 @@ class CriClient:
             program_file=annotations.get("minik8s.io/program-file", ""),
             pull_error=annotations.get("minik8s.io/pull-error", ""),
             is_stub="minik8s.io/stub" in annotations,
+            has_only_root="minik8s.io/only-root" in annotations,
             uid=status.uid.value if status.HasField("uid") else None,
             username=status.username,
         )

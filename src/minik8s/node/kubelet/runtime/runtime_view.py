@@ -7,6 +7,8 @@ import msgspec
 
 ContainerState = Literal["created", "running", "exited", "unknown"]
 
+PORT_IN_USE = "PortInUse"
+
 
 class ContainerView(msgspec.Struct, frozen=True):
     """A container as the runtime reports it: one attempt at running a container of the pod's spec."""
@@ -28,6 +30,11 @@ class ContainerView(msgspec.Struct, frozen=True):
     definition: str = ""  # hash of its name and image; "": not known
     user: tuple[int, int, tuple[int, ...]] | None = None  # uid, gid and groups of its program; None: not known
 
+    @property
+    def port_conflict(self) -> str:
+        """Who has a port of the running container's pod on the machine; "" if nobody has. Only our runtime tells."""
+        return self.message if self.state == "running" and self.reason == PORT_IN_USE else ""
+
 
 class ImageView(msgspec.Struct, frozen=True):
     """What the runtime has under an image name: an image, or a program of the host that runs instead."""
@@ -40,6 +47,7 @@ class ImageView(msgspec.Struct, frozen=True):
     is_stub: bool = False  # the runtime has only recorded its name
     uid: int | None = None  # of the image's user, if that is a number
     username: str = ""  # of the image's user, if that is a name
+    has_only_root: bool = False  # the node cannot give it other users
 
 
 class SandboxView(msgspec.Struct, frozen=True):
@@ -77,6 +85,11 @@ class PodView(msgspec.Struct, frozen=True):
     def ready_sandbox(self) -> SandboxView | None:
         """The sandbox containers may run in: the newest, if it is ready."""
         return self.sandboxes[0] if self.sandboxes and self.sandboxes[0].is_ready else None
+
+    @property
+    def port_conflict(self) -> str:
+        """Who has a port of the pod on the machine; "" if nobody has."""
+        return next((container.port_conflict for container in self.containers if container.port_conflict), "")
 
     def latest_attempt(self, name: str) -> ContainerView | None:
         """The newest attempt at the container `name`."""

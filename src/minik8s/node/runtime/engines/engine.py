@@ -6,10 +6,10 @@ codes survive a restart of the runtime server.
 """
 
 import socket
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from operator import add
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 import msgspec
 from msgspec.structs import astuple
@@ -125,6 +125,17 @@ class RunningContainerProcess(Protocol):
 
     def close(self) -> None:
         """Stops monitoring the program, and releases its resources if it has ended."""
+
+
+@runtime_checkable
+class PortSharingEngine(Protocol):
+    """The further interface of an engine whose pods can lose a port to another program of the machine."""
+
+    def port_conflict(self, sandbox_id: str) -> str:
+        """Returns who has a port on which the pod listens; "" if nobody has."""
+
+    def watch_port_conflicts(self, on_change: Callable[[str], None]) -> None:
+        """Calls `on_change` with the ID of each sandbox whose `port_conflict` changes. Call it before pods start."""
 
 
 class Engine(Protocol):

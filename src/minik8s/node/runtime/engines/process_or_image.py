@@ -5,7 +5,7 @@ images/host_programs.py decides which of the two a container runs.
 
 import os
 import socket
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -95,6 +95,12 @@ class ProcessOrImageEngine:
         self._rooted.stop_pod_process_and_network(record.id)
         self._pods.pop(record.id, None)
         await self._programs.stop_sandbox(record, config)
+
+    def port_conflict(self, sandbox_id: str) -> str:
+        return self._rooted.port_conflict(sandbox_id)
+
+    def watch_port_conflicts(self, on_change: Callable[[str], None]) -> None:
+        self._rooted.on_port_conflict_changed = on_change
 
     def close(self) -> None:
         self._programs.close()

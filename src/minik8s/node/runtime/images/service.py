@@ -11,6 +11,7 @@ from pathlib import Path
 
 from minik8s.api.syntax.docker_auth import decode_auth_field
 from minik8s.kit.linux import kernel
+from minik8s.kit.rootless import id_mappings
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.errors import invalid_argument
 from minik8s.node.runtime.images.image import Image
@@ -60,7 +61,10 @@ class ImageService:
         image = self._store.find(request.image.image)
         progress = self._pulls.get(request.image.image) if request.verbose else None
         info = {"progress": str(progress)} if progress else {}
-        return cri.ImageStatusResponse(image=_cri_image(image) if image else None, info=info)
+        response = cri.ImageStatusResponse(image=_cri_image(image) if image else None, info=info)
+        if image and id_mappings.has_only_root():
+            response.image.spec.annotations["minik8s.io/only-root"] = "true"  # Our kubelet makes an event of it.
+        return response
 
     def list_images(self, request: cri.ListImagesRequest) -> cri.ListImagesResponse:
         if image_name := request.filter.image.image:

@@ -11,8 +11,9 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from minik8s.kit.process.log import get_logger
@@ -58,7 +59,9 @@ class RootlessImageEngine:
         self._state, self._store = state, store
         self._portals: dict[str, asyncio.Task[None]] = {}
         self._opening: dict[str, asyncio.Lock] = {}
+        self._relays: dict[str, PodNetworkRelay] = {}
         self._commands = 0
+        self.on_port_conflict_changed: Callable[[str], None] = lambda sandbox_id: None
 
     async def ensure_pod_first_process(self, sandbox_id: str, around: PodNetworkSettings) -> shim.ProcessIdentity:
         """Returns the pod's first process, and starts it if necessary. Raises ProgramStartError, OSError."""
@@ -67,11 +70,20 @@ class RootlessImageEngine:
             first = shim.read_process_identity(home / _FIRST)
             if first is None or not first.is_alive():
                 first = await uncancellable_threads.run_to_completion(_start_first_process, home, around.ip)
-        await _wait_for_network(home, first)
-        if sandbox_id not in self._portals:
-            portal = PodNetworkRelay(SocketBroker(home / pod.GATE), around, first.pid)
-            self._portals[sandbox_id] = asyncio.create_task(_run_pod_network(portal, sandbox_id))
+            await _wait_for_network(home, first)
+            if sandbox_id not in self._portals:
+                sockets = await asyncio.to_thread(_request_relay_sockets, home)
+                on_change = partial(self.on_port_conflict_changed, sandbox_id)
+                relay = PodNetworkRelay(SocketBroker(home / pod.GATE), around, first.pid, sockets, on_change)
+                self._relays[sandbox_id] = relay
+                self._portals[sandbox_id] = asyncio.create_task(_run_pod_network(relay, sandbox_id))
+                await asyncio.sleep(0)  # The relay must listen before a container starts.
         return first
+
+    def port_conflict(self, sandbox_id: str) -> str:
+        """Returns who has a port of the pod on the machine; "" if nobody has."""
+        relay = self._relays.get(sandbox_id)
+        return relay.port_conflict if relay else ""
 
     def has_pod(self, sandbox_id: str) -> bool:
         """Returns whether the pod was opened, possibly by an earlier server."""
@@ -80,6 +92,7 @@ class RootlessImageEngine:
     def stop_pod_process_and_network(self, sandbox_id: str) -> None:
         """Ends the pod's first process and network. Does nothing if it is not open."""
         self._opening.pop(sandbox_id, None)
+        self._relays.pop(sandbox_id, None)
         if portal := self._portals.pop(sandbox_id, None):
             portal.cancel()
         place = self._state.sandbox_directory(sandbox_id) / _FIRST
@@ -91,7 +104,9 @@ class RootlessImageEngine:
     def open_pod_sockets(self, record: SandboxRecord) -> Iterator[tuple[socket.socket, str]]:
         broker = SocketBroker(self._state.sandbox_directory(record.id) / pod.GATE)
         for address in dict.fromkeys((record.ip or "127.0.0.1", "127.0.0.1")):
-            yield broker.create_socket(socket.SOCK_STREAM), address
+            connection = broker.create_socket(socket.SOCK_STREAM)
+            connection.bind(("127.0.0.1", 0))  # As with containerd, a forwarded connection comes from localhost.
+            yield connection, address
         yield broker.create_socket(socket.SOCK_STREAM, socket.AF_INET6), "::1"
 
     def remove_orphans(self, container_ids: Collection[str]) -> None:
@@ -158,9 +173,8 @@ class RootlessImageEngine:
         return read_exit(bundle.home)
 
     def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
-        first = {bundle.id: program for bundle in containers if (program := _main_process(bundle.home))}
-        usages = {name: processes.usage(program.pid) for name, program in first.items()}
-        return {name: usage for name, usage in usages.items() if usage}
+        programs = {bundle.id: program.pid for bundle in containers if (program := _main_process(bundle.home))}
+        return processes.usages(programs)
 
     def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         return overlay.writable_layer_usage(bundle.home)
@@ -180,11 +194,22 @@ class RootlessImageEngine:
         return f"{hashlib.sha256(bytes(self._state.root)).hexdigest()[:16]}.{container_id}"
 
 
+def _request_relay_sockets(home: Path) -> pod.RelaySockets | None:
+    """Returns None for a pod that release 0.5 or before has started, or if the kernel lacks a feature."""
+    try:
+        return pod.request_relay_sockets(home)
+    except OSError as error:
+        log.warning("closed ports will look open to a pod", sandbox=home.name, error=str(error))
+        return None
+
+
 async def _run_pod_network(portal: PodNetworkRelay, sandbox_id: str) -> None:
     try:
         await portal.run()
     except* OSError as error:
         log.warning("pod has lost its network", sandbox=sandbox_id, error=str(error.exceptions[0]))
+    except* Exception:  # Nothing awaits this task.
+        log.error("pod has lost its network", sandbox=sandbox_id, exc_info=True)
 
 
 async def _wait_until_started(home: Path) -> None:

@@ -1,36 +1,40 @@
 """Connects the network of a rootless pod with images to the machine's network, while the runtime is running.
 
-In the pod's network, all outgoing connections are redirected to PORT. This module accepts them there and connects to
-the destination from the machine's network, so that a pod reaches everything that the machine reaches, including
-Services. For each port on which the pod's programs listen, it listens at the pod's address on the machine.
+In the pod's network, all outgoing connections are redirected to PORT. outgoing_connections.py relays them through the
+machine's network, so that a pod reaches everything that the machine reaches, including Services. For each port on which
+the pod's programs listen, this module listens at the pod's address on the machine.
 """
 
 import asyncio
 import contextlib
+import errno
 import socket
 from asyncio import sleep
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
-from pathlib import Path
 from typing import cast
 
 import msgspec
 
+from minik8s.kit.linux import tcp_listeners
 from minik8s.kit.net import resolv
-from minik8s.kit.net.relay import RelayConnection, connect_socket, parse_sockaddr, relay_accepted_socket
+from minik8s.kit.net.relay import RelayConnection, connect_socket, relay_accepted_socket
 from minik8s.kit.process.listener import BACKLOG, ConnectionAcceptor, ConnectionTasks
+from minik8s.kit.rootless.pod import RelaySockets
+from minik8s.kit.rootless.port_owners import port_owner
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.rootless.socket_broker import RESOLV_CONF, SocketBroker
+from minik8s.node.runtime.engines.rootless_images.outgoing_connections import CONNECT_TIMEOUT_S, OutgoingConnections
+from minik8s.node.runtime.engines.rootless_images.pod_ports import PodPortReader, listening_ports
 
 PORT = 1023  # in the pod's network; rarely used by programs
 DNS_PORT = 53
-CONNECT_TIMEOUT_S = 30.0
+MACHINE_IP = "10.0.2.2"
+"""The address from which a pod sees the clients at this machine's localhost, as with slirp4netns."""
 LOOK_EVERY_S = 0.2
 _ANYWHERE = "0.0.0.0"  # noqa: S104 (in the pod's own network)
 _NAME_BYTES_MAX, _NAME_TIMEOUT_S = 4096, 5.0
-_SO_ORIGINAL_DST = 80
-_LISTENS = "0A"
-_LOOPBACK = ("0100007F", "00000000000000000000000001000000")  # in the format of /proc/PID/net/tcp and tcp6
+_LOCALHOST = "127.0."  # These addresses are private to each pod, and to the machine.
 
 Address = tuple[str, int]
 
@@ -46,57 +50,95 @@ class PodNetworkSettings(msgspec.Struct, frozen=True):
 class PodNetworkRelay:
     """Relays connections between the network of one pod and the machine's, and the pod's DNS queries.
 
-    `pid` is the pod's first process; `gate` creates sockets in its network.
+    `pid` is the pod's first process; `gate` creates sockets in its network. The relay owns `sockets`. Without them,
+    it accepts a connection before it knows whether the destination does. `on_change` is called when `port_conflict`
+    changes.
     """
 
-    def __init__(self, gate: SocketBroker, surroundings: PodNetworkSettings, pid: int) -> None:
+    def __init__(
+        self,
+        gate: SocketBroker,
+        surroundings: PodNetworkSettings,
+        pid: int,
+        sockets: RelaySockets | None = None,
+        on_change: Callable[[], None] = lambda: None,
+    ) -> None:
         self._gate, self._ip, self._pid = gate, surroundings.ip, pid
         self._nameservers, self._dns_port = surroundings.nameservers, surroundings.dns_port
+        self._sockets = sockets
+        self._on_change = on_change
+        self._is_host_network = self._ip.startswith(_LOCALHOST)
         self._servers: dict[int, ConnectionAcceptor] = {}
+        self.port_conflict = ""
+        """Says who has a port of the pod on the machine; "" if nobody has."""
 
     async def run(self) -> None:
-        """Relays connections until cancelled; then they are closed. Raises OSError."""
+        """Relays connections until cancelled; then they are closed. Raises OSError.
+
+        It listens before its first `await`.
+        """
+        loop = asyncio.get_running_loop()
         async with ConnectionTasks() as tasks:
-            outward = ConnectionAcceptor(
-                self._gate.listen(socket.SOCK_STREAM, (_ANYWHERE, PORT)), self._relay_outbound, tasks
-            )
-            with contextlib.closing(outward):
+            with contextlib.ExitStack() as cleanup:
+                self._serve_outgoing_connections(tasks, cleanup)
+                read_ports = self._port_reader(cleanup)
                 names = self._gate.listen(socket.SOCK_DGRAM, (_ANYWHERE, PORT))
-                transport, _ = await asyncio.get_running_loop().create_datagram_endpoint(
+                transport, _ = await loop.create_datagram_endpoint(
                     lambda: _DnsForwarder(tasks, self._nameservers, self._dns_port), sock=names
                 )
-                try:
-                    while True:
-                        self._mirror_pod_ports(tasks, listening_ports(self._pid) - {PORT})
-                        await sleep(LOOK_EVERY_S)
-                finally:
-                    transport.close()
-                    for server in self._servers.values():
-                        server.close()
+                cleanup.callback(transport.close)
+                cleanup.callback(self._mirror_pod_ports, tasks, set())
+                while True:
+                    ports = read_ports() - {PORT}
+                    if ports != self._servers.keys() or self.port_conflict:
+                        self._mirror_pod_ports(tasks, ports)
+                    # All pods look at the same moment, because waking the process costs more than looking.
+                    await sleep((round(loop.time() / LOOK_EVERY_S) + 1) * LOOK_EVERY_S - loop.time())
+
+    def _serve_outgoing_connections(self, tasks: ConnectionTasks, cleanup: contextlib.ExitStack) -> None:
+        outgoing = OutgoingConnections(self._ip, tasks)
+        if sockets := self._sockets:
+            for owned in sockets:
+                cleanup.enter_context(owned)
+            loop = asyncio.get_running_loop()
+            loop.add_reader(sockets.held, outgoing.read_held_packet, sockets)
+            cleanup.callback(loop.remove_reader, sockets.held)
+        listener = self._gate.listen(socket.SOCK_STREAM, (_ANYWHERE, PORT))
+        cleanup.callback(ConnectionAcceptor(listener, outgoing.relay, tasks).close)
+
+    def _port_reader(self, cleanup: contextlib.ExitStack) -> Callable[[], set[int]]:
+        if self._sockets and tcp_listeners.is_supported():
+            return PodPortReader(self._pid, self._ip, self._sockets.diag, cleanup).read
+        return partial(listening_ports, self._pid)
 
     def _mirror_pod_ports(self, tasks: ConnectionTasks, ports: set[int]) -> None:
-        """Listens on the machine on the same ports as the pod."""
+        """Listens on the machine on the same ports as the pod. The next call tries again where that fails."""
         for port in self._servers.keys() - ports:
             self._servers.pop(port).close()
-        for port in ports - self._servers.keys():
-            with contextlib.suppress(OSError):  # the port is in use; the next pass tries again
-                listener = socket.create_server((self._ip, reachable_port(self._ip, port)), backlog=BACKLOG)
+        conflicts = []
+        for port in sorted(ports - self._servers.keys()):
+            address = self._ip, reachable_port(self._ip, port)
+            try:
+                listener = socket.create_server(address, backlog=BACKLOG)
+            except OSError as error:
+                # The pods of a DaemonSet with hostNetwork share one address, at which the first one answers.
+                if error.errno == errno.EADDRINUSE and not self._is_host_network:
+                    conflicts.append(f"the pod's port {port} is in use by {port_owner(*address) or 'another program'}")
+            else:
                 self._servers[port] = ConnectionAcceptor(listener, partial(self._relay_inbound, port), tasks)
-
-    async def _relay_outbound(self, client: socket.socket, address: Address) -> None:
-        await relay_accepted_socket(client, self._connect_outbound(client))
+        if (conflict := "; ".join(conflicts)) != self.port_conflict:
+            self.port_conflict = conflict
+            self._on_change()
 
     async def _relay_inbound(self, port: int, client: socket.socket, address: Address) -> None:
-        await relay_accepted_socket(client, self._connect_inbound(port))
+        await relay_accepted_socket(client, self._connect_inbound(port, address[0]))
 
-    async def _connect_outbound(self, client: socket.socket) -> RelayConnection:
-        ip, port = parse_sockaddr(client.getsockopt(socket.SOL_IP, _SO_ORIGINAL_DST, 16))
-        if port == PORT:
-            raise ConnectionRefusedError("the connection would lead to the relay itself")
-        return await connect_socket(socket.socket(), (ip, reachable_port(ip, port)), CONNECT_TIMEOUT_S)
-
-    async def _connect_inbound(self, port: int) -> RelayConnection:
-        return await connect_socket(self._gate.create_socket(socket.SOCK_STREAM), (self._ip, port), CONNECT_TIMEOUT_S)
+    async def _connect_inbound(self, port: int, client_ip: str) -> RelayConnection:
+        """Every address is local in the pod's network, so the connection can come from that of the client."""
+        if client_ip.startswith(_LOCALHOST) and not self._is_host_network:
+            client_ip = MACHINE_IP  # Servers trust localhost, which is the pod itself.
+        connection = self._gate.create_socket(socket.SOCK_STREAM)
+        return await connect_socket(connection, (self._ip, port), CONNECT_TIMEOUT_S, source_ip=client_ip)
 
 
 class _DnsForwarder(asyncio.DatagramProtocol):
@@ -125,16 +167,3 @@ class _DnsForwarder(asyncio.DatagramProtocol):
                 answer = await loop.sock_recv(connection, _NAME_BYTES_MAX)
             if self._transport and not self._transport.is_closing():
                 self._transport.sendto(answer, client)
-
-
-def listening_ports(pid: int) -> set[int]:
-    """Returns the ports on which the pod's programs accept connections from outside; none if the process has ended."""
-    ports = set()
-    for name in ("tcp", "tcp6"):
-        with contextlib.suppress(OSError):
-            for line in Path(f"/proc/{pid}/net/{name}").read_text().splitlines()[1:]:
-                _, here, _, state, *_ = line.split()
-                address, _, port = here.partition(":")
-                if state == _LISTENS and address not in _LOOPBACK:
-                    ports.add(int(port, 16))
-    return ports

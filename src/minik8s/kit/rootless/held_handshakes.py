@@ -1,0 +1,98 @@
+"""Holds back the first packet (SYN) of each TCP connection that leaves a pod, until its destination has answered.
+
+Otherwise the pod's relay would accept every connection, and all ports would look open. RULES drop each SYN after a
+packet socket has copied it. The runtime connects to the destination, and sends the SYN again with a mark that says
+whether the kernel accepts or refuses it.
+"""
+
+import ctypes
+import socket
+import struct
+from contextlib import suppress
+from typing import NamedTuple
+
+Address = tuple[str, int]
+
+_HELD, ACCEPTED, REFUSED = 0x6D380001, 0x6D380002, 0x6D380003  # marks of packets
+
+TABLE = "ip minik8s_handshakes"
+RULES = """
+table %(table)s {
+chain hold {
+type filter hook output priority -300
+ip daddr { 127.0.0.0/16, %(address)s } accept
+meta mark %(accepted)d accept
+meta mark %(refused)d notrack accept
+tcp flags & (syn | ack) == syn meta mark set %(held)d notrack
+}
+chain answer {
+type filter hook input priority 0
+meta mark %(held)d drop
+meta mark %(refused)d meta l4proto tcp reject with tcp reset
+}
+}
+"""
+
+PACKET_BYTES_MAX = 65535
+_ETH_P_IP = 0x0800
+_SO_ATTACH_FILTER = 26
+_ONLY_HELD_PACKETS = (  # in classic BPF
+    (0x20, 0, 0, 0xFFFFF014),  # Load the packet's mark.
+    (0x15, 0, 1, _HELD),  # Skip one instruction if it is another one.
+    (0x06, 0, 0, PACKET_BYTES_MAX),  # Keep the packet.
+    (0x06, 0, 0, 0),  # Ignore it.
+)
+_SOURCE, _DESTINATION = slice(12, 16), slice(16, 20)  # in the header of IPv4
+_CHECKSUM = slice(16, 18)  # in that of TCP
+
+
+class HeldSyn(NamedTuple):
+    """The first packet of a connection, and the ends of that connection."""
+
+    source_port: int
+    destination: Address
+    packet: bytes
+
+
+def render_rules(address: str) -> str:
+    """Returns the rules for the pod with this address, for nft."""
+    return RULES % {"table": TABLE, "address": address, "held": _HELD, "accepted": ACCEPTED, "refused": REFUSED}
+
+
+def open_receiver() -> socket.socket:
+    """Returns a socket that gets the held packets of this process's network. Raises OSError."""
+    program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *line) for line in _ONLY_HELD_PACKETS))
+    receiver = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM)
+    option = struct.pack("HP", len(_ONLY_HELD_PACKETS), ctypes.addressof(program))
+    receiver.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, option)
+    receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2**20)  # If it is full, clients repeat their packets.
+    receiver.bind(("lo", _ETH_P_IP))
+    return receiver
+
+
+def open_sender(mark: int) -> socket.socket:
+    """Returns a socket for `release`, whose packets are ACCEPTED or REFUSED. Raises OSError."""
+    sender = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
+    sender.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, mark)
+    return sender
+
+
+def parse_syn(packet: bytes) -> HeldSyn | None:
+    """Reads a packet from the receiver; None if it is too short. Adds the checksum, which loopback leaves out."""
+    header = packet[: (int.from_bytes(packet[:1]) & 0xF) * 4]
+    segment = bytearray(packet[len(header) :])
+    if len(header) < _DESTINATION.stop or len(segment) < _CHECKSUM.stop:
+        return None
+    segment[_CHECKSUM] = bytes(2)
+    pseudo_header = header[_SOURCE] + header[_DESTINATION] + struct.pack("!HH", socket.IPPROTO_TCP, len(segment))
+    # The one's complement sum of 16-bit words is the remainder of the whole number (RFC 1071).
+    total = int.from_bytes(pseudo_header + segment + bytes(len(segment) % 2))
+    segment[_CHECKSUM] = (-total % 0xFFFF).to_bytes(2)
+    source_port, port = struct.unpack_from("!HH", segment)
+    return HeldSyn(source_port, (socket.inet_ntoa(header[_DESTINATION]), port), header + segment)
+
+
+def release(syn: HeldSyn, sender: socket.socket) -> None:
+    """Sends a held packet again. If that fails, the client repeats it."""
+    with suppress(OSError):
+        sender.sendto(syn.packet, socket.MSG_DONTWAIT, syn.destination)

@@ -1,0 +1,67 @@
+"""Finds the ports on which the programs of a pod with images listen.
+
+The kernel has no event for a new listener, so the relay asks several times a second. For an idle pod, that only reads
+the number of its sockets.
+"""
+
+import os
+import re
+import socket
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from minik8s.kit.linux import tcp_listeners
+
+_SKIPS_MAX = 9  # The number stays the same if a program closes one port and opens another.
+_IN_USE = re.compile(rb"TCP6?: inuse (\d+)")
+_LISTENS = "0A"
+_LOOPBACK = ("0100007F", "00000000000000000000000001000000")  # in the format of /proc/PID/net/tcp and tcp6
+
+
+class PodPortReader:
+    """Reads the open ports at the address `ip` in the network of the process `pid`, to which `diag` belongs.
+
+    `files` closes what it opens.
+    """
+
+    def __init__(self, pid: int, ip: str, diag: socket.socket, files: ExitStack) -> None:
+        self._ip = ip
+        self._diag = diag
+        self._counters: list[int] = []
+        for name in ("sockstat", "sockstat6"):
+            with suppress(FileNotFoundError):  # The kernel may lack IPv6.
+                self._counters.append(os.open(f"/proc/{pid}/net/{name}", os.O_RDONLY))
+                files.callback(os.close, self._counters[-1])
+        self._listeners: list[tcp_listeners.TcpListener] = []
+        self._ports: set[int] = set()
+        self._skips = 0
+
+    def read(self) -> set[int]:
+        """Returns the ports. Raises OSError."""
+        if self._skips < _SKIPS_MAX and self._count_sockets() == len(self._listeners):
+            self._skips += 1
+            return self._ports
+        self._skips = 0
+        listeners = tcp_listeners.list_listeners(self._diag)
+        if listeners != self._listeners:
+            self._listeners = listeners
+            ports = {listener.port for listener in listeners if listener.ip != "127.0.0.1"}
+            self._ports = {port for port in ports if tcp_listeners.find_listener(self._diag, self._ip, port)}
+        return self._ports
+
+    def _count_sockets(self) -> int:
+        text = b"".join([os.pread(counter, 1024, 0) for counter in self._counters])
+        return sum(map(int, _IN_USE.findall(text)))
+
+
+def listening_ports(pid: int) -> set[int]:
+    """Returns the ports without sock_diag, which takes milliseconds; none if the process has ended."""
+    ports = set()
+    for name in ("tcp", "tcp6"):
+        with suppress(OSError):
+            for line in Path(f"/proc/{pid}/net/{name}").read_text().splitlines()[1:]:
+                _, here, _, state, *_ = line.split()
+                address, _, port = here.partition(":")
+                if state == _LISTENS and address not in _LOOPBACK:
+                    ports.add(int(port, 16))
+    return ports

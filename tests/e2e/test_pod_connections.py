@@ -1,0 +1,141 @@
+"""With the default engine and without root, connections lead where they would in any cluster, or are refused."""
+
+import json
+import os
+import select
+import shutil
+import socket
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.harness import MINIK8S, Cluster, run, strays
+from tests.e2e.rootless_cluster import Rootless
+from tests.ports import free_port
+from tests.waiting import wait_until
+
+_MISSING = [program for program in ("nft", "ip", "busybox") if not shutil.which(program)]
+
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.usefixtures("kubectl_or_skip"),
+    pytest.mark.skipif(os.getuid() != 0, reason="needs root: becomes another user"),
+    pytest.mark.skipif(bool(_MISSING), reason=f"needs what scripts/setup installs (missing: {_MISSING})"),
+]
+
+# A web server that answers with the address of its client.
+_SERVE = """mkdir -p /www/cgi-bin; cd /www; printf '#!/bin/sh\\necho\\necho $REMOTE_ADDR' >cgi-bin/index.cgi
+chmod +x cgi-bin/index.cgi; exec httpd -f -p 0.0.0.0:{port}"""
+
+
+@pytest.fixture(scope="module")
+def own() -> Iterator[Cluster]:
+    directory = Path(tempfile.mkdtemp(prefix="m8s-"))
+    cluster = Rootless(directory, has_ids=False)
+    try:
+        cluster.up("--stores=1", "--apiservers=1", "--schedulers=1", "--controllers=1", "--nodes=1")
+        archive = cluster.data_directory / "box.tar"
+        run([MINIK8S, "image", "build", "box:1", "busybox", "--output", str(archive)])
+        archive.chmod(0o644)
+        cluster.minik8s("image load", str(archive))
+        start(cluster, "client", "sleep 1000")
+        yield cluster
+    finally:
+        print(cluster.logs(), cluster.down("--delete").stdout)
+        shutil.rmtree(directory, ignore_errors=True)
+    assert not strays(cluster.directory)
+
+
+def start(own: Cluster, name: str, script: str) -> str:
+    """Starts a pod from the image, and returns its address."""
+    quick = json.dumps({"spec": {"terminationGracePeriodSeconds": 1}})
+    flags = ["--image=box:1", "--restart=Never", f"--overrides={quick}"]
+    own.kubectl("run", name, *flags, "--command", "--", "ash", "-c", script)
+    wait_until(lambda: own.get("pod", name)["status"]["phase"] != "Pending", f"the start of {name}")
+    return own.get("pod", name)["status"]["podIP"]
+
+
+def expose(own: Cluster, name: str, port: int) -> str:
+    own.kubectl("expose", "pod", name, f"--port={port}")
+    return own.get("service", name)["spec"]["clusterIP"]
+
+
+def shell(own: Cluster, script: str, pod: str = "client") -> str:
+    return own.kubectl("exec", pod, "--", "sh", "-c", f"exec 2>&1; {script}; true").strip()
+
+
+def is_refused(own: Cluster, ip: str, port: int) -> bool:
+    return "Connection refused" in shell(own, f"nc {ip} {port} -e true")
+
+
+def why(own: Cluster, subject: str) -> str:
+    line = [MINIK8S, "why", f"--kubeconfig={own.kubeconfig}", subject]
+    return run(line, environment=own.environment, check=False).stdout.partition("\n")[0]
+
+
+def test_server_sees_the_address_of_its_client(own: Cluster) -> None:
+    port = free_port()
+    server = start(own, "web", _SERVE.format(port=port))
+    service = expose(own, "web", port)
+    wait_until(lambda: "wget" not in shell(own, f"wget -qO- {service}:{port}"), "the Service")
+    client = own.get("pod", "client")["status"]["podIP"]
+    assert shell(own, f"wget -qO- {server}:{port} {service}:{port}").split() == [client, client]
+    assert shell(own, f"wget -qO- {server}:{port} 127.0.0.1:{port}", "web").split() == [server, "127.0.0.1"]
+    assert run(["busybox", "wget", "-Yoff", "-qO-", f"{server}:{port}"]).stdout == "10.0.2.2\n"
+
+
+def test_closed_ports_of_pods_and_services_refuse_until_the_pod_listens(own: Cluster) -> None:
+    port = free_port()
+    server = start(own, "late", f"until [ -e /go ]; do sleep 0.1; done; {_SERVE.format(port=port)}")
+    service = expose(own, "late", port)
+    wait_until(lambda: server in own.kubectl("get", "endpointslices"), "the endpoint")
+    assert is_refused(own, server, port)
+    assert is_refused(own, service, port)
+    shell(own, "touch /go", "late")
+    wait_until(lambda: not is_refused(own, service, port), "the open port")
+
+
+def test_pod_whose_port_another_program_has_is_not_ready_and_names_it(own: Cluster) -> None:
+    port = free_port()
+    with socket.create_server(("0.0.0.0", port)) as other:
+        server = start(own, "cache", _SERVE.format(port=port))
+        service = expose(own, "cache", port)
+        assert is_refused(own, server, port)
+        assert is_refused(own, service, port)
+        own.kubectl("wait", "pod/cache", "--for=condition=Ready=False", "--timeout=60s")
+        owner = f"in use by a program of this machine's user root, which listens on port {port} of all addresses"
+        assert owner in why(own, "pod/cache")
+        assert owner in why(own, "service/cache")
+        for subject in ("pod/cache", "service/cache"):
+            wait_until(lambda subject=subject: owner in own.kubectl("describe", subject), f"the event of {subject}")
+        assert not select.select([other], [], [], 0)[0]
+        # The address of the node does lead to the machine's programs.
+        assert shell(own, f"nc {own.get('pod', 'client')['status']['hostIP']} {port} -e true") == ""
+    own.kubectl("wait", "pod/cache", "--for=condition=Ready", "--timeout=60s")
+    wait_until(lambda: not is_refused(own, service, port), "the Service")
+
+
+def test_program_of_a_pod_may_listen_on_all_addresses(own: Cluster) -> None:
+    port = free_port()
+    probed = {"spec": {"containers": [{"name": "wide", "readinessProbe": {"tcpSocket": {"port": port}}}]}}
+    probed["spec"]["containers"][0]["readinessProbe"]["periodSeconds"] = 1
+    flags = ["--image=any", "--override-type=strategic", f"--overrides={json.dumps(probed)}"]
+    # Like nginx and Redis, the server does not show the environment of its container.
+    own.kubectl("run", "wide", *flags, "--command", "--", "env", "-i", "busybox", "httpd", "-f", "-p", str(port))
+    own.kubectl("wait", "pod/wide", "--for=condition=Ready", "--timeout=60s")
+    assert not is_refused(own, own.get("pod", "wide")["status"]["podIP"], port)
+
+
+def test_image_load_names_the_package_for_further_users(own: Cluster) -> None:
+    assert "uidmap" in own.minik8s("image load", str(own.data_directory / "box.tar")).stdout
+
+
+def test_why_names_the_package_for_further_users(own: Cluster) -> None:
+    start(own, "owner", "touch /data; chown 101 /data")
+    wait_until(lambda: own.get("pod", "owner")["status"]["phase"] == "Failed", "the failure")
+    wait_until(
+        lambda: "Started" in own.kubectl("get", "events", "--field-selector=involvedObject.name=owner"), "events"
+    )
+    assert "Install the package uidmap" in why(own, "pod/owner")
