@@ -14,8 +14,10 @@ from typing import NamedTuple
 
 _NETLINK_SOCK_DIAG = 4
 _TCPDIAG_GETSOCK = 18  # Unlike its successor, this request lists both IP families in one pass.
-_REQUEST, _DUMP = 0x1, 0x300
-_ERROR, _DONE = 2, 3
+_REQUEST = 0x1
+_DUMP = 0x300
+_ERROR = 2
+_DONE = 3
 _LISTENING = 1 << 10
 _NO_COOKIE = b"\xff" * 8
 _RESPONSE_BYTES_MAX = 32 * 1024

@@ -13,7 +13,10 @@ from typing import NamedTuple
 
 Address = tuple[str, int]
 
-_HELD, ACCEPTED, REFUSED = 0x6D380001, 0x6D380002, 0x6D380003  # marks of packets
+# The marks of packets.
+_HELD = 0x6D380001
+ACCEPTED = 0x6D380002
+REFUSED = 0x6D380003
 
 TABLE = "ip minik8s_handshakes"
 RULES = """
@@ -42,7 +45,8 @@ _ONLY_HELD_PACKETS = (  # in classic BPF
     (0x06, 0, 0, PACKET_BYTES_MAX),  # Keep the packet.
     (0x06, 0, 0, 0),  # Ignore it.
 )
-_SOURCE, _DESTINATION = slice(12, 16), slice(16, 20)  # in the header of IPv4
+_SOURCE = slice(12, 16)  # in the header of IPv4
+_DESTINATION = slice(16, 20)
 _CHECKSUM = slice(16, 18)  # in that of TCP
 
 

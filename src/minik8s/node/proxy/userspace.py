@@ -41,7 +41,8 @@ NO_SCTP = "the user-space proxy supports only TCP and UDP: SCTP needs nodes with
 RETRY_S = 2.0  # between attempts to listen on an address that is taken
 REPORT_EVERY_S = 60.0  # while that lasts, so that an old warning means that the address is served
 _REPORTED_LOOPS_MAX = 1024
-_POLL_MIN_S, _POLL_MAX_S = 0.01, 0.5  # while the pods of a frontend do not listen
+_POLL_MIN_S = 0.01  # while the pods of a frontend do not listen
+_POLL_MAX_S = 0.5
 
 
 class UserspaceProxy:
