@@ -109,7 +109,7 @@ def single_user_warning() -> str:
     machine = collect_user_facts()
     if machine.users > 1:
         return ""
-    return f"{_SINGLE_USER}. Run this, restart the cluster, and load them again: {_more_users_command(machine)}"
+    return f"{_SINGLE_USER}. Run this, restart the cluster, and pull or load them again: {_more_users_command(machine)}"
 
 
 def _more_users_command(machine: MachineFacts, other_packages: Sequence[str] = ()) -> str:

@@ -57,6 +57,19 @@ def test_image_without_owners_gets_them_when_it_is_loaded_again_and_can_be_remov
     assert [*home.glob("images/layers/*"), *home.glob("images/work/*")] == []
 
 
+def test_rootless_oci_cluster_from_before_uidmap_gets_the_owners_too(home: Path) -> None:
+    interpreter = interpreter_of_anyone()
+    assert interpreter
+    line, environment = interpreter
+    record = "from minik8s.cluster.directory.requested_settings import *\n"
+    record += "resolve_settings(Path('a').absolute(), RequestedSettings(name='a', engine='oci'))"
+    subprocess.run([*line[:-1], record], env=environment, cwd=home, check=True)
+    load = [*line, "image", "load", str(oci_archive(home / "a.tar", *image([LAYER]))), "--name=a", f"--data-dir={home}"]
+    for prefix, owner in (([], (NOBODY, NOBODY)), (granting_ids(home), (300_999, 301_999))):
+        subprocess.run([*prefix, *load], env=environment, cwd=home, check=True)
+        assert owner_of_data(home / "a") == owner
+
+
 def test_damaged_layer_is_reported_and_leaves_nothing(home: Path) -> None:
     archive = oci_archive(home / "a.tar", *image([LAYER[:1024] + b"x" * 3_000_000]))
     assert "a layer is damaged" in image_command(home, "load", str(archive)).stderr

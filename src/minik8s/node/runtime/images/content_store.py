@@ -23,6 +23,8 @@ from minik8s.kit.linux import kernel
 
 POLL_S = 0.02  # file locks have no notification
 
+_ONE_OWNER = "one-owner"
+_ROOTLESS = "rootless"
 _DIRECTORIES = ("layers", "documents", "stores", "work", "making")
 
 
@@ -34,6 +36,10 @@ class ContentStore:
 
     def __init__(self, root: Path) -> None:
         self.root = root
+
+    def predates_subordinate_ids(self) -> bool:
+        """Returns whether a rootless cluster began to use this directory with one ID, and has more of them now."""
+        return self.root.name == _ONE_OWNER and current_user_subdirectory(self.root.parent).name == _ROOTLESS
 
     def layer_path(self, chain_id: str) -> Path:
         """Returns the path of a layer, whether or not it exists."""
@@ -151,8 +157,8 @@ def subdirectory_name(user: int, uid_map: str) -> str:
     """Returns the subdirectory by who unpacks layers: root, root of a user namespace, or a user with one ID."""
     spans = [tuple(map(int, line.split())) for line in uid_map.splitlines()]
     if user != 0 or sum(count for *_, count in spans) == 1:
-        return "one-owner"
-    return "" if spans[0][1] == 0 else "rootless"
+        return _ONE_OWNER
+    return "" if spans[0][1] == 0 else _ROOTLESS
 
 
 def digest_hex(digest: str) -> str:

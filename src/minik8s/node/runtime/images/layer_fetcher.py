@@ -63,6 +63,8 @@ class LayerFetcher:
         if mappings := await asyncio.to_thread(namespace_unpacking.usable_id_mappings):
             chain = chain_ids([digest_of(msgspec.json.encode(mappings)), *diff_ids])[1:]
             unpack = namespace_unpacking.unpack
+        elif self._content.predates_subordinate_ids():
+            chain = chain_ids([digest_of(Path("/proc/self/uid_map").read_bytes()), *diff_ids])[1:]
         missing = [
             blob for blob, layer in zip(blobs, chain, strict=True) if not self._content.layer_path(layer).exists()
         ]
