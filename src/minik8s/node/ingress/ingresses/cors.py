@@ -1,6 +1,6 @@
 """The CORS headers of Ingresses with the annotation `enable-cors`, as ingress-nginx sends them. Pure."""
 
-from minik8s.node.ingress.ingresses.annotations import IngressOptions
+from minik8s.api.ingress_annotations import IngressOptions
 
 
 def cors_headers(options: IngressOptions, origin: str) -> dict[str, str]:

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from minik8s.node.ingress.ingresses.annotations import IngressOptions, Networks
+from minik8s.api.ingress_annotations import IngressOptions, Networks
 from minik8s.node.ingress.ingresses.cors import cors_headers
 from minik8s.node.ingress.ingresses.routing_table import EVERY_HOST, IngressRoute, RoutingTable
 from minik8s.node.ingress.reverse_proxy.nginx.directives import (

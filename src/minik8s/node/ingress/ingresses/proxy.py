@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 from multidict import CIMultiDict
 
+from minik8s.api.ingress_annotations import IngressOptions
 from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.http.exchange import (
     ClientRequest,
@@ -17,7 +18,6 @@ from minik8s.node.ingress.http.exchange import (
     text_response,
 )
 from minik8s.node.ingress.http.headers import parse_host_header
-from minik8s.node.ingress.ingresses.annotations import IngressOptions
 from minik8s.node.ingress.ingresses.cors import cors_headers
 from minik8s.node.ingress.ingresses.routing_table import IngressRoute, RoutingTable
 from minik8s.node.ingress.reverse_proxy.forwarding import build_backend_request, forward

@@ -10,9 +10,9 @@ from collections.abc import Collection, Container
 
 import msgspec
 
+from minik8s.api.ingress_annotations import IngressOptions, parse
 from minik8s.api.networking_v1 import HTTPIngressPath, Ingress, IngressBackend
 from minik8s.node.endpoints.slices import ServiceEndpoint
-from minik8s.node.ingress.ingresses.annotations import IngressOptions, parse
 from minik8s.node.ingress.reverse_proxy.backends import BackendEndpoints, IngressBackends
 from minik8s.node.ingress.reverse_proxy.paths import PathRule
 

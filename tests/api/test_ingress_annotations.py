@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.ingress.ingresses.annotations import IngressOptions, parse
+from minik8s.api.ingress_annotations import IngressOptions, parse
 from tests.node.ingress.factories import NGINX
 
 
