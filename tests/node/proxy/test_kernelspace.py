@@ -14,7 +14,8 @@ from prometheus_client import CollectorRegistry
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.endpoints.slices import ServiceEndpoint
-from minik8s.node.proxy import conntrack, kernelspace
+from minik8s.node.nftables import sync_state
+from minik8s.node.proxy import conntrack
 from minik8s.node.proxy.kernelspace import BACKENDS, KernelProxy
 from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
 from minik8s.node.proxy.node_liveness import NodeLivenessMonitor
@@ -242,7 +243,7 @@ def test_udp_client_that_sent_while_the_rules_were_gone_is_served_again(networks
 
 
 def test_flushed_rules_come_back_without_a_change(networks: Kernel, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(kernelspace, "_IPTABLES_CHECK_EVERY_S", 0.0, raising=False)
+    monkeypatch.setattr(sync_state, "RELOAD_EVERY_S", 0.0 if networks.mode == "iptables" else 3600.0)
     flush = {"nftables": ["nft", "flush", "ruleset"], "iptables": ["iptables", "-t", "nat", "-F"]}
 
     async def scenario(proxy: KernelProxy) -> None:

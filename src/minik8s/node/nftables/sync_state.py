@@ -11,6 +11,8 @@ log = get_logger(__name__)
 LATE_S = 60.0  # As kube-proxy: two of its synchronization periods.
 REJECTED_LATE_S = 10.0  # /readyz fails sooner if the cause is known.
 CHECK_EVERY_S = 1.0
+RELOAD_EVERY_S = 30.0
+_RELOAD_PAUSE_FACTOR = 20  # Reloading large tables takes a twentieth of the time at most.
 
 
 class RuleSyncState:
@@ -22,6 +24,8 @@ class RuleSyncState:
         self._queued_since_s: float | None = None  # the oldest change after `begin`
         self._loading_since_s: float | None = None  # the oldest change before it
         self._error = ""
+        self._reload_begun_s: float | None = None
+        self._next_reload_s = 0.0
 
     def mark_changed(self) -> None:
         """Notes that the kernel needs other rules."""
@@ -30,11 +34,21 @@ class RuleSyncState:
         self._changed.set()
 
     async def wait_for_change(self, find_damage: Callable[[], Awaitable[str]]) -> bool:
-        """Waits for a change, or for damage to the kernel's rules. Returns whether all rules must be loaded."""
+        """Waits for a change, for damage to the kernel's rules, or for the periodic reload, which repairs the damage
+        that nobody has noticed. Returns whether all rules must be loaded.
+        """
+        is_whole = await self._wait_for_work(find_damage)
+        self._reload_begun_s = _now_s() if is_whole else None
+        return is_whole
+
+    async def _wait_for_work(self, find_damage: Callable[[], Awaitable[str]]) -> bool:
         while True:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(CHECK_EVERY_S):
                     await self._changed.wait()
+            if self.has_loaded and _now_s() >= self._next_reload_s:
+                self.mark_changed()
+                return True
             if self.has_loaded and not self._error and (damage := await find_damage()):
                 log.warning("the kernel's rules were changed; loading all of them again", difference=damage)
                 self.mark_changed()
@@ -54,6 +68,9 @@ class RuleSyncState:
         self.has_loaded = True
         self._loading_since_s = None
         self._error = ""
+        if self._reload_begun_s is not None:
+            duration_s = _now_s() - self._reload_begun_s
+            self._next_reload_s = _now_s() + max(RELOAD_EVERY_S, duration_s * _RELOAD_PAUSE_FACTOR)
 
     def fail(self, error: Exception, *, was_whole: bool) -> None:
         """Notes that the kernel has not accepted them. A mere change may have been too large, which is no fault."""

@@ -24,7 +24,6 @@ from minik8s.node.proxy.userspace import UserspaceProxy
 log = get_logger(__name__)
 
 RETRY_S = 2.0
-_IPTABLES_CHECK_EVERY_S = 30.0  # as upstream's syncPeriod
 BACKENDS = {"nftables": nft, "iptables": iptables}
 """The modules that render the rules, by --proxy-mode."""
 
@@ -153,7 +152,6 @@ class _IptablesRuleLoader:
     def __init__(self, cluster_cidr: str) -> None:
         self._cluster_cidr = cluster_cidr
         self._ruleset = iptables.IptablesRuleset()
-        self._next_check_s = 0.0
 
     async def load(self, rules: Rules, changes: RuleChanges | None) -> None:
         old = None if changes is None else self._ruleset
@@ -163,15 +161,7 @@ class _IptablesRuleLoader:
             await run_rule_program(*iptables.LOAD, stdin=script)
 
     async def find_damage(self) -> str:
-        now_s = asyncio.get_running_loop().time()
-        if now_s < self._next_check_s:
-            return ""
-        self._next_check_s = now_s + _IPTABLES_CHECK_EVERY_S
-        try:
-            shown = await run_rule_program(*iptables.SHOW)
-        except RuleLoadError as error:
-            return str(error)
-        return "nothing jumps to the chains" if iptables.update_script(self._ruleset, self._ruleset, shown) else ""
+        return ""  # Only the periodic reload repairs these rules, as with kube-proxy.
 
 
 async def _clean_up_other_modes(backends: Iterable[Any]) -> None:
