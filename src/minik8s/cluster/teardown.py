@@ -1,5 +1,6 @@
 """Stops a cluster in any state: running, partly started, or left behind by a killed supervisor."""
 
+import contextlib
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -101,7 +102,6 @@ def _release_mounts(directory: Path) -> None:
 def remove_routes_and_rules(network: str) -> None:
     """Remove a cluster's routes and firewall rules from this machine, which was part of a cluster on several
     machines."""
-    add_sbin_to_path()
     remove_pod_routes(network)
     for table in _TABLES:
         subprocess.run(["nft", "delete", "table", "ip", table], capture_output=True, check=False)
@@ -109,6 +109,10 @@ def remove_routes_and_rules(network: str) -> None:
 
 def remove_pod_routes(network: str) -> None:
     """Delete this machine's routes to pods on other machines, and its end of the tunnel."""
+    add_sbin_to_path()
     subprocess.run(["ip", "route", "flush", "root", network, "proto", PROTOCOL], capture_output=True, check=False)
-    for line in Tunnel(network, "").teardown_commands():
+    tunnel = Tunnel(network, "")
+    with contextlib.suppress(FileNotFoundError):  # Without the program, there is no table.
+        subprocess.run(["nft", "delete", "table", "ip", tunnel.nft_table], capture_output=True, check=False)
+    for line in tunnel.teardown_commands():
         subprocess.run(["ip", *line.split()], capture_output=True, check=False)

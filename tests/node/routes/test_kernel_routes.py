@@ -197,5 +197,45 @@ def test_network_interface_changes_are_reported_to_the_watcher() -> None:
     place.close()
 
 
+@pytest.mark.long
+@needs_networks
+@pytest.mark.parametrize("damage", ["link set m8s-tunnel-4 down", f"neigh del {FAR} dev m8s-tunnel-4"])
+def test_damaged_tunnel_is_repaired_by_the_next_update(machines: Machines, damage: str) -> None:
+    for ip in (FIRST, FAR):
+        machines.update(ip, BEHIND)
+    machines.all[FIRST].ip(damage)
+    assert machines.update(FIRST, BEHIND) == ""
+    assert machines.say(POD[FIRST], POD[FAR]) == MUCH
+
+
+@pytest.mark.long
+@needs_networks
+@pytest.mark.parametrize("settings", [{"rp_filter": "2"}, {"rp_filter": "1", "src_valid_mark": "1"}], ids=str)
+def test_node_port_answers_a_machine_that_filters_by_reverse_path(machines: Machines, settings: dict[str, str]) -> None:
+    def configure() -> None:
+        for name, value in (settings | {"forwarding": "1"}).items():
+            Path("/proc/sys/net/ipv4/conf/all", name).write_text(value)
+
+    for ip in (FIRST, FAR):
+        machines.all[ip].call(configure)
+        assert machines.update(ip, BEHIND) == ""
+    far = machines.all[FAR]
+    node_port = (
+        "table t { chain c { type nat hook prerouting priority dstnat; tcp dport 30080 dnat to 10.4.3.9:80; }; }"
+    )
+    far.call(lambda: subprocess.run(["nft", node_port], check=True))
+    with closing(Place()) as pod, pod.socket() as server:
+        far.ip(f"link add pod type veth peer name eth0 netns {pod.path}", "link set pod up")
+        far.ip("addr add 10.4.3.1/24 dev pod")
+        pod.ip("link set eth0 up", "addr add 10.4.3.9/24 dev eth0", "route add default via 10.4.3.1")
+        server.bind(("10.4.3.9", 80))
+        server.listen()
+        for source in (FIRST, POD[FIRST]):
+            with machines.all[FIRST].socket() as client:
+                client.settimeout(10)
+                client.bind((source, 0))
+                assert client.connect_ex((FAR, 30080)) == 0, source
+
+
 def _shown(*what: str) -> str:
     return subprocess.run(["ip", *what], capture_output=True, text=True, check=True).stdout

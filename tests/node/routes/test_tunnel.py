@@ -14,7 +14,8 @@ def test_tunnel_with_a_key_uses_wireguard_and_needs_no_neighbour_entries() -> No
     tunnel = Tunnel("10.4.0.0/15", FIRST, KEY)
     made, *_ = tunnel.setup_commands(1500, None, [])
     assert made == "link add m8s-secret-4 mtu 1440 type wireguard"
-    assert tunnel.setup_commands(1500, {"mtu": 1440}, [{"table": tunnel.routing_table}]) == []
+    rules = [{"table": tunnel.routing_table}, {"priority": 109, "src": "10.4.0.0"}]
+    assert tunnel.setup_commands(1500, {"mtu": 1440, "flags": ["UP"]}, rules) == []
     assert tunnel.peer_change_commands([SECOND], []) == (
         ["route replace 192.0.2.65 via 192.0.2.65 dev m8s-secret-4 onlink src 192.0.2.1 table 110004 proto 110"],
         [],

@@ -10,6 +10,7 @@ from typing import Any
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.process.run_command import run
+from minik8s.node.nftables.loader import RuleLoadError, run_rule_program
 from minik8s.node.routes import PROTOCOL
 from minik8s.node.routes.desired_routes import DesiredRoute, route_change_commands
 from minik8s.node.routes.tunnel import Tunnel
@@ -28,6 +29,8 @@ class KernelRoutes:
         self._root = tunnel.network if tunnel else cluster_cidr
         self._tunnel = tunnel
         self.problem = ""
+        """The first error of the last update."""
+        self._errors: list[str] = []
         self.links: set[int] = set()
         """The indexes of the links by which other machines have been reached."""
 
@@ -38,9 +41,8 @@ class KernelRoutes:
 
         With `is_whole` all other routes of this component are deleted.
         """
-        self.problem = ""
+        self._errors = []
         routes = await self._routes_to_machines({*behind.values(), *other_machines})
-        present = await self._current_routes() if is_whole else {}
         desired = {cidr: routes[ip] for cidr, ip in behind.items() if ip in routes}
         if self._tunnel:
             far = {route.ip for route in routes.values() if route.is_far}
@@ -48,7 +50,9 @@ class KernelRoutes:
                 await self._configure_wireguard(
                     self._tunnel, self._tunnel.wireguard_settings(behind, far), is_whole=is_whole
                 )
+        present = await self._current_routes() if is_whole else {}
         await self._run_iproute2_batch("ip", route_change_commands(desired, present, self._tunnel))
+        self.problem = next(iter(self._errors), "")
 
     async def _routes_to_machines(self, ips: set[str]) -> dict[str, DesiredRoute]:
         """Returns how each machine is reached. Local addresses and unreachable machines are left out."""
@@ -81,6 +85,9 @@ class KernelRoutes:
                 "ip",
                 tunnel.setup_commands(mtu_bytes, links.get(tunnel.link_name), await _query_ip_json("rule", "show")),
             )
+            await self._mark_direct_connections(tunnel)
+            with contextlib.suppress(OSError):
+                self.links.add(socket.if_nametoindex(tunnel.link_name))
         elif tunnel.link_name not in links:
             return False
         present_ips = {
@@ -90,9 +97,16 @@ class KernelRoutes:
         route_commands, bridge_commands = tunnel.peer_change_commands(
             ips, present_ips if is_whole else present_ips & ips
         )
-        await self._run_iproute2_batch("ip", route_commands)
-        await self._run_iproute2_batch("bridge", bridge_commands)
+        await self._run_iproute2_batch("ip", route_commands, is_change=ips != present_ips)
+        await self._run_iproute2_batch("bridge", bridge_commands, is_change=ips != present_ips)
         return True
+
+    async def _mark_direct_connections(self, tunnel: Tunnel) -> None:
+        try:
+            await run_rule_program("nft", "-f", "-", stdin=tunnel.marking_script())
+        except RuleLoadError as error:
+            self._errors.append(str(error))
+            log.warning("cannot keep the replies of node ports out of the tunnel", error=str(error))
 
     async def _configure_wireguard(self, tunnel: Tunnel, settings: str, *, is_whole: bool) -> None:
         """Sets the keys of the other machines. The settings contain this machine's private key, so they are not
@@ -105,18 +119,20 @@ class KernelRoutes:
         except FileNotFoundError:
             raise StartError("wg is not installed: install wireguard-tools") from None
         if code:
-            self.problem = self.problem or output.strip()
+            self._errors.append(output.strip())
             log.warning(
                 "cannot configure encryption; the link drops all traffic", link=tunnel.link_name, error=output.strip()
             )
 
-    async def _run_iproute2_batch(self, program: str, lines: list[str]) -> None:
+    async def _run_iproute2_batch(self, program: str, lines: list[str], *, is_change: bool = True) -> None:
         """Runs commands with `ip` or `bridge`."""
         if lines:
             code, output = await run(program, "-force", "-batch", "-", stdin="\n".join(lines) + "\n")
-            error = output.strip() if code else ""
-            self.problem = self.problem or error
-            log.info("routes changed", routes=lines, error=error)
+            if code:
+                self._errors.append(output.strip())
+                log.warning("cannot change routes", routes=lines, error=output.strip())
+            elif is_change:
+                log.info("routes changed", routes=lines)
 
 
 async def _query_routes(ips: Iterable[str]) -> list[dict[str, Any]]:

@@ -5,6 +5,7 @@
 
 Networks between machines drop packets from the cluster's addresses, which they do not know. So packets from pods and
 nodes of the cluster to the machine itself go through the tunnel, too, by a routing table that applies only to them.
+Replies from a node port or host port are exempt, because their request has come without the tunnel.
 Hardware addresses are not learned from packets: that of a tunnel's end is derived from its machine's address.
 
 Without a key the tunnel is VXLAN. With a key, which all machines of the cluster share, it is WireGuard, and also used
@@ -14,7 +15,7 @@ the machines need not exchange keys.
 
 import base64
 import hashlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
@@ -25,6 +26,8 @@ from minik8s.node.routes import PROTOCOL
 PORT, ENCRYPTED_PORT = 4789, 51820  # the cluster's number is added to the second
 OVERHEAD_BYTES = 50  # headers of Ethernet, IP, UDP and VXLAN
 ENCRYPTED_OVERHEAD_BYTES = 60  # of IP, UDP and WireGuard, and its padding and seal
+_DIRECT_MARK = "0x1000"  # of packets that bypass the tunnel; 0x2000 and 0x4000 ask for masquerading
+_DIRECT_PRIORITY = int(PROTOCOL) - 1
 
 
 def hardware_address(ip: str) -> str:
@@ -72,7 +75,7 @@ class Tunnel(msgspec.Struct, frozen=True):
         return IPv4Network(self.network).network_address.packed[1]
 
     def setup_commands(
-        self, mtu_bytes: int, link: Mapping[str, Any] | None, rules: Iterable[Mapping[str, Any]]
+        self, mtu_bytes: int, link: Mapping[str, Any] | None, rules: Collection[Mapping[str, Any]]
     ) -> list[str]:
         """Returns the commands that create or update the link. `link` and `rules` are the existing ones.
 
@@ -88,15 +91,42 @@ class Tunnel(msgspec.Struct, frozen=True):
                 f"link add {self.link_name} {address}mtu {inner_bytes} type {'wireguard' if self.key else kind}",
                 f"link set {self.link_name} up",
             ]
-        elif link["mtu"] != inner_bytes:
-            lines.append(f"link set {self.link_name} mtu {inner_bytes}")
+        elif link["mtu"] != inner_bytes or "UP" not in link["flags"]:
+            lines.append(f"link set {self.link_name} mtu {inner_bytes} up")
         if not any(rule.get("table") == self.routing_table for rule in rules):
             lines.append(f"rule add from {self.network} lookup {self.routing_table} priority {PROTOCOL}")
+        start = self.network.partition("/")[0]
+        if not any((rule.get("priority"), rule.get("src")) == (_DIRECT_PRIORITY, start) for rule in rules):
+            lines.append(f"rule add {self._direct_rule}")
         return lines
+
+    @property
+    def _direct_rule(self) -> str:
+        return f"from {self.network} fwmark {_DIRECT_MARK}/{_DIRECT_MARK} lookup main priority {_DIRECT_PRIORITY}"
+
+    @property
+    def nft_table(self) -> str:
+        """The name of the table of `marking_script`."""
+        return f"minik8s-tunnel-{self._network_second_octet}"
+
+    def marking_script(self) -> str:
+        """Returns the input for `nft` that marks connections from outside the cluster to node ports and host ports.
+
+        A reply still has the pod's address when it is routed, so only its connection tells where it belongs.
+        """
+        table = f"ip {self.nft_table}"
+        outside = f"ct original ip saddr != {self.network} ct original ip daddr != {self.network}"
+        return (
+            f"add table {table}\n"
+            f"add chain {table} direct {{ type filter hook prerouting priority dstnat + 10; }}\n"
+            f"flush chain {table} direct\n"
+            f"add rule {table} direct ct status dnat {outside} meta mark set meta mark or {_DIRECT_MARK}\n"
+        )
 
     def teardown_commands(self) -> list[str]:
         """Returns the commands that delete the tunnel."""
-        return [*(f"link del {name}" for name in self._possible_link_names), f"rule del lookup {self.routing_table}"]
+        links = [f"link del {name}" for name in self._possible_link_names]
+        return [*links, f"rule del lookup {self.routing_table}", f"rule del {self._direct_rule}"]
 
     def route_to(self, cidr: str, ip: str) -> str:
         """Returns the route to a network behind the machine `ip`."""
@@ -104,14 +134,14 @@ class Tunnel(msgspec.Struct, frozen=True):
 
     def peer_change_commands(self, desired: Iterable[str], present: Iterable[str]) -> tuple[list[str], list[str]]:
         """Returns the commands for `ip` and for `bridge` that change the tunnel's machines from `present` to
-        `desired`.
+        `desired`. They also set the entries of present machines, which another program may have deleted.
         """
         links, ends = [], []
         for ip in sorted(set(present).difference(desired)):
             links += [f"route del {ip} table {self.routing_table}"]
             links += [] if self.key else [f"neigh del {ip} dev {self.link_name}"]
             ends.append(f"fdb del {hardware_address(ip)} dev {self.link_name} dst {ip}")
-        for ip in sorted(set(desired).difference(present)):
+        for ip in sorted(desired):
             end = hardware_address(ip)
             links.append(f"route replace {self.route_to(ip, ip)} table {self.routing_table} proto {PROTOCOL}")
             links += [] if self.key else [f"neigh replace {ip} lladdr {end} dev {self.link_name} nud permanent"]
