@@ -80,6 +80,16 @@ def parse(annotations: Mapping[str, str]) -> tuple[IngressOptions, list[str]]:
     return IngressOptions(**values), errors
 
 
+def describe_ignored_authentication(annotations: Mapping[str, str]) -> str:
+    """Returns a warning if the annotations ask to authenticate clients, which the controller cannot; else ""."""
+    names = sorted(name for name in annotations if name.startswith(f"{PREFIX}auth-"))
+    if not names:
+        return ""
+    return (
+        f"the ingress controller of minik8s ignores {', '.join(names)}, and serves all clients without authentication"
+    )
+
+
 def _parse_bool(text: str) -> bool:
     if text.lower() not in ("true", "false"):
         raise ValueError('"true" or "false"')

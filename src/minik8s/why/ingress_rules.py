@@ -3,11 +3,14 @@
 import re
 from collections.abc import Iterator
 
+from minik8s.api import ingress_annotations
 from minik8s.api.documents import Document, all_items, annotations_of, is_active
+from minik8s.api.ingress_controller import is_served
 from minik8s.why.cluster_objects import LOG_END, ClusterObjects, display_name
 from minik8s.why.diagnosis import Diagnosis, object_command, replace_field_command
 from minik8s.why.event_log import event_messages
 from minik8s.why.label_selectors import has_labels
+from minik8s.why.network_policies import INGRESS_CLASSES
 
 _NGINX = "nginx.ingress.kubernetes.io/"
 _OLD_PREFIXES = ("ingress.kubernetes.io/", "nginx.org/")
@@ -108,6 +111,12 @@ def _diagnose_annotations(ingress: Document, objects: ClusterObjects) -> Diagnos
             return _annotate(
                 ingress, f"its annotation {key} lacks the prefix {_NGINX}", f"{name}={value}", "it should count"
             )
+    if is_served(ingress, objects.list_objects(INGRESS_CLASSES)):
+        if warning := ingress_annotations.describe_ignored_authentication(notes):
+            return Diagnosis(warning, advice="Authenticate in the application, or use another ingress controller.")
+        _, errors = ingress_annotations.parse(notes)
+        return Diagnosis(errors[0], advice="Correct the annotation, or remove it.") if errors else None
+    # Events expire, but a user who may not read IngressClasses has nothing else.
     for message in event_messages(ingress, objects, "Misconfigured"):
         if any(
             key in message and (repr(value) in message or "not supported" in message) for key, value in notes.items()

@@ -2,13 +2,16 @@
 
 from collections.abc import Iterator
 
-from minik8s.api.documents import Document, annotations_of, status_of
+from minik8s.api.documents import Document, annotations_of, is_active, namespace_of, status_of
+from minik8s.api.ingress_controller import is_served
 from minik8s.why.cluster_objects import ClusterObjects, display_name, object_names, similar_name
+from minik8s.why.connections import target_port
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, json_patch_command, unknown_diagnosis
 from minik8s.why.ingress_rules import diagnose_constant_rewrite, diagnose_rules, paths_of
+from minik8s.why.label_selectors import has_labels
+from minik8s.why.network_policies import INGRESS_CLASSES, diagnose_ingress_controller_access
 from minik8s.why.services import diagnose_service
 
-CLASSES = "ingressclasses.networking.k8s.io"
 _INGRESSES = "ingresses.networking.k8s.io"
 _ROUTES_MAX = 5
 _CLASS = "kubernetes.io/ingress.class"
@@ -31,12 +34,12 @@ def diagnose_ingress(ingress: Document, objects: ClusterObjects) -> Diagnosis:
             checked.append(f"the Service {name}")
         else:
             doubts.append(unknown_diagnosis(f"its Service {name} cannot be read"))
-    if mistake := diagnose_rules(ingress, objects):
+    if mistake := diagnose_rules(ingress, objects) or _diagnose_policies(ingress, objects):
         return mistake.with_subject(subject)
     if unknown := next((each for each in doubts if not each.is_hint), None):
         return unknown.with_subject(subject)
     if not _has_address(ingress):
-        ingressclass = objects.get(CLASSES, _ingress_class_name(ingress) or "-") or {}
+        ingressclass = objects.get(INGRESS_CLASSES, _ingress_class_name(ingress) or "-") or {}
         controller = ingressclass.get("spec", {}).get("controller")
         state = f"{subject} has no address" + (
             f": the controller {controller} of its class has not set one" if controller else ""
@@ -54,6 +57,24 @@ def diagnose_ingress(ingress: Document, objects: ClusterObjects) -> Diagnosis:
     return healthy_diagnosis(
         f"{subject} has an address{'' if ingress['spec'].get('defaultBackend') else only}", *checked
     )
+
+
+def _diagnose_policies(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns the answer if NetworkPolicies keep the controller of minik8s from a backend."""
+    if not is_served(ingress, objects.list_objects(INGRESS_CLASSES)):
+        return None
+    namespace = namespace_of(ingress)
+    for _, backend in _service_backends(ingress):
+        spec = (objects.get("services", backend["name"], namespace) or {}).get("spec") or {}
+        given = {*(backend.get("port") or {}).values()}
+        port = next((port for port in spec.get("ports") or () if given & {port["port"], port.get("name")}), None)
+        if not port or not spec.get("selector"):
+            continue
+        pods = filter(is_active, objects.list_objects("pods", namespace))
+        pod = next((pod for pod in pods if has_labels(pod, spec["selector"])), None)
+        if pod and (diagnosis := diagnose_ingress_controller_access(pod, target_port(port, pod), objects)):
+            return diagnosis
+    return None
 
 
 def _has_address(ingress: Document) -> bool:
@@ -91,11 +112,11 @@ def _backends_by_path(ingress: Document) -> dict[tuple[str, str, str], tuple[str
 
 def _diagnose_class(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
     """Returns the answer if no controller serves the Ingress."""
-    subject, classes = display_name(ingress), objects.list_objects(CLASSES)
+    subject, classes = display_name(ingress), objects.list_objects(INGRESS_CLASSES)
     if _has_address(ingress):
         return None
     name = _ingress_class_name(ingress)
-    if not objects.is_readable(CLASSES) or (name and name in object_names(classes)):
+    if not objects.is_readable(INGRESS_CLASSES) or (name and name in object_names(classes)):
         return None
     if not name and any(annotations_of(ingressclass).get(_IS_DEFAULT) == "true" for ingressclass in classes):
         return None

@@ -4,12 +4,15 @@ from collections.abc import Sequence
 from ipaddress import ip_address, ip_network
 
 from minik8s.api.documents import Document, all_items, is_active, labels_of, name_of, namespace_of, status_of
+from minik8s.api.ingress_controller import PEER_LABELS, PEER_NAMESPACE, is_own_class
 from minik8s.api.syntax.selectors import format_label_selector, format_labels, label_selector_matches
 from minik8s.why.cluster_objects import ClusterObjects, display_name, object_names
 from minik8s.why.diagnosis import Diagnosis, unknown_diagnosis
 from minik8s.why.label_selectors import find_nearly_selected_pods
 
 POLICIES = "networkpolicies.networking.k8s.io"
+INGRESS_CLASSES = "ingressclasses.networking.k8s.io"
+_INGRESS_CONTROLLER: Document = {"metadata": {"namespace": PEER_NAMESPACE, "labels": PEER_LABELS}}
 _PEERS = {"Ingress": "from", "Egress": "to"}
 _NAME = "kubernetes.io/metadata.name"
 _CHANGE = "Change the rule, or add a NetworkPolicy that allows this connection."
@@ -90,6 +93,19 @@ def diagnose_connection(client: Document, server: Document, port: int, objects: 
     return None
 
 
+def diagnose_ingress_controller_access(pod: Document, port: int, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns the answer if policies keep the ingress controller of minik8s from a TCP port of a pod."""
+    policies = policies_of(pod, "Ingress", objects)
+    rules = [rule for rule in _rules(policies, "Ingress") if _admits_any_port(rule, pod, [(port, "TCP")])]
+    has_addresses = any("ipBlock" in peer for peer in all_items(rules, "from"))  # The controller's is not known.
+    if not policies or has_addresses:
+        return None
+    if any(_admits_peer(rule, "Ingress", _INGRESS_CONTROLLER, pod, objects) for rule in rules):
+        return None
+    why = f"the NetworkPolicy {_names(policies)} does not admit the ingress controller to the pod {name_of(pod)}"
+    return Diagnosis(why, advice=f"Admit the pod's port {port} from the namespace with {_NAME}={PEER_NAMESPACE}.")
+
+
 def diagnose_name_lookups(pod: Document, objects: ClusterObjects) -> Diagnosis | None:
     """Returns the answer if the policies of a pod refuse its DNS queries."""
     policies = policies_of(pod, "Egress", objects)
@@ -130,6 +146,8 @@ def diagnose_admitted_clients(
 def _may_have_client(peers: Sequence[Document], server: Document, objects: ClusterObjects) -> bool:
     """Whether a peer selects a pod that is no replica of `server`, or addresses, which can be outside the cluster."""
     clients = [pod for pod in objects.list_objects("pods") if is_active(pod) and labels_of(pod) != labels_of(server)]
+    if any(map(is_own_class, objects.list_objects(INGRESS_CLASSES))):
+        clients.append(_INGRESS_CONTROLLER)
     for peer in peers:
         if "ipBlock" in peer or any(_is_peer(peer, client, server, objects) for client in clients):
             return True

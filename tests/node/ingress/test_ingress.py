@@ -14,6 +14,7 @@ import pytest
 
 from minik8s.api.core_v1 import EVENTS, SECRETS, SERVICES
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
+from minik8s.api.ingress_controller import CONTROLLER
 from minik8s.api.networking_v1 import INGRESSCLASSES, INGRESSES
 from minik8s.client.client import Client
 from minik8s.control.apiserver.core import CoreConfig
@@ -21,7 +22,6 @@ from minik8s.control.apiserver.request.users import User
 from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.ingress.ingress import Config, IngressController
-from minik8s.node.ingress.ingresses.classes import CONTROLLER
 from tests.control.apiserver.harness import ADMIN, local_api, running, scenario
 from tests.node.ingress.factories import backend, service_document, slice_document
 from tests.node.ingress.nginx_program import NGINX, with_nginx

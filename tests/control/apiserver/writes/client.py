@@ -19,6 +19,8 @@ GROUPS = {
     "deployments": "apps",
     "replicasets": "apps",
     "leases": "coordination.k8s.io",
+    "ingressclasses": "networking.k8s.io",
+    "ingresses": "networking.k8s.io",
     "networkpolicies": "networking.k8s.io",
     "customresourcedefinitions": "apiextensions.k8s.io",
     "roles": "rbac.authorization.k8s.io",
@@ -31,6 +33,7 @@ GROUPS = {
 CLUSTER_SCOPED = (
     "namespaces",
     "nodes",
+    "ingressclasses",
     "clusterroles",
     "customresourcedefinitions",
     "resourceslices",

@@ -2,7 +2,8 @@
 
 import pytest
 
-from minik8s.node.ingress.ingresses.classes import CONTROLLER, served_ingresses
+from minik8s.api.ingress_controller import CONTROLLER
+from minik8s.node.ingress.ingresses.classes import served_ingresses
 from tests.node.ingress.factories import ingress, ingress_class
 
 OURS, DEFAULT = ingress_class("ours", CONTROLLER), ingress_class("minik8s", CONTROLLER, is_default=True)
@@ -36,3 +37,9 @@ def test_ingress_is_served_only_if_its_ingress_class_belongs_to_this_controller(
 def test_served_ingresses_are_sorted_oldest_first():
     old, young = ingress(created=1, name="z"), ingress(created=2, name="a")
     assert served_ingresses([young, old], [DEFAULT]) == [old, young]
+
+
+def test_canary_comes_after_its_main_ingress_even_if_it_is_older():
+    canary = ingress(name="a", annotations={"nginx.ingress.kubernetes.io/canary": "true"}, ingressClassName="nginx")
+    main = ingress(name="b", created=2, ingressClassName="nginx")
+    assert served_ingresses([canary, main], []) == [main, canary]

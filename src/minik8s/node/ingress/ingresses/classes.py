@@ -5,31 +5,21 @@ As ingress-nginx: by spec.ingressClassName, else by the older annotation, else b
 
 from collections.abc import Iterable
 
-from minik8s.api.networking_v1 import Ingress, IngressClass
+import msgspec
 
-CONTROLLER = "minik8s.io/ingress-controller"
-"""The value of spec.controller in IngressClasses of this controller."""
-CLASS_ANNOTATION = "kubernetes.io/ingress.class"
-DEFAULT_ANNOTATION = "ingressclass.kubernetes.io/is-default-class"
-# Most tutorials use this class. It is served here until an IngressClass of that name exists, for example from
-# ingress-nginx.
-_ADOPTED = "nginx"
+from minik8s.api.ingress_annotations import PREFIX
+from minik8s.api.ingress_controller import CLASS_ANNOTATION, served_class_names
+from minik8s.api.networking_v1 import Ingress, IngressClass
 
 
 def served_ingresses(ingresses: Iterable[Ingress], classes: Iterable[IngressClass]) -> list[Ingress]:
-    """Returns the Ingresses to serve, the oldest first: if two conflict, the older one applies."""
-    controllers = {_ADOPTED: CONTROLLER}
-    is_default = False
-    for each in classes:
-        controllers[each.metadata.name] = each.spec.controller or ""
-        says_default = (each.metadata.annotations or {}).get(DEFAULT_ANNOTATION) == "true"
-        is_default |= says_default and controllers[each.metadata.name] == CONTROLLER
-    served = []
-    for ingress in ingresses:
-        name = _ingress_class_name(ingress)
-        if controllers.get(name) == CONTROLLER if name else is_default:
-            served.append(ingress)
-    return sorted(served, key=_oldest_first_key)
+    """Returns the Ingresses to serve, the oldest first: if two conflict, the older one applies.
+
+    Canaries come last. Their annotations are ignored, and they must not get all requests of their main Ingress.
+    """
+    names = served_class_names(map(msgspec.to_builtins, classes))
+    served = [ingress for ingress in ingresses if _ingress_class_name(ingress) in names]
+    return sorted(served, key=_precedence)
 
 
 def _ingress_class_name(ingress: Ingress) -> str:
@@ -37,6 +27,7 @@ def _ingress_class_name(ingress: Ingress) -> str:
     return named or (ingress.metadata.annotations or {}).get(CLASS_ANNOTATION, "")
 
 
-def _oldest_first_key(ingress: Ingress) -> tuple[str, str, str]:
+def _precedence(ingress: Ingress) -> tuple[bool, str, str, str]:
     meta = ingress.metadata
-    return str(meta.creationTimestamp or ""), meta.namespace, meta.name
+    is_canary = (meta.annotations or {}).get(f"{PREFIX}canary", "").lower() == "true"
+    return is_canary, str(meta.creationTimestamp or ""), meta.namespace, meta.name

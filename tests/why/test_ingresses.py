@@ -1,0 +1,41 @@
+"""Ingresses that the controller of minik8s serves, after their events have expired."""
+
+import pytest
+
+from minik8s.why.diagnosis import Diagnosis
+from tests.node.ingress.factories import NGINX
+from tests.why.cluster_states import Document, ask, document, node, pod, service
+
+GROUP = "networking.k8s.io/v1"
+
+
+def diagnosis_of(*others: Document, controller: str = "minik8s.io/ingress-controller", **metadata: object) -> Diagnosis:
+    spec = "spec: {ingressClassName: main, defaultBackend: {service: {name: web, port: {number: 80}}}}"
+    status = "status: {loadBalancer: {ingress: [{ip: 127.0.0.1}]}}"
+    ingress = document(f"{GROUP}/Ingress", "web", f"{spec}, {status}", **metadata)
+    ingress_class = document(f"{GROUP}/IngressClass", "main", f"spec: {{controller: {controller}}}")
+    return ask([ingress, ingress_class, *service("web"), pod("web"), pod("client"), node(), *others])
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [("auth-type", "without authentication"), ("limit-rps", "is ignored"), ("proxy-body-size", "is not a size")],
+)
+def test_ignored_annotations_are_read_from_the_ingress(name: str, text: str) -> None:
+    annotations = {NGINX + name: "basic"}
+    assert text in diagnosis_of(annotations=annotations).cause
+    assert diagnosis_of(annotations=annotations, controller="k8s.io/ingress-nginx").is_healthy
+
+
+@pytest.mark.parametrize(
+    ("peer", "is_refused"),
+    [
+        ("podSelector: {}", True),
+        ("namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: ingress-nginx}}", False),
+        ("ipBlock: {cidr: 10.0.0.0/8}", False),
+    ],
+)
+def test_policy_is_a_problem_if_it_does_not_select_the_controller(peer: str, is_refused: bool) -> None:
+    spec = f"spec: {{podSelector: {{}}, policyTypes: [Ingress], ingress: [{{from: [{{{peer}}}]}}]}}"
+    diagnosis = diagnosis_of(document(f"{GROUP}/NetworkPolicy", "p", spec))
+    assert diagnosis.is_problem == ("does not admit the ingress controller" in diagnosis.cause) == is_refused
