@@ -27,6 +27,35 @@ def machines(directory: Path) -> Iterator[list[Machine]]:
         yield made
 
 
+def page(machine: Machine, url: str, *options: str) -> str:
+    """What a machine gets from a URL; "" if nothing."""
+    return machine.run("curl", "-fsm2", "--noproxy", "*", *options, url, check=False).strip()
+
+
+def check_node_ports(first: Machine, second: Machine) -> None:
+    """Each machine reaches the pods of both at the address of the other one."""
+    for pod in ("node-0", "second"):
+        exposing = ("expose", "pod", pod, f"--name={pod}-outside", "--port=80", "--type=NodePort")
+        port = first.kubectl(*exposing, "-o", "jsonpath={.spec.ports[0].nodePort}").strip()
+        for client, url in ((second, f"{FIRST}:{port}"), (first, f"{SECOND}:{port}")):
+            wait_until(lambda client=client, url=url, pod=pod: page(client, url) == pod, f"{pod} to answer at {url}")
+
+
+def check_policy_for_the_ingress_controller(first: Machine, directory: Path) -> None:
+    """A selector admits the controller to the pods of both machines, and no other program of its machine."""
+    peer = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "ingress-nginx"}}}
+    policy = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "from-ingress"}}
+    (directory / "policy.json").write_text(json.dumps(policy | {"spec": {"ingress": [{"from": [peer]}]}}))
+    first.kubectl("create", "-f", str(directory / "policy.json"))
+    first.kubectl("create", "ingress", "web", "--rule=node-0/*=node-0:80", "--rule=second/*=second:80")
+    address = ("get", "ingress", "web", "-o", "jsonpath={.status.loadBalancer.ingress[*].ip}")
+    url = wait_until(lambda: first.kubectl(*address).strip(), "the address of the Ingress")
+    for pod in ("node-0", "second"):
+        ip = first.kubectl("get", "pod", pod, "-o", "jsonpath={.status.podIP}").strip()
+        wait_until(lambda ip=ip: not page(first, ip), f"the policy to close {pod}")
+        wait_until(lambda pod=pod: page(first, url, "-H", f"Host: {pod}") == pod, f"the Ingress to reach {pod}")
+
+
 def test_second_machine_joins_the_cluster_runs_pods_and_leaves_cleanly(
     machines: list[Machine], directory: Path
 ) -> None:
@@ -59,6 +88,10 @@ def test_second_machine_joins_the_cluster_runs_pods_and_leaves_cleanly(
         wait_until(
             lambda fetch=fetch, server=server: server in first.kubectl(*fetch, check=False), f"{client} to reach it"
         )
+
+    check_node_ports(first, second)
+    check_policy_for_the_ingress_controller(first, directory)
+    wait_until(lambda: page(second, "127.0.0.1:10253/readyz") == "ok", "the health check of the routes")
 
     first.kubectl("drain", "second", "--force", "--grace-period=1")
     assert "node second of" in second.minik8s("down", "--delete")

@@ -1,6 +1,6 @@
 """`minik8s ingress`: runs the ingress controller."""
 
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -71,6 +71,13 @@ Example:
     "their routes. It handles several times as many requests as the built-in proxy.  [default: the built-in proxy "
     "serves all ports]",
 )
+@click.option(
+    "--source-addresses",
+    default="",
+    metavar="CIDR=IP[,CIDR=IP]",
+    help="Address of this machine from which the controller connects to the endpoints in a range, such as that of "
+    "all pods. `minik8s policy --ingress-controller` recognizes it by this address.  [default: the kernel chooses]",
+)
 @as_component_command
 def command(
     leader_elect: bool,
@@ -82,6 +89,7 @@ def command(
     gateway_cidr: str,
     gate: Path | None,
     nginx: str | None,
+    source_addresses: str,
     **server: Any,
 ) -> Component:
     """Run the ingress controller, which forwards HTTP and HTTPS requests to Services.
@@ -100,7 +108,19 @@ def command(
         IPv4Network(gateway_cidr or "0.0.0.0/0")
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--gateway-cidr") from error
-    config = Config(bind_address, http_port, https_port, gateway_cidr, gate, nginx=nginx or "")
+    sources = dict(map(_parse_source_address, filter(None, source_addresses.split(","))))
+    config = Config(bind_address, http_port, https_port, gateway_cidr, gate, nginx=nginx or "", sources=sources)
     clock, rng = SystemClock(), ids.system_random()
     election = LeaderElection(client, "ingress-controller", identity=identity, clock=clock, rng=rng, timing=timing)
     return IngressController(config, client, clock=clock, rng=rng, election=election if leader_elect else None)
+
+
+def _parse_source_address(text: str) -> tuple[IPv4Network | IPv6Network, str]:
+    """Parses an item of --source-addresses. Raises BadParameter."""
+    cidr, _, ip = text.partition("=")
+    try:
+        if ip_network(cidr).version != ip_address(ip).version:
+            raise ValueError("their IP families differ")
+    except ValueError as error:
+        raise click.BadParameter(f"{text!r} is not CIDR=IP: {error}", param_hint="--source-addresses") from error
+    return ip_network(cidr), ip

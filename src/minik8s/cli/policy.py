@@ -1,6 +1,7 @@
 """`minik8s policy`: enforces NetworkPolicies for the pods of a node."""
 
 import platform
+from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
@@ -47,9 +48,22 @@ Example:
     help="The --cni-conf-dir of the node's `minik8s runtime`. A file there tells it that the cluster has "
     "NetworkPolicies, so that after a restart of the node, pods wait for the rules.  [default: pods do not wait]",
 )
+@click.option(
+    "--ingress-controller",
+    default="",
+    metavar="IP[=IP][,IP[=IP]]",
+    help="The addresses in --source-addresses of `minik8s ingress`. For ingress rules, they count as a pod of "
+    "ingress-nginx. After `=` follows the address of the controller's machine: an ipBlock with it admits the "
+    "controller, too.  [default: no selector matches the controller]",
+)
 @as_component_command
 def command(
-    hostname_override: str, cluster_dns: str, ipv6: bool, cni_conf_dir: Path | None, **server: Any
+    hostname_override: str,
+    cluster_dns: str,
+    ipv6: bool,
+    cni_conf_dir: Path | None,
+    ingress_controller: str,
+    **server: Any,
 ) -> Component:
     """Enforce NetworkPolicies for the pods of a node, with nftables in the node's network.
 
@@ -58,6 +72,22 @@ def command(
     from minik8s.client.client import Client
     from minik8s.node.policy.policy import Config, NetworkPolicyAgent
 
+    addresses = dict(map(_parse_controller_address, filter(None, ingress_controller.split(","))))
     client = Client(build_grpc_transport(**server), field_manager="network-policies")
-    config = Config(node=hostname_override.lower(), dns_ip=cluster_dns, has_ipv6=ipv6, cni_conf_directory=cni_conf_dir)
+    config = Config(
+        node=hostname_override.lower(),
+        dns_ip=cluster_dns,
+        has_ipv6=ipv6,
+        cni_conf_directory=cni_conf_dir,
+        ingress_controller=addresses,
+    )
     return NetworkPolicyAgent(config, client, clock=SystemClock(), rng=ids.system_random())
+
+
+def _parse_controller_address(text: str) -> tuple[str, str]:
+    """Parses an item of --ingress-controller. Raises BadParameter."""
+    own, _, machine = text.partition("=")
+    try:
+        return str(ip_address(own)), str(ip_address(machine or own))
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="--ingress-controller") from error

@@ -47,6 +47,13 @@ Example:
     "--proxy-mode nftables and iptables.",
 )
 @click.option(
+    "--nodeports-for",
+    type=IPv4Network,
+    metavar="CIDR",
+    help="Listen only at --nodeport-address, on behalf of the nodes in this range of IPv4 addresses, which other "
+    "machines cannot reach. --proxy-mode is then always userspace.  [default: serve all addresses of Services]",
+)
+@click.option(
     "--hostname-override",
     default=platform.node,
     help="Name of the node on which the proxy runs, and whose addresses serve NodePorts. Ignored with --proxy-mode "
@@ -100,6 +107,7 @@ Example:
 def command(
     proxy_mode: str,
     nodeport_address: str,
+    nodeports_for: IPv4Network | None,
     hostname_override: str,
     cluster_cidr: str,
     skip_silent_nodes: bool,
@@ -116,6 +124,8 @@ def command(
     from minik8s.client.client import Client
     from minik8s.node.proxy.proxy import Config, ServiceProxy
 
+    if nodeports_for:
+        proxy_mode = "userspace"
     is_kernels = proxy_mode != "userspace"
     if is_kernels:
         ipv4, _, ipv6 = cluster_cidr.partition(",")
@@ -132,6 +142,7 @@ def command(
     config = Config(
         mode=proxy_mode,
         node_ports_ip=nodeport_address,
+        node_ports_for=nodeports_for,
         node=hostname_override.lower() if is_kernels else "",
         cluster_cidr=cluster_cidr,
         skips_silent=skip_silent_nodes,

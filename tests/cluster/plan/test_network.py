@@ -43,6 +43,7 @@ def test_nodes_share_a_bridge_and_have_routes_to_all_pods() -> None:
     assert host.commands == [
         "addr add 10.5.255.254/24 dev m8s-4",
         "link set m8s-4 up",
+        "addr add 10.5.255.253/24 dev m8s-4",
         "route add 10.4.0.0/24 via 10.5.255.1",
         "route add 10.4.1.0/24 via 10.5.255.2",
         "route add 10.5.0.0/17 via 10.5.255.1",
@@ -81,8 +82,9 @@ def test_nodes_and_pods_can_have_addresses_of_both_families() -> None:
         "route add fd6d:3873:4:1::/64 via fd6d:3873:4:fffe::2",
     ]
     assert first.settings["net/ipv6/conf/all/forwarding"] == "1"
-    assert host.commands[-5:] == [
+    assert host.commands[-6:] == [
         "addr add fd6d:3873:4:fffe::ffff/64 dev m8s-4 nodad",
+        "addr add fd6d:3873:4:fffe::fffe/64 dev m8s-4 nodad preferred_lft 0",
         "route add fd6d:3873:4::/64 via fd6d:3873:4:fffe::1",
         "route add fd6d:3873:4:1::/64 via fd6d:3873:4:fffe::2",
         "route add fd6d:3873:4:ffff::/108 via fd6d:3873:4:fffe::1",

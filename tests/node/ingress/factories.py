@@ -71,9 +71,9 @@ def address_of(name: str) -> ServiceEndpoint:
     return ServiceEndpoint(f"10.0.0.{sum(name.encode()) % 250 + 1}", 8080)
 
 
-def services_with(**endpoints: list[ServiceEndpoint]) -> IngressBackends:
+def services_with(sources: dict[Any, str] | None = None, /, **endpoints: list[ServiceEndpoint]) -> IngressBackends:
     documents = []
     for name, listed in endpoints.items():
         documents += [slice_document(name, endpoint) for endpoint in listed]
     services = msgspec.convert([service_document(name) for name in endpoints], list[Service])
-    return IngressBackends(services, msgspec.convert(documents, list[EndpointSlice]))
+    return IngressBackends(services, msgspec.convert(documents, list[EndpointSlice]), sources)

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.api.core_v1 import PODS
+from minik8s.api.core_v1 import NAMESPACES, PODS
 from minik8s.api.networking_v1 import NETWORKPOLICIES
 from minik8s.client.client import Client
 from minik8s.kit.time.clock import LoopClock
@@ -20,7 +20,7 @@ from minik8s.node.nftables import sync_state
 from minik8s.node.pod_links import POLICIES_FILE, pod_link_group
 from minik8s.node.policy.policy import Config, NetworkPolicyAgent
 from tests.factories import in_process_cluster, make_pod
-from tests.node.networks import FIRST, SECOND, Networks, UserPlace, needs_networks
+from tests.node.networks import FIRST, OUTSIDE, SECOND, Networks, UserPlace, needs_networks
 from tests.waiting import until
 
 pytestmark = [pytest.mark.long, needs_networks]
@@ -33,9 +33,9 @@ class PolicyNode:
         self.networks, self.client, self.directory = networks, client, directory
 
     @contextlib.asynccontextmanager
-    async def agent(self) -> AsyncIterator[None]:
+    async def agent(self, **settings: Any) -> AsyncIterator[None]:
         """Runs an agent, from the moment at which it is ready."""
-        config = Config("n", cni_conf_directory=self.directory)
+        config = Config("n", cni_conf_directory=self.directory, **settings)
         agent = NetworkPolicyAgent(config, self.client, clock=LoopClock(), rng=random.Random(1))
         task = asyncio.create_task(agent.run())
         try:
@@ -57,9 +57,10 @@ class PolicyNode:
         spec = {"podSelector": {"matchLabels": {"app": app}}, "policyTypes": [direction], direction.lower(): [*rules]}
         await self.client.create(NETWORKPOLICIES, {"metadata": {"name": app}, "spec": spec}, namespace="default")
 
-    def give_link_to(self, direction: str, uid: str) -> None:
+    def give_link_to(self, direction: str, uid: str, namespace: str = "default") -> None:
         """Makes the link of the client, or for Ingress of the server, that of a pod."""
-        self.networks.node.ip(f"link set dev pod{int(direction == 'Ingress')} group {pod_link_group(uid)}")
+        group = pod_link_group(uid, namespace)
+        self.networks.node.ip(f"link set dev pod{int(direction == 'Ingress')} group {group}")
 
     async def is_open(self, *, from_port: int = 0) -> bool:
         return await asyncio.to_thread(self.networks.answers, self.networks.pods[FIRST], SECOND, from_port=from_port)
@@ -192,5 +193,40 @@ def test_udp_flow_to_a_deleted_pod_does_not_reach_the_next_pod_with_its_address(
             await until(has_flow_ended, within_s=25)  # The kernel itself forgets it after 30 s.
             await until(lambda: SECOND in nft("list", "ruleset"))
             assert not await node.is_open(from_port=4000)
+
+    play(scenario)
+
+
+@pytest.mark.parametrize("direction", ["Egress", "Ingress"])
+def test_static_pod_without_a_mirror_is_closed_only_by_policies_of_its_namespace(play, direction):
+    uid = "0123456789abcdef" * 2
+
+    async def scenario(node: PolicyNode) -> None:
+        await node.add_policy("other", direction)
+        async with node.agent():
+            node.give_link_to(direction, uid, "monitoring")
+            await until(node.is_open)
+            node.give_link_to(direction, uid)
+            assert await node.is_closed()
+            metadata = {"annotations": {"kubernetes.io/config.mirror": uid}}
+            await node.client.create(PODS, make_pod("mirror", node="n", metadata=metadata))
+            await until(node.is_open)
+            node.give_link_to(direction, uid, "")  # as by the runtime of an earlier release
+            await until(node.is_open)
+
+    play(scenario)
+
+
+def test_ingress_controller_is_admitted_by_the_current_labels_of_its_namespace(play):
+    async def scenario(node: PolicyNode) -> None:
+        def is_admitted() -> Awaitable[bool]:
+            return asyncio.to_thread(node.networks.answers, node.networks.outside, SECOND)
+
+        await node.add_pod("server", SECOND)
+        await node.add_policy("server", "Ingress", {"from": [{"namespaceSelector": {"matchLabels": {"a": "b"}}}]})
+        async with node.agent(ingress_controller={OUTSIDE: "192.0.2.1"}):
+            assert not await is_admitted()
+            await node.client.create(NAMESPACES, {"metadata": {"name": "ingress-nginx", "labels": {"a": "b"}}})
+            await until(is_admitted)
 
     play(scenario)

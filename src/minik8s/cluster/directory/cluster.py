@@ -383,6 +383,8 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
         agents = [f"{kind}-{node}" for node in self.node_names for kind in ("proxy", "policy")]
         if self.machine:
             agents = ["proxy"]
+        elif self.advertise_address:
+            agents.append("proxy")
         if self.is_rootless:
             agents += ["egress", "proxy"]
         return agents if self.has_networks else ["proxy"]

@@ -19,7 +19,7 @@ from minik8s.cluster.clients.api import ApiClient, false_on_api_failure
 from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
 from minik8s.cluster.directory.node_record import NodeRecord, node_client_identity
 from minik8s.cluster.plan import nodes
-from minik8s.cluster.plan.network import pod_cni_config
+from minik8s.cluster.plan.network import ingress_source_ipv4, pod_cni_config
 from minik8s.cluster.plan.tasks import STAGE_CLIENT, Flags, apply_extra_config, build_task
 from minik8s.cluster.processes.namespaces import HOST, NetworkNamespace
 from minik8s.cluster.processes.pod_cgroups import cgroup_root
@@ -32,7 +32,8 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.node.routes import PROTOCOL
 
 KUBELET_HEALTH_PORT = 10248  # as upstream
-_HEALTH_PORTS = {"proxy": 10251, "policy": 10252}  # on loopback; a machine of the control plane has its own
+# They are on loopback. A machine of the control plane has its own.
+_HEALTH_PORTS = {"proxy": 10251, "policy": 10252, "routes": 10253}
 _API_PORT, _GRPC_PORT = 6441, 6442  # of this machine's load balancer for the API servers, on loopback
 READY = "the node to be Ready"
 
@@ -120,11 +121,17 @@ def build_node_tasks(
         clients=dict.fromkeys(("kubelet", "proxy", "policy"), client),
         health_ports={"kubelet": KUBELET_HEALTH_PORT} | (health_ports or {}),
         cgroup=cgroup_root(directory, joined.node),
-        own={"kubelet": rotating | {"cluster-dir": directory}, "proxy": nodes.BETWEEN_MACHINES},
+        own={
+            "kubelet": rotating | {"cluster-dir": directory},
+            "proxy": nodes.BETWEEN_MACHINES,
+            "policy": {"ingress-controller": f"{ingress_source_ipv4(terms.network)}={terms.gateway}"},
+        },
     )
     routes = client | {"cluster-cidr": terms.pod_cidr, "network": terms.network, "node-ip": joined.ip}
     if terms.gateway != joined.ip:  # Otherwise that machine was lost, and this one has its address.
         routes["gateway"] = terms.gateway
+    if port := node.health_ports.get("routes"):
+        routes["health-port"] = port
     return [
         # First, as the API may only be reachable over these routes.
         build_task("routes", "routes", routes, stage=STAGE_CLIENT, imports=["minik8s.node.routes"]),
@@ -148,7 +155,7 @@ def is_ready_with_rules(joined: NodeRecord, api: ApiClient, directory: Path) -> 
     state = read_state(directory)
     if state is None or not is_ready(joined, api):
         return False
-    ports = (health.health_port_flag(task.command) for task in state.tasks if task.name in _HEALTH_PORTS)
+    ports = (health.health_port_flag(task.command) for task in state.tasks if task.name in ("proxy", "policy"))
     return all(health.check_readyz(port) == "ok" for port in ports if port)
 
 

@@ -16,7 +16,7 @@ from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, KUBELETS, NO
 from minik8s.cluster.directory.kubelet_directories import kubelet_directory
 from minik8s.cluster.directory.volume_inventory import claim_records_directory
 from minik8s.cluster.plan import copies, network_components, nodes, servers
-from minik8s.cluster.plan.network import egress_link_addresses, plan_network_namespaces
+from minik8s.cluster.plan.network import egress_link_addresses, ingress_source_addresses, plan_network_namespaces
 from minik8s.cluster.plan.network_components import egress_socket_path
 from minik8s.cluster.plan.shared_flags import SharedFlagBuilder
 from minik8s.cluster.plan.tasks import (
@@ -164,6 +164,8 @@ class _TaskBuilder:
             yield network_components.host_proxy_task(self._site)
         if cluster.advertise_address and not cluster.machine:
             yield network_components.routes_task(self._site)
+            if "proxy/health" in cluster.ports:  # The record of an earlier release gets it from the next `up`.
+                yield network_components.host_proxy_task(self._site)
         yield network_components.dns_task(self._site)
         yield network_components.ingress_task(self._site)
         if not cluster.is_compact:
@@ -211,6 +213,7 @@ class _TaskBuilder:
             health_ports={agent: self._site.listener_port(f"{agent}-{name}/health") for agent in agents},
             own={
                 "proxy": nodes.BETWEEN_MACHINES if cluster.advertise_address else {},
+                "policy": self._ingress_controller_flag() if cluster.has_networks else {},
                 "runtime": {"registry-network": self._host_network} if cluster.has_networks else {},
                 "kubelet": {
                     "cloud-provider": "external" if cluster.has_cloud else "",
@@ -227,6 +230,9 @@ class _TaskBuilder:
             network=name if cluster.has_networks else "",
             cgroup=cgroup_root(directory, name) if cluster.engine == "oci" else "",
         )
+
+    def _ingress_controller_flag(self) -> Flags:
+        return {"ingress-controller": ",".join(map("=".join, ingress_source_addresses(self._cluster).items()))}
 
     def _kubelet_port_flag(self) -> Flags:
         return {"port": self._cluster.ports[KUBELETS]} if KUBELETS in self._cluster.ports else {}

@@ -10,6 +10,7 @@ and the CNI configuration of pods.
 """
 
 import json
+from ipaddress import IPv4Network, IPv6Address
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +26,23 @@ PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 def host_interface_name(cluster: Cluster) -> str:
     """Return the name of the host's network interface to the nodes."""
     return f"m8s-{cluster.network}"
+
+
+def ingress_source_ipv4(cluster_cidr: str) -> str:
+    """Return the address from which the first machine's ingress controller connects to pods: that before `edge_ip`."""
+    return str(IPv4Network(cluster_cidr)[-3])
+
+
+def ingress_source_addresses(cluster: Cluster) -> dict[str, str]:
+    """Return that address in each IP family, with the one that the other programs of the machine use."""
+    addresses = {ingress_source_ipv4(cluster.cidr): cluster.edge_ip}
+    if cluster.has_ipv6:
+        addresses[_ingress_source_ipv6(cluster)] = cluster.edge_ipv6
+    return addresses
+
+
+def _ingress_source_ipv6(cluster: Cluster) -> str:
+    return str(IPv6Address(cluster.edge_ipv6) - 1)
 
 
 def plan_network_namespaces(cluster: Cluster) -> list[NetworkNamespace]:
@@ -65,6 +83,7 @@ def _node_network_namespace(cluster: Cluster, node: str) -> NetworkNamespace:
 def _host_network_namespace(cluster: Cluster) -> NetworkNamespace:
     link = host_interface_name(cluster)
     commands = [f"addr add {cluster.host_ip}/24 dev {link}", f"link set {link} up"]
+    commands.append(f"addr add {ingress_source_ipv4(cluster.cidr)}/24 dev {link}")
     commands += [_pod_route_command(cluster, node) for node in cluster.node_names]
     if cluster.node_names:
         # Any node can forward to Services. Rules remain when a node's proxy stops, so one node is enough.
@@ -93,7 +112,10 @@ def _node_ipv6_commands(cluster: Cluster, node: str) -> list[str]:
 
 def _host_ipv6_commands(cluster: Cluster) -> list[str]:
     """Return the commands with which this machine reaches the IPv6 addresses of nodes, pods and Services."""
-    commands = [f"addr add {cluster.edge_ipv6}/64 dev {host_interface_name(cluster)} nodad"]
+    link = host_interface_name(cluster)
+    commands = [f"addr add {cluster.edge_ipv6}/64 dev {link} nodad"]
+    # The kernel does not choose a deprecated address for other programs.
+    commands.append(f"addr add {_ingress_source_ipv6(cluster)}/64 dev {link} nodad preferred_lft 0")
     commands += [_ipv6_pod_route_command(cluster, node) for node in cluster.node_names]
     if cluster.node_names:
         first = cluster.node_ips(cluster.node_names[0])[1]

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from minik8s.cluster.plan import nodes
-from minik8s.cluster.plan.network import egress_link_cidr
+from minik8s.cluster.plan.network import egress_link_cidr, ingress_source_addresses
 from minik8s.cluster.plan.shared_flags import SharedFlagBuilder
 from minik8s.cluster.plan.tasks import CRYPTOGRAPHY, STAGE_CLIENT, STAGE_RUNTIME, Flags, build_task
 from minik8s.cluster.processes.namespaces import OUTSIDE
@@ -16,13 +16,15 @@ def egress_socket_path(directory: Path) -> Path:
 
 
 def host_proxy_task(site: SharedFlagBuilder) -> SupervisedTask:
-    """Return the task of the proxy that makes Services reachable from this machine."""
+    """Return the task of the proxy that makes Services reachable from this machine, or its node ports from others."""
     flags = site.api_client_flags(site.certificates.component_identity("proxy")) | {
         "health-port": site.listener_port("proxy/health")
     }
     if site.cluster.machine:
         flags |= {"proxy-mode": "nftables", "hostname-override": site.cluster.machine}
         flags |= {"cluster-cidr": site.cluster.pod_cidr} | nodes.BETWEEN_MACHINES
+    elif site.cluster.advertise_address:
+        flags |= {"nodeport-address": site.cluster.advertise_address, "nodeports-for": site.cluster.node_cidrs}
     if site.cluster.is_rootless:
         flags |= {"gate": egress_socket_path(site.directory)}
         flags |= {"forward": ",".join(f"{here}={there}" for here, there in site.cluster.forwards().items())}
@@ -69,6 +71,9 @@ def ingress_task(site: SharedFlagBuilder) -> SupervisedTask:
     }
     if site.cluster.is_rootless:
         flags["gate"] = egress_socket_path(site.directory)
+    if site.cluster.has_networks and not site.cluster.machine:
+        pairs = zip(site.cluster.pod_cidrs.split(","), ingress_source_addresses(site.cluster), strict=True)
+        flags["source-addresses"] = ",".join(map("=".join, pairs))
     flags |= site.leader_election_flags("ingress") if site.cluster.advertise_address else {"leader-elect": "false"}
     return build_task(
         "ingress", "ingress", flags, stage=STAGE_CLIENT, imports=["minik8s.node.ingress.ingress", CRYPTOGRAPHY]

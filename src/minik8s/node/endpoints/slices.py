@@ -21,6 +21,8 @@ class ServiceEndpoint(msgspec.Struct, frozen=True, order=True):
     port: int
     is_name: bool = False
     """Whether `ip` is the DNS name of an ExternalName Service. An EndpointSlice never gives a name."""
+    source_ip: str = ""
+    """The address from which the ingress controller connects to it; "": the kernel chooses one."""
 
     def __str__(self) -> str:
         return join_host_port(self.ip, self.port)

@@ -29,6 +29,10 @@ from minik8s.kit.time.clock import Clock
 from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.controller import GatewayController
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse
+from minik8s.node.ingress.http.source_address import (
+    SourceAddresses,
+    usable_source_addresses,
+)
 from minik8s.node.ingress.ingresses.classes import served_ingresses
 from minik8s.node.ingress.ingresses.listeners import IngressListeners
 from minik8s.node.ingress.ingresses.nginx_configuration import IngressPorts
@@ -56,6 +60,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     batch_s: float = 0.005  # changes within this time are processed together: a rolling update causes several
     nginx: str = ""
     """The path of an nginx that serves Ingresses and Gateways as far as it supports them. "": none."""
+    sources: SourceAddresses = {}
 
 
 class IngressController:
@@ -77,6 +82,7 @@ class IngressController:
     ) -> None:
         self.registry = CollectorRegistry()
         self._config = config
+        self._sources = usable_source_addresses(config.sources)
         self._election = election
         self._ingresses = Informer(client, INGRESSES, clock=clock, rng=rng)
         self._classes = Informer(client, INGRESSCLASSES, clock=clock, rng=rng)
@@ -149,7 +155,7 @@ class IngressController:
     def _sync_routing_table(self) -> None:
         self._dirty.clear()
         served = served_ingresses(self._ingresses.items.values(), self._classes.items.values())
-        backends = IngressBackends(self._services.items.values(), self._slices.items.values())
+        backends = IngressBackends(self._services.items.values(), self._slices.items.values(), self._sources)
         certificates = self._certificates.update(self._secrets.items)
         own = [ServiceEndpoint(self._config.ip, port) for port in (self._config.http_port, self._config.https_port)]
         self._table = build_routing_table(served, backends, certificates=certificates, own=own)

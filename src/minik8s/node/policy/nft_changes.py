@@ -6,7 +6,8 @@
 Both have to accept. Traffic from the node itself to its pods is not forwarded, and so always allowed, as upstream.
 
 A link has the group of its pod (pod_links.py). While the cluster has a policy for a direction, the link of a pod that
-is not known passes nothing in it. Pods of other runtimes have no such group, and are recognized by their addresses.
+is not known passes nothing in it. For a static pod, only the policies of its namespace count.
+Pods of other runtimes have no such group, and are recognized by their addresses.
 
 IPv4 and IPv6 have a table each. A policy has chains while it selects a pod of the node.
 """
@@ -19,7 +20,7 @@ from minik8s.api.core_v1 import Pod
 from minik8s.api.networking_v1 import NetworkPolicy
 from minik8s.api.pod_phases import has_ended
 from minik8s.api.syntax.selectors import ParsedLabelSelector
-from minik8s.node.pod_links import POD_GROUP_BIT, pod_link_group
+from minik8s.node.pod_links import NAMESPACE_GROUP_MASK, POD_GROUP_BIT, namespace_link_group, pod_link_group
 from minik8s.node.policy.allowed_traffic import Labels, pod_addresses
 from minik8s.node.policy.label_matching import ItemsByLabels, ItemsBySelector
 from minik8s.node.policy.pod_sets import ADDRESS_TYPES, PodSet, PodSets, addresses_in_families, family_of, name_digest
@@ -49,7 +50,7 @@ class _LocalPod:
 
     labels: Labels
     addresses: list[str]
-    group: int  # of its link
+    groups: set[int]  # that its link can have
     is_mirror: bool
     policies: set[_KnownPolicy] = field(default_factory=set)
 
@@ -128,6 +129,7 @@ class IncrementalPolicyRenderer:
                 self._deselect(old, local)
                 changed.add(local)
         self._count_policy(directions_of(policy) if policy else (), old.chains if old else ())
+        self._close_unknown_static_pods(namespace, name, directions_of(policy) if policy else ())
         for local in changed:
             self._update_chains_of(local)
         if not index:
@@ -146,13 +148,16 @@ class IncrementalPolicyRenderer:
         uid = pod.metadata.uid
         static_uid = (pod.metadata.annotations or {}).get(_MIRROR)  # The runtime knows a static pod by this one.
         addresses = addresses_in_families(pod, self._families)
-        local = _LocalPod(pod.metadata.labels or {}, addresses, pod_link_group(static_uid or uid), bool(static_uid))
+        # Runtimes of earlier releases leave the namespace out.
+        groups = {pod_link_group(static_uid or uid, namespace), pod_link_group(static_uid or uid)}
+        local = _LocalPod(pod.metadata.labels or {}, addresses, groups, bool(static_uid))
         policies = self._policy_indexes.get(namespace)
         for known in policies.matching(local.labels) if policies else ():
             self._select(known, local)
         for address in local.addresses:
             self._by_address.setdefault(address, set()).add(local)
-        self._by_group.setdefault(local.group, set()).add(local)
+        for group in local.groups:
+            self._by_group.setdefault(group, set()).add(local)
         self._update_chains_of(local)
         return local
 
@@ -163,9 +168,10 @@ class IncrementalPolicyRenderer:
             self._by_address[address].remove(local)
             if not self._by_address[address]:
                 del self._by_address[address]
-        self._by_group[local.group].remove(local)
-        if not self._by_group[local.group]:
-            del self._by_group[local.group]
+        for group in local.groups:
+            self._by_group[group].remove(local)
+            if not self._by_group[group]:
+                del self._by_group[group]
         self._update_chains_of(local)
 
     def _count_policy(self, added: Iterable[str], removed: Iterable[str]) -> None:
@@ -182,6 +188,14 @@ class IncrementalPolicyRenderer:
         self._table.set_objects("unknown pods", closed)
         for group in self._by_group:
             self._update_link_chains(group)
+
+    def _close_unknown_static_pods(self, namespace: str, policy_name: str, directions: Iterable[str]) -> None:
+        group = str(namespace_link_group(namespace))
+        closed = {}
+        for direction in directions:
+            for family in self._families:
+                closed[TableObject("element", family, f"{direction.lower()}-unknown", group)] = "drop"
+        self._table.set_objects(("unknown static pods", namespace, policy_name), closed)
 
     def _select(self, known: _KnownPolicy, local: _LocalPod) -> None:
         local.policies.add(known)
@@ -208,7 +222,8 @@ class IncrementalPolicyRenderer:
         known.pod_sets = used
 
     def _update_chains_of(self, local: _LocalPod) -> None:
-        self._update_link_chains(local.group)
+        for group in local.groups:
+            self._update_link_chains(group)
         for address in local.addresses:
             self._update_address_chains(address)
 
@@ -258,6 +273,7 @@ class IncrementalPolicyRenderer:
             yield f"ct original {family} daddr {self._dns_ip} accept"
         yield f"{own_link} vmap @{prefix}-links"
         yield f"{own_link} and {POD_GROUP_BIT} vmap @{prefix}-unknown"
+        yield f"{own_link} and {NAMESPACE_GROUP_MASK} vmap @{prefix}-unknown"
         yield f"{family} {ENDS[direction][0]} vmap @{prefix}-pods"
 
 

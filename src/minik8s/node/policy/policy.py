@@ -13,6 +13,7 @@ import msgspec
 from prometheus_client import CollectorRegistry, Histogram
 
 from minik8s.api.core_v1 import NAMESPACES, Namespace, Pod
+from minik8s.api.ingress_controller import PEER_NAMESPACE, PEER_NAMESPACE_LABELS
 from minik8s.api.networking_v1 import NETWORKPOLICIES, NetworkPolicy
 from minik8s.api.pod_phases import has_ended
 from minik8s.client.client import Client
@@ -28,6 +29,7 @@ from minik8s.node.nftables.loader import NftLoader, RuleLoadError
 from minik8s.node.nftables.sync_state import RuleSyncState
 from minik8s.node.pod_links import POLICIES_FILE, flow_deletion_commands
 from minik8s.node.policy.allowed_traffic import pod_addresses
+from minik8s.node.policy.ingress_controller import with_ingress_controller
 from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
 
 log = get_logger(__name__)
@@ -43,6 +45,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     has_ipv6: bool = False  # whether pods have IPv6 addresses as well
     batch_s: float = 0.005  # changes within this time are processed together
     cni_conf_directory: Path | None = None  # where the runtime learns whether the cluster has policies; None: nowhere
+    ingress_controller: Mapping[str, str] = {}  # its source addresses, each with the address of its machine
 
 
 class NetworkPolicyAgent:
@@ -58,6 +61,7 @@ class NetworkPolicyAgent:
         self._namespaces = Informer(client, NAMESPACES, clock=clock, rng=rng)
         self._informers = (self._policies, self._pods, self._namespaces)
         self._renderer = IncrementalPolicyRenderer(config.node, config.dns_ip, has_ipv6=config.has_ipv6)
+        self._controller_namespace_labels = PEER_NAMESPACE_LABELS
         self._loader = NftLoader()
         self._state = RuleSyncState()
         self._released: set[str] = set()  # addresses whose flows have to end
@@ -90,11 +94,23 @@ class NetworkPolicyAgent:
                 await self._sync_rules(is_whole=is_whole)
 
     def _on_policy_changed(self, type_: str, old: NetworkPolicy | None, new: NetworkPolicy) -> None:
-        self._renderer.set_policy(new.metadata.namespace, new.metadata.name, None if type_ == "DELETED" else new)
+        if type_ == "DELETED":
+            self._renderer.set_policy(new.metadata.namespace, new.metadata.name, None)
+        else:
+            self._set_policy(new)
         self._state.mark_changed()
 
+    def _set_policy(self, policy: NetworkPolicy) -> None:
+        whole = with_ingress_controller(policy, self._config.ingress_controller, self._controller_namespace_labels)
+        self._renderer.set_policy(policy.metadata.namespace, policy.metadata.name, whole)
+
     def _on_namespace_changed(self, type_: str, old: Namespace | None, new: Namespace) -> None:
-        self._renderer.set_namespace(new.metadata.name, {} if type_ == "DELETED" else new.metadata.labels or {})
+        labels = {} if type_ == "DELETED" else new.metadata.labels or {}
+        self._renderer.set_namespace(new.metadata.name, labels)
+        if new.metadata.name == PEER_NAMESPACE:
+            self._controller_namespace_labels = PEER_NAMESPACE_LABELS | labels
+            for policy in self._policies.items.values():
+                self._set_policy(policy)
         self._state.mark_changed()
 
     def _on_pod_changed(self, type_: str, old: Pod | None, new: Pod) -> None:

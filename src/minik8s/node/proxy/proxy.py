@@ -4,7 +4,7 @@ import asyncio
 import random
 from asyncio import sleep
 from collections.abc import Iterable, Mapping
-from ipaddress import ip_address
+from ipaddress import IPv4Network, ip_address
 from pathlib import Path
 from typing import Any
 
@@ -45,6 +45,7 @@ from minik8s.node.proxy.traffic_policy import (
     ProxyNodeSets,
     node_sets_for_single_node,
     node_sets_with_all_nodes_local,
+    nodes_in_network,
     other_node_kubelets,
 )
 from minik8s.node.proxy.userspace import PRIVILEGED, UserspaceProxy
@@ -79,6 +80,8 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     forwards: Rules = msgspec.field(default_factory=dict)  # served beside the Services, and before they are listed
     batch_s: float = 0.005  # changes within this time are processed together: a rolling update causes several
     checks_listeners: bool = False  # in user space: as for `UserspaceProxy`
+    node_ports_for: IPv4Network | None = None
+    """In user space: serve only `node_ports_ip`, for the nodes with an address in this network."""
 
 
 class ServiceProxy:
@@ -208,6 +211,9 @@ class ServiceProxy:
         nodes, config = self._nodes.items.values(), self._config
         if config.node:
             host = node_sets_for_single_node(nodes, config.node)
+        elif config.node_ports_for:
+            local = nodes_in_network(nodes, config.node_ports_for)
+            host = node_sets_with_all_nodes_local(local, node_ports_ip=config.node_ports_ip)
         elif config.gate:
             host = node_sets_with_all_nodes_local(nodes, node_ports_ip=config.node_ports_ip)
         else:
@@ -264,6 +270,8 @@ class ServiceProxy:
         return {frontend: rule for frontend, rule in changes.items() if self._can_serve(frontend)}
 
     def _can_serve(self, frontend: ServiceFrontend) -> bool:
+        if self._config.node_ports_for:
+            return frontend.ip == self._config.node_ports_ip
         # In user space, this machine has addresses for Services on its IPv4 loopback alone.
         if not self._kernel and ":" in frontend.ip:
             return False

@@ -5,7 +5,9 @@ with its own network. Otherwise one proxy serves all nodes of the host, which ha
 node's address that node is local, and at any other address all of them are.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+import contextlib
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from ipaddress import IPv4Network, ip_address
 
 import msgspec
 
@@ -83,6 +85,16 @@ def node_sets_with_all_nodes_local(nodes: Iterable[Node], *, node_ports_ip: str)
     """Returns the host for a machine whose cluster has a network of its own: all nodes are local."""
     everybody = _node_names_and_zones(nodes)
     return ProxyNodeSets(everybody, {node_ports_ip: everybody} if node_ports_ip else {})
+
+
+def nodes_in_network(nodes: Iterable[Node], network: IPv4Network) -> Iterator[Node]:
+    """Yields the nodes that have an address in a network."""
+    for node in nodes:
+        for address in (node.status and node.status.addresses) or ():
+            with contextlib.suppress(ValueError):  # It can be a name.
+                if ip_address(address.address) in network:
+                    yield node
+                    break
 
 
 def node_sets_for_single_node(nodes: Iterable[Node], name: str) -> ProxyNodeSets:

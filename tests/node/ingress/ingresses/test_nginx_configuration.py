@@ -7,6 +7,7 @@ import random
 import re
 import ssl
 from collections.abc import AsyncIterator
+from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
@@ -225,3 +226,22 @@ async def test_both_proxies_accept_and_refuse_the_same_unusual_requests():
         async with both_proxies(table) as proxies:
             for ports in proxies:
                 assert [(await answer(ports, request))["status"] for request in expected] == list(expected.values())
+
+
+@pytest.mark.parametrize(("pods", "is_used"), [("127.79.0.0/16", True), ("10.4.0.0/16", False)])
+@scenario
+@with_nginx
+async def test_both_proxies_use_their_source_address_only_for_pods(pods: str, is_used: bool):
+    clients = []
+
+    async def note_client(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await peers.head(reader)
+        clients.append(writer.get_extra_info("peername")[0])
+        writer.write(peers.OK)
+
+    async with peers.backend(note_client) as web:
+        services = services_with({ip_network(pods): "127.79.0.253"}, web=[web])
+        async with both_proxies(build_routing_table([ingress(("h", "/", "web"))], services)) as proxies:
+            for ports in proxies:
+                await peers.exchange(ports.http, peers.request())
+    assert [client == "127.79.0.253" for client in clients] == [is_used] * 2

@@ -20,6 +20,9 @@ from minik8s.node.ingress.http.backend_tls_verification import (
     verify_peer,
     verifying_tls_context,
 )
+from minik8s.node.ingress.http.source_address import (
+    connect_from,
+)
 from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 
 log = get_logger(__name__)
@@ -128,10 +131,10 @@ class TcpTlsProxy:
             try:
                 async with asyncio.timeout(_CONNECT_S):
                     located = await self._locate(endpoint)
+                    port = reachable_port(located.ip, located.port)
                     transport, server = await asyncio.get_running_loop().create_connection(
                         RelayConnection,
-                        located.ip,
-                        reachable_port(located.ip, located.port),
+                        sock=await connect_from(located.source_ip, located.ip, port),
                         ssl=context,
                         server_hostname=hostname,
                     )

@@ -13,6 +13,9 @@ from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.hostnames import EVERY_HOST
 from minik8s.node.ingress.gateway.http_routes import HttpRule
 from minik8s.node.ingress.gateway.routing_table import PortRoutes
+from minik8s.node.ingress.http.source_address import (
+    socket_for,
+)
 
 _IDLE_S = 60.0
 _CLIENTS_MAX = 4096  # Beyond it, the client that has been silent for the longest time is forgotten.
@@ -95,9 +98,8 @@ class DatagramRelay:
         if not backend or not endpoints:
             raise ConnectionRefusedError("no backend")
         endpoint = self._rotations.of(backend.target.name).next_order(endpoints)[0]
-        connection = socket.socket(socket.AF_INET6 if ":" in endpoint.ip else socket.AF_INET, socket.SOCK_DGRAM)
+        connection = socket_for(endpoint.ip, endpoint.source_ip, socket.SOCK_DGRAM)
         try:
-            connection.setblocking(False)
             connection.connect((endpoint.ip, reachable_port(endpoint.ip, endpoint.port)))
         except OSError:
             connection.close()

@@ -12,6 +12,9 @@ from minik8s.kit.net.bytestream import enable_tcp_keepalive
 from minik8s.node.ingress.http.backend_tls_verification import ExpectedBackendIdentity, verify_peer
 from minik8s.node.ingress.http.deadlines import MovableDeadline
 from minik8s.node.ingress.http.exchange import RequestNotProcessed
+from minik8s.node.ingress.http.source_address import (
+    connect_from,
+)
 
 IDLE_S = 75.0  # nginx's keepalive_timeout
 BACKEND_IDLE_S = 15.0
@@ -121,6 +124,7 @@ class BackendAddress(msgspec.Struct, frozen=True):
     identity: ExpectedBackendIdentity | None
     unacknowledged_s: float = 0.0
     """How long sent data may wait for the backend's machine; 0: a quarter of an hour, as the kernel decides."""
+    source_ip: str = ""
 
 
 class ConnectTimeout(RequestNotProcessed, TimeoutError):
@@ -135,8 +139,9 @@ async def open_connection(new: Callable[[], Opened], address: BackendAddress, ti
     name = address.server_name if address.tls else None
     try:
         async with asyncio.timeout(timeout_s):
+            connected = await connect_from(address.source_ip, address.ip, address.port)
             transport, connection = await asyncio.get_running_loop().create_connection(
-                new, address.ip, address.port, ssl=address.tls, server_hostname=name
+                new, sock=connected, ssl=address.tls, server_hostname=name
             )
         if not connection.is_open:
             raise ConnectionResetError("the backend closed the connection")

@@ -12,6 +12,10 @@ from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import IngressBackend
 from minik8s.node.endpoints.choice import draining_endpoints, in_one_family, select_endpoints
 from minik8s.node.endpoints.slices import ServiceEndpoint, endpoints_of_port, slices_by_service
+from minik8s.node.ingress.http.source_address import (
+    SourceAddresses,
+    source_address_for,
+)
 from minik8s.node.ingress.reverse_proxy.external_names import is_external_address
 
 
@@ -29,7 +33,10 @@ class BackendEndpoints(msgspec.Struct, frozen=True):
 class IngressBackends:
     """Finds the endpoints of backends in a snapshot of Services and EndpointSlices."""
 
-    def __init__(self, services: Iterable[Service], slices: Iterable[EndpointSlice]) -> None:
+    def __init__(
+        self, services: Iterable[Service], slices: Iterable[EndpointSlice], sources: SourceAddresses | None = None
+    ) -> None:
+        self._sources = sources or {}
         self._services = {_namespace_and_name(service): service for service in services}
         self._slices = slices_by_service(slices)
 
@@ -90,7 +97,15 @@ class IngressBackends:
         )
         selected = select_endpoints(candidates)
         draining = draining_endpoints(candidates, selected)
-        return BackendEndpoints(f"{namespace}/{name}:{port.port}/{protocol}", selected, draining)
+        return BackendEndpoints(
+            f"{namespace}/{name}:{port.port}/{protocol}", self._with_sources(selected), self._with_sources(draining)
+        )
+
+    def _with_sources(self, endpoints: Iterable[ServiceEndpoint]) -> tuple[ServiceEndpoint, ...]:
+        return tuple(
+            msgspec.structs.replace(endpoint, source_ip=source_address_for(endpoint.ip, self._sources))
+            for endpoint in endpoints
+        )
 
 
 def _namespace_and_name(service: Service) -> tuple[str, str]:

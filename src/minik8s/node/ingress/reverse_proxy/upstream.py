@@ -120,7 +120,9 @@ class UpstreamClient:
             name = parse_host_header(request.authority)
         port = reachable_port(endpoint.ip, endpoint.port)
         unacknowledged_s = 0.0 if target.read_timeout_s or request.upgrade else _UNACKNOWLEDGED_S
-        address = BackendAddress(endpoint.ip, port, context, name, target.identity, unacknowledged_s)
+        address = BackendAddress(
+            endpoint.ip, port, context, name, target.identity, unacknowledged_s, endpoint.source_ip
+        )
         self._clients = self._clients or _new_http_clients()
         client = self._clients[1] if is_http2 else self._clients[0]
         if stream := client.reuse_connection(address):

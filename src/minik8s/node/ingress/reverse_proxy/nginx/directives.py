@@ -203,6 +203,9 @@ def render_balancer(backends: Mapping[str, NginxBackend], socket_path: str) -> N
             lines.append(f"server {address} weight={weight} max_fails=0;")
         lines.append("keepalive 256; keepalive_timeout 15s; keepalive_requests 1000000; }")
         location = f"{backend.directives} proxy_pass {backend.scheme}://{name};"
+        source_ip, *other_sources = {endpoint.source_ip for endpoint in backend.weights}
+        if source_ip and not other_sources:
+            location += f" proxy_bind {source_ip};"
         if percent := round(100 * backend.unavailable_share, 2):
             lines.append(f'split_clients $request_id ${name} {{ {percent:.2f}% 1; * ""; }}')
             location += f" if (${name}) {{ {UNAVAILABLE} }}"

@@ -48,6 +48,7 @@ def call_plugin(
         document,
         lambda configuration: call_plugin(_ipam_plugin_name(configuration), configuration, environment),
         arguments.get("K8S_POD_UID", ""),
+        arguments.get("K8S_POD_NAMESPACE", ""),
     )
     try:
         if unknown := _unknown_fields_error(plugin, document):

@@ -22,6 +22,7 @@ class PluginCall(msgspec.Struct, frozen=True):
     manage_addresses: Callable[[Document], Document]
     """Calls the IPAM plugin with the same command, and returns its result."""
     pod_uid: str = ""  # "": the caller has not told it
+    pod_namespace: str = ""
 
     @property
     def owner(self) -> str:

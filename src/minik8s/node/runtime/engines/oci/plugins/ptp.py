@@ -23,7 +23,7 @@ def add(call: PluginCall) -> Document:
     create, interfaces = veth.veth_pair_command(call, answer.addresses)
     veth.enable_ip_forwarding(answer.addresses)
     link = veth.host_interface_name(call)
-    group = [f"link set dev {link} group {pod_link_group(call.pod_uid)}"] if call.pod_uid else []
+    group = [f"link set dev {link} group {pod_link_group(call.pod_uid, call.pod_namespace)}"] if call.pod_uid else []
     veth.run_ip_commands([create, *group, *_node_side_commands(link, answer.addresses)], cwd=Path(call.netns).parent)
     veth.run_ip_commands(
         [*_pod_side_commands(call.interface, answer.addresses), *veth.route_commands(call, answer)], call.netns
