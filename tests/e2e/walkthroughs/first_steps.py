@@ -4,7 +4,15 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.e2e.walkthroughs.images import BUSYBOX, NEWER_NGINX, NGINX, POSTGRES, REDIS
-from tests.e2e.walkthroughs.manifests import WELCOME, claim, deployment, pod, service, start_nginx, start_postgres
+from tests.e2e.walkthroughs.manifests import (
+    WELCOME,
+    claim,
+    deployment_from_yaml,
+    pod_from_yaml,
+    service,
+    start_nginx,
+    start_postgres,
+)
 from tests.e2e.walkthroughs.reader import TIMEOUT, Reader, StepFailed, curl, expect
 from tests.waiting import wait_until
 
@@ -28,8 +36,10 @@ def port_forward(reader: Reader) -> None:
 def redis_follower(reader: Reader) -> None:
     reader.apply(
         service("leader", 6379),
-        deployment("leader", f"containers: [{{name: redis, image: '{REDIS}'}}]"),
-        deployment("follower", f"containers: [{{name: redis, image: '{REDIS}', args: [--replicaof, leader, '6379']}}]"),
+        deployment_from_yaml("leader", f"containers: [{{name: redis, image: '{REDIS}'}}]"),
+        deployment_from_yaml(
+            "follower", f"containers: [{{name: redis, image: '{REDIS}', args: [--replicaof, leader, '6379']}}]"
+        ),
     )
     reader.wait_for_pod("leader")
     follower = reader.wait_for_pod("follower")
@@ -47,7 +57,7 @@ def redis_config_map(reader: Reader) -> None:
           volumeMounts: [{{name: settings, mountPath: /settings}}]
         volumes: [{{name: settings, configMap: {{name: settings}}}}]
     """
-    reader.apply(pod("redis", spec))
+    reader.apply(pod_from_yaml("redis", spec))
     reader.wait_for_pod("redis")
     reader.wait_for_output("exec redis -- redis-cli config get maxmemory", "2097152")
 
@@ -96,7 +106,7 @@ def liveness_probe(reader: Reader) -> None:
           startupProbe: {{tcpSocket: {{port: 80}}, periodSeconds: 1, failureThreshold: 100}}
           livenessProbe: {{httpGet: {{path: /index.html, port: 80}}, periodSeconds: 1, timeoutSeconds: 30}}
     """
-    reader.apply(pod("web", spec))
+    reader.apply(pod_from_yaml("web", spec))
     reader.wait_for_pod("web")
     reader.kubectl("exec web -- rm /usr/share/nginx/html/index.html")
     reader.watch("pods", lambda web: web["status"]["containerStatuses"][0]["restartCount"])
@@ -116,7 +126,7 @@ def init_container_writes_page(reader: Reader) -> None:
           volumeMounts: [{{name: page, mountPath: /usr/share/nginx/html}}]
         volumes: [{{name: page, emptyDir: {{}}}}]
     """
-    reader.apply(pod("web", spec))
+    reader.apply(pod_from_yaml("web", spec))
     reader.wait_for_pod("web")
     reader.wait_for_output("exec web -- wget -qO- 127.0.0.1", "prepared")
 
@@ -129,7 +139,7 @@ def post_start_hook(reader: Reader) -> None:
           lifecycle:
             postStart: {{exec: {{command: [/bin/sh, -c, echo started >/usr/share/message]}}}}
     """
-    reader.apply(pod("web", spec))
+    reader.apply(pod_from_yaml("web", spec))
     reader.wait_for_pod("web")
     expect("started", reader.kubectl("exec web -- cat /usr/share/message"), "pod/web")
 
@@ -142,7 +152,7 @@ def rolling_update(reader: Reader) -> None:
           readinessProbe: {{httpGet: {{port: 80}}, periodSeconds: 1, timeoutSeconds: 30}}
           lifecycle: {{preStop: {{sleep: {{seconds: 10}}}}}}
     """
-    reader.apply(service("web", 80, type="NodePort"), deployment("web", spec, replicas=2))
+    reader.apply(service("web", 80, type="NodePort"), deployment_from_yaml("web", spec, replicas=2))
     old = reader.wait_for_pod("web")
     address = reader.node_port("web")
     wait_until(lambda: WELCOME in curl(address), "the page")
@@ -174,7 +184,7 @@ def wait_for_database(reader: Reader) -> None:
           image: {REDIS}
           args: [sh, -c, 'until nc -w 2 cache 6379 -e true; do echo is closed; sleep 1; done; echo is open']
     """
-    reader.apply(service("cache", 6379), pod("app", spec))
+    reader.apply(service("cache", 6379), pod_from_yaml("app", spec))
     reader.watch("pods", lambda app: app["status"]["phase"] != "Pending")
     reader.wait_for_output("logs app", "is ")
     expect("is closed", reader.kubectl("logs app"), "pod/app")
@@ -203,7 +213,7 @@ def shell_starts_server(reader: Reader) -> None:
           command: [sh, -c, exec /usr/local/bin/redis-server --port 6380]
           readinessProbe: {{tcpSocket: {{port: 6380}}, periodSeconds: 1}}
     """
-    reader.apply(pod("redis", spec))
+    reader.apply(pod_from_yaml("redis", spec))
     reader.wait_for_pod("redis")
     expect("PONG", reader.kubectl("exec redis -- redis-cli -p 6380 ping"), "pod/redis")
 
@@ -222,7 +232,7 @@ def init_container_chowns_volume(reader: Reader) -> None:
           volumeMounts: [{{name: data, mountPath: /data}}]
         volumes: [{{name: data, persistentVolumeClaim: {{claimName: data}}}}]
     """
-    reader.apply(claim("data"), pod("redis", spec))
+    reader.apply(claim("data"), pod_from_yaml("redis", spec))
     reader.wait_for_pod("redis")
     reader.wait_for_output("exec redis -- redis-cli save", "OK")
 
@@ -241,7 +251,7 @@ def sidecar_calls_localhost(reader: Reader) -> None:
           volumeMounts: [{{name: scratch, mountPath: /scratch}}]
         volumes: [{{name: scratch, emptyDir: {{}}}}]
     """
-    reader.apply(pod("web", spec))
+    reader.apply(pod_from_yaml("web", spec))
     reader.wait_for_pod("web")
     expect(WELCOME, reader.kubectl("exec web -c sidecar -- cat /scratch/page"), "pod/web")
 
@@ -256,7 +266,7 @@ def security_context(reader: Reader) -> None:
           volumeMounts: [{{name: data, mountPath: /data}}]
         volumes: [{{name: data, emptyDir: {{}}}}]
     """
-    reader.apply(pod("demo", spec))
+    reader.apply(pod_from_yaml("demo", spec))
     reader.wait_for_pod("demo")
     owner = reader.kubectl("exec demo -- sh -c 'touch /data/file; stat -c %u:%g /data/file'")
     expect("1000:2000", owner, "pod/demo")

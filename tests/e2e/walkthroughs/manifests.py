@@ -7,6 +7,7 @@ import yaml
 
 from tests.e2e.walkthroughs.images import NGINX, POSTGRES
 from tests.e2e.walkthroughs.reader import Reader
+from tests.factories import deployment_document, pod_document
 
 WELCOME = "Welcome to nginx!"
 
@@ -20,13 +21,12 @@ def template(name: str, spec: str) -> dict[str, object]:
     return {"metadata": {"labels": {"app": name}}, "spec": yaml.safe_load(dedent(spec))}
 
 
-def pod(name: str, spec: str) -> str:
-    return manifest("v1", "Pod", name, **yaml.safe_load(dedent(spec)))
+def pod_from_yaml(name: str, spec: str) -> str:
+    return json.dumps(pod_document(name, metadata={"labels": {"app": name}}, spec=yaml.safe_load(dedent(spec))))
 
 
-def deployment(name: str, spec: str, replicas: int = 1) -> str:
-    selector = {"matchLabels": {"app": name}}
-    return manifest("apps/v1", "Deployment", name, replicas=replicas, selector=selector, template=template(name, spec))
+def deployment_from_yaml(name: str, spec: str, replicas: int = 1) -> str:
+    return json.dumps(deployment_document(name, replicas=replicas, pod_spec=yaml.safe_load(dedent(spec))))
 
 
 def service(name: str, port: int, **spec: str) -> str:
@@ -40,7 +40,9 @@ def claim(name: str) -> str:
 
 def start_nginx(reader: Reader, **service_spec: str) -> None:
     """Starts nginx, and waits until the Service `web` leads to it."""
-    reader.apply(service("web", 80, **service_spec), deployment("web", f"containers: [{{name: c, image: '{NGINX}'}}]"))
+    reader.apply(
+        service("web", 80, **service_spec), deployment_from_yaml("web", f"containers: [{{name: c, image: '{NGINX}'}}]")
+    )
     reader.wait_for_output(f"exec {reader.wait_for_pod('web')} -- wget -qO- web", WELCOME)
 
 
