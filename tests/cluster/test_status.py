@@ -7,8 +7,10 @@ import msgspec
 import pytest
 
 from minik8s.cli.status import render_status_tables
+from minik8s.cluster.clients.store_members import StoreMemberStatus
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.processes.component_locks import hold_shared_lock, no_restart_lock_path
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import (
     STATE_FILE,
@@ -17,6 +19,7 @@ from minik8s.cluster.processes.supervisor_state import (
     create_state_directories,
     log_path,
 )
+from minik8s.cluster.quorum import diagnose_quorum
 from minik8s.cluster.startup import degraded_components
 from minik8s.cluster.status import collect_cluster_status, collect_joined_node_status, leader_problems
 from tests.clocks import HandClock
@@ -80,3 +83,29 @@ def test_status_of_a_joined_machine_asks_the_components_that_have_a_health_port(
     (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(SupervisorState(supervisor=process, tasks=tasks)))
     policy, proxy = collect_joined_node_status(joined(), tmp_path).components
     assert ("Connection refused" in policy.health, proxy.health) == (True, "ok")
+
+
+@pytest.mark.parametrize(
+    ("states", "beginning"),
+    [
+        ("down up up", ""),
+        ("down up up learner", ""),
+        ("down", "the store has no quorum (0 of 1 members up, 1 needed): find out why store-0"),
+        ("alone down down learner", "the store has no quorum (1 of 3 members up, 2 needed): start the cluster on b"),
+        ("alone alone down down", "the store has no quorum (2 of 4 members up, 3 needed)"),
+        ("alone alone alone", "the store has no leader (3 of 3 members up, 2 needed): if no election"),
+    ],
+)
+def test_quorum_is_more_than_half_of_the_voters(cluster: Cluster, tmp_path: Path, states: str, beginning: str) -> None:
+    fields = {"up": {"leader": 7}, "alone": {}, "down": {"error": "UNAVAILABLE"}, "learner": {"is_learner": True}}
+    members = [
+        StoreMemberStatus(name=f"store-{number}", url="https://b.invalid:1", **fields[state])
+        for number, state in enumerate(states.split())
+    ]
+    lost_quorum = diagnose_quorum(cluster, tmp_path, members)
+    assert str(lost_quorum).startswith(beginning) if beginning else lost_quorum is None
+
+
+def test_status_names_the_fault_that_keeps_a_needed_member_down(cluster: Cluster, tmp_path: Path) -> None:
+    with hold_shared_lock(no_restart_lock_path(tmp_path, "store-0")):
+        assert "end the injected fault that keeps store-0 down" in collect_cluster_status(cluster, tmp_path).faults[0]

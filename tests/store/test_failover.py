@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from tests.store.kill_leaders import kill_leaders
+from tests.store.kill_leaders import kill_leaders, main
 
 pytestmark = pytest.mark.slow
 
@@ -14,3 +14,10 @@ def test_killing_leaders_loses_no_acknowledged_write_and_no_watched_event(tmp_pa
     assert outcome.violations == []
     assert outcome.in_flight_least >= 200
     assert len(outcome.gaps_s) == 2 and len(outcome.acknowledged) > outcome.in_flight_least
+
+
+def test_run_without_kills_is_refused(monkeypatch, capsys):
+    monkeypatch.setattr("sys.argv", ["kill-leaders", "--kills", "0"])
+    with pytest.raises(SystemExit):
+        main()
+    assert "must be at least 1" in capsys.readouterr().err

@@ -1,5 +1,7 @@
 """What the logs of the supervisor and the store members report."""
 
+import pytest
+
 from minik8s.timeline.component_logs import component_history, parse_log_lines
 
 LOG = """\
@@ -27,3 +29,12 @@ def test_logs_report_elections_exits_and_restarts() -> None:
         ("running", 1),
     ]
     assert [(each.role, each.term) for each in history.members] == [("follower", 1), ("leader", 2), ("down", 2)]
+
+
+@pytest.mark.parametrize("message", ["stopping signal=SIGTERM", "removed from the plan component=store-0"])
+def test_member_that_is_stopped_on_purpose_is_neither_down_nor_a_follower(message: str) -> None:
+    log = (
+        f"{LOG}2026-01-02T00:00:06.000Z INFO supervisor {message}\n"
+        "2026-01-02T00:00:07.000Z INFO store.raft.leadership lost raft leadership member=store-0 term=2\n"
+    )
+    assert component_history(parse_log_lines(log)).members[-1].role == "stopped"

@@ -17,6 +17,10 @@ from minik8s.timeline.faults import fault_marks, in_cluster_time
             [("fault", 3000.0), ("outage", 1500.0)],
         ),
         (LoggedFault("a", 1.0, "killed dns", "dns", until_s=3.0, writes_after_s=0.5), [("fault", 3000.0)]),
+        (
+            LoggedFault("a", 1.0, "killed apiserver-0", "apiserver-0", until_s=40.0, no_writes_for_s=30.0),
+            [("fault", 40_000.0), ("outage", 31_000.0)],
+        ),
         (LoggedFault("a", 1.0, moved_s=60.0), []),
     ],
 )

@@ -1,9 +1,11 @@
 """The page of `minik8s ui` in a browser: it follows a cluster, breaks it by clicks, and goes back in time."""
 
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
+from minik8s.cluster.faults.faults import ClusterFaultInjector
 from minik8s.testing.cluster import Cluster
 from tests.ui.browser import Browser
 from tests.ui.serving import served
@@ -64,6 +66,19 @@ def test_page_opens_while_the_first_member_is_cut_off(browser: Browser, cluster:
     with cluster.cut("store-0"), served(cluster) as url:
         browser.open(url)
         browser.wait_for("store-0 is partitioned", ".verdict")
+        browser.open("about:blank")  # The page would report the end of its server.
+
+
+def test_page_opens_without_a_quorum_and_names_it_first(browser: Browser, cluster: Cluster) -> None:
+    faults = ClusterFaultInjector(cluster.record, cluster.directory, measures_outages=False)
+    with ExitStack() as stack:
+        with faults.killed("store-0"), faults.killed("store-1"):
+            browser.open(stack.enter_context(served(cluster)))
+            browser.wait_for("no quorum (1 of 3 members up, 2 needed): end the injected fault", ".verdict")
+            assert "0 nodes" not in browser.text("#state")
+        browser.wait_for("1 node", "#state")
+        browser.wait("return !document.querySelector('.verdict').innerText.includes('The store has no')")
+        browser.wait_for("longest stop of writes", ".facts")
         browser.open("about:blank")  # The page would report the end of its server.
 
 

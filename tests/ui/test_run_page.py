@@ -160,3 +160,68 @@ def test_node_that_is_cut_off_is_one_problem_with_the_name_of_the_node(browser: 
     assert browser.run("return [...document.querySelectorAll('.problem')].map((link) => link.innerText)") == [
         "node-1 is partitioned"
     ]
+
+
+def run_with_store() -> Run:
+    """Three members, which elect store-0 after a second."""
+    run = Run("store")
+    run.document["hasAllMembers"] = True
+    for name in ("store-0", "store-1", "store-2"):
+        run.member(name, "follower", 0, 1)
+    run.at_s = 1
+    run.member("store-0", "leader", 1, 2)
+    run.at_s = 2
+    return run
+
+
+def facts_of(browser: Browser, run: Run, file: Path) -> str:
+    show(browser, run, file, "lasted", ".facts")
+    return " ".join(browser.text(".facts").split())
+
+
+@pytest.mark.parametrize("is_frozen", [False, True])
+def test_outage_that_no_probe_has_measured_is_shown(browser: Browser, tmp_path: Path, is_frozen: bool) -> None:
+    run = run_with_store()
+    for run.at_s, role, state in ((2, "down", "paused"), (37, "follower", "running")):
+        for name in ("store-1", "store-2"):
+            if is_frozen:
+                run.component(name, state)
+            else:
+                run.member(name, role, 1, 2)
+    assert "longest stop of writes 35 s" in facts_of(browser, run, tmp_path / "page.html")
+
+
+@pytest.mark.parametrize(("role", "has_all_members"), [("stopped", True), ("down", False)])
+def test_page_has_no_figure_for_what_was_not_recorded(
+    browser: Browser, tmp_path: Path, role: str, has_all_members: bool
+) -> None:
+    run = run_with_store()
+    run.document["hasAllMembers"] = has_all_members
+    for name in ("store-1", "store-2"):
+        run.member(name, role, 1, 2)
+    facts = facts_of(browser, run, tmp_path / "page.html")
+    assert "of writes" not in facts and "failed request" not in facts
+
+
+@pytest.mark.parametrize(("down_at_s", "causes"), [(2, ["killed store-1"]), (60, [])])
+def test_only_cause_of_a_dead_member_is_the_fault_that_killed_it(
+    browser: Browser, tmp_path: Path, down_at_s: float, causes: list[str]
+) -> None:
+    run = run_with_store()
+    kubelet = ("system:node:node-0", "")
+    run.put(kubelet, node("node-0"))
+    run.mark("fault", "store-1", "killed store-1", 10)
+    run.at_s = down_at_s
+    run.member("store-1", "down", 1, 2)
+    of_node = [{"kind": "Node", "name": "node-0", "uid": "uid-0", "controller": True}]
+    status = {"phase": "Running", "containerStatuses": [{"state": {"terminated": {"reason": "Error", "exitCode": 1}}}]}
+    for name, command in (("etcd-1", "minik8s store --name=store-1"), ("coredns", "minik8s dns")):
+        pod = {"apiVersion": "v1", "kind": "Pod", "spec": {"containers": [{"command": command.split()}]}}
+        run.put(kubelet, pod | {"metadata": {"name": name, "ownerReferences": of_node}, "status": status})
+    run.at_s += 1
+    run.put(kubelet, node("node-0", ready=False))
+    show(browser, run, tmp_path / "page.html", "coredns", ".problems")
+    shown = browser.run("return [...document.querySelectorAll('.problems .causes button')].map((a) => a.innerText)")
+    assert shown == causes
+    assert "etcd-1" not in browser.text(".problems")
+    assert "a pod of Node" not in browser.text("#list")

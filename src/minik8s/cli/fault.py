@@ -105,12 +105,23 @@ def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
             # No component recovers on a full disk, but a paused one can continue.
             if click.get_current_context().command is not resume and (error := full_disk_message(directory)):
                 raise ClusterError(error)
+            if click.get_current_context().command is not resume and arguments.get("target") in ("leader", "follower"):
+                _announce_lost_quorum(cluster, directory)
             try:
                 function(faults=ClusterFaultInjector(cluster, directory), cluster=cluster, **arguments)
             except FaultError as failure:
                 raise FaultError("\n".join(filter(None, (str(failure), full_disk_message(directory))))) from failure
 
     return cluster_flags(called)
+
+
+def _announce_lost_quorum(cluster: Cluster, directory: Path) -> None:
+    """Tells at once why there is no leader. The command still waits for one, as another fault may end soon."""
+    from minik8s.cluster.faults.outage import SETTLE_S
+    from minik8s.cluster.quorum import check_quorum
+
+    if lost_quorum := check_quorum(cluster, directory):
+        click.echo(f"{lost_quorum}\nwaiting up to {SETTLE_S:g} s for a leader", err=True)
 
 
 @command.command()

@@ -3,6 +3,7 @@
 The exit code is 1 if any is not healthy.
 """
 
+import textwrap
 from pathlib import Path
 
 import click
@@ -16,10 +17,15 @@ from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.status import ClusterStatus, ComponentStatus, collect_cluster_status, collect_joined_node_status
 
+_HEALTH_WIDTH = 60  # The lines below the tables, and --json, have the whole text.
+
 
 def render_status_tables(status: ClusterStatus) -> str:
     """Returns the status as tables."""
     lines = [f"cluster {status.name}: {'running' if status.running else 'not running'}, {status.api_url}"]
+    faults = list(status.faults)
+    if status.lost_quorum:
+        lines.insert(0, f"not healthy: {faults.pop(0)}")
     if status.components:
         header = ("COMPONENT", "PID", "PORT", "GRPC", "RESTARTS", "UPTIME", "RSS", "PSS", "HEALTH")
         lines += ["", *format_table([header, *map(_component_row, status.components)])]
@@ -31,8 +37,8 @@ def render_status_tables(status: ClusterStatus) -> str:
     if status.nodes:
         rows = [(node.name, "Ready" if node.ready else "NotReady") for node in status.nodes]
         lines += ["", *format_table([("NODE", "STATUS"), *rows])]
-    if status.faults:
-        lines += ["", *(f"not healthy: {error}" for error in status.faults)]
+    if faults:
+        lines += ["", *(f"not healthy: {error}" for error in faults)]
     if status.notes:
         lines += ["", *(f"note: {note}" for note in status.notes)]
     return "\n".join(lines)
@@ -48,7 +54,7 @@ def _component_row(component: ComponentStatus) -> tuple[str, ...]:
         str(component.restarts),
         _format_age(component.uptime_s),
         *memory,
-        component.health,
+        textwrap.shorten(component.health, _HEALTH_WIDTH, placeholder=" ..."),
     )
 
 
@@ -73,7 +79,7 @@ def _format_age(seconds: float) -> str:
 def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
     """Show the components, store members and nodes of a cluster.
 
-    Exits with 1 if any of them is not healthy.
+    Exits with 1 if any of them is not healthy. If the store has lost its quorum, the first line says what to do.
 
     \b
     minik8s status

@@ -394,8 +394,10 @@ def command(
         if dump or source_context:
             up_copy.check_is_new(directory)  # Another command may have created it meanwhile.
         if is_running(directory) and not force_new_cluster:
-            progress.print_line(f"cluster {name} is already running{', in the background' if foreground else ''}")
             launch = ClusterLauncher(resolve_settings(directory, settings), directory, progress, stores=stores)
+            if lost_quorum := launch.lost_quorum_error():
+                progress.print_line(lost_quorum)
+            progress.print_line(f"cluster {name} is already running{', in the background' if foreground else ''}")
             record_latest_start(directory)
             launch.ensure_ready(wait_s)
             if gateway_api:

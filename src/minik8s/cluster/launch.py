@@ -37,7 +37,7 @@ from minik8s.cluster.plan import network
 from minik8s.cluster.processes import store_data_loss_guard, supervisor_pool
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
-from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.cluster.processes.supervisor_state import is_running, read_state
 from minik8s.cluster.startup import degraded_components, service_network
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, StartupTimeoutError, StartupWaiter, wait_for
@@ -255,6 +255,18 @@ class ClusterLauncher:
             if error := own_membership.removal_error(self.cluster, self._directory):
                 raise StartupError(error)
 
+    def lost_quorum_error(self) -> str:
+        """Return the error and its remedy if the running cluster's store has no quorum or no leader; otherwise ""."""
+        from minik8s.cluster.quorum import check_quorum  # It speaks to the store, which takes gRPC.
+
+        with suppress(OSError):  # Whatever needs the certificates next reports that they cannot be read.
+            return str(check_quorum(self.cluster, self._directory) or "")
+        return ""
+
+    def _has_failing_member(self) -> bool:
+        state = read_state(self._directory)
+        return state is not None and any(task.failures for task in state.tasks if task.name in self.cluster.store_names)
+
     def _missing_majority_error(self) -> str:
         if not self.cluster.others:
             return ""
@@ -295,7 +307,15 @@ class ClusterLauncher:
         authority = certificates.ca_certificate_and_key()[0].read_bytes()
         deadline_s = SystemClock().monotonic_s() + wait_s
         with closing(ApiClient(self.cluster.api_url, certificates.admin_identity(), keep_alive=True)) as api:
-            StartupWaiter(self.cluster, self._directory, api, self._progress, is_supervised, wait_s, authority).wait()
+            waiter = StartupWaiter(self.cluster, self._directory, api, self._progress, is_supervised, wait_s, authority)
+            try:
+                waiter.wait()
+            except StartupError as error:
+                # When another component fails early, the members may simply not have started yet.
+                may_be_the_store = isinstance(error, StartupTimeoutError) or self._has_failing_member()
+                if may_be_the_store and (lost_quorum := self.lost_quorum_error()):
+                    raise type(error)(f"{lost_quorum}\n{error}") from error
+                raise
         for member in self.cluster.initial_store_members:
             store_data_loss_guard.mark_member_has_data(self._directory, member)
         if not self.cluster.is_copy:

@@ -27,7 +27,9 @@ from minik8s.cluster.processes.failure_diagnosis import append_remedy, full_disk
 from minik8s.cluster.processes.leftover_resources import find_supervisors
 from minik8s.cluster.processes.process_identity import cpu_s, memory_kib, uptime_s
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, TaskState, read_state
+from minik8s.cluster.quorum import LostQuorum, diagnose_quorum
 from minik8s.cluster.startup.own_membership import removal_error
+from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import MachineClock
 
 _ASKED_AT_ONCE = 32
@@ -68,6 +70,7 @@ class ClusterStatus(msgspec.Struct, frozen=True, kw_only=True):
     nodes: list[NodeStatus] = []
     faults: list[str] = []
     notes: list[str] = []  # what the user should know about a cluster that may be healthy
+    lost_quorum: LostQuorum | None = None  # also the first of the faults
 
 
 def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
@@ -87,9 +90,15 @@ def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
         of_nodes = pool.submit(_fetch_node_statuses, cluster, certificates)
         of_membership = pool.submit(removal_error, cluster, directory)
         components, store_members, nodes = list(of_components), list(of_members), of_nodes.result()
-    errors = ["an upgrade was interrupted: continue it with minik8s upgrade"] if state.successor else []
-    errors += filter(None, [of_membership.result(), _expired_certificates_error(cluster, directory)])
-    errors += _component_problems(directory, state.tasks, components)
+    lost_quorum = None if of_membership.result() else diagnose_quorum(cluster, directory, store_members)
+    lacks_members = lost_quorum is not None and lost_quorum.lacks_members
+    errors = [str(lost_quorum)] if lost_quorum else []
+    if state.successor:
+        errors.append(f"an upgrade was interrupted: continue it with {advised_command(directory, 'upgrade')}")
+    errors += filter(None, [of_membership.result(), _expired_certificates_error(directory)])
+    # No component is ready without a quorum, which says nothing about those that run.
+    suspects = [component for component in components if not component.pid or component.name in members]
+    errors += _component_problems(directory, state.tasks, suspects if lacks_members else components)
     unhealthy = {component.name for component in components if component.health != "ok"}
     errors += [f"{each.name}: {each.error}" for each in store_members if each.error and each.name not in unhealthy]
     errors += _reported_store_problems(store_members, unhealthy)
@@ -111,7 +120,8 @@ def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
         members=store_members,
         nodes=nodes or [],
         faults=errors,
-        notes=_outdated_version_notes(state.tasks),
+        notes=_outdated_version_notes(directory, state.tasks),
+        lost_quorum=lost_quorum,
     )
 
 
@@ -129,7 +139,8 @@ def collect_joined_node_status(node: NodeRecord, directory: Path) -> ClusterStat
         return health.check_readyz(port) if port else "ok"
 
     components = [_component_status(task, {}, ask_health) for task in state.tasks]
-    errors, notes = _component_problems(directory, state.tasks, components), _outdated_version_notes(state.tasks)
+    errors = _component_problems(directory, state.tasks, components)
+    notes = _outdated_version_notes(directory, state.tasks)
     return ClusterStatus(name=name, running=True, api_url=node.url, components=components, faults=errors, notes=notes)
 
 
@@ -142,19 +153,21 @@ def _status_without_supervisor(name: str, api_url: str, directory: Path) -> Clus
     )
 
 
-def _expired_certificates_error(cluster: Cluster, directory: Path) -> str:
+def _expired_certificates_error(directory: Path) -> str:
     """Return the remedy if the certificates for the API have expired, as while the machine was suspended."""
     files = (directory / "pki" / name for name in ("apiserver.crt", "admin.crt"))
     if any(file.exists() and is_expired(file, MachineClock().now_s()) for file in files):
-        return f"its certificates have expired: minik8s up --name {cluster.name} renews them"
+        return f"its certificates have expired: {advised_command(directory, 'up')} renews them"
     return ""
 
 
 def _component_problems(directory: Path, tasks: list[TaskState], components: list[ComponentStatus]) -> list[str]:
     """Return a line for a full disk, and one for each unhealthy component, with the error of its last exit."""
     errors = [problem] if (problem := full_disk_message(directory)) else []
-    for task, component in zip(tasks, components, strict=True):
+    tasks_by_name = {task.name: task for task in tasks}
+    for component in components:
         if component.health != "ok":
+            task = tasks_by_name[component.name]
             error = last_error(directory, task) if component.uptime_s < STEADY_S else ""
             errors.append(append_remedy(": ".join(filter(None, (task.name, component.health, error)))))
     return errors
@@ -212,7 +225,7 @@ def leader_problems(statuses: list[Document], commands: list[str]) -> list[str]:
     return problems
 
 
-def _outdated_version_notes(tasks: list[TaskState]) -> list[str]:
+def _outdated_version_notes(directory: Path, tasks: list[TaskState]) -> list[str]:
     """Return a note if minik8s was installed after the components started. Times are compared, as installations from
     a clone all have the same version."""
     started_at_s = min((task.created_at_s for task in tasks if task.created_at_s), default=math.inf)
@@ -223,7 +236,8 @@ def _outdated_version_notes(tasks: list[TaskState]) -> list[str]:
         )
     except (importlib.metadata.PackageNotFoundError, OSError):
         return []
-    note = "minik8s was installed after this cluster started: minik8s upgrade lets it run the installed version"
+    upgrade = advised_command(directory, "upgrade")
+    note = f"minik8s was installed after this cluster started: {upgrade} lets it run the installed version"
     return [note] if installed_at_s > started_at_s else []
 
 

@@ -24,6 +24,8 @@ class TimelineSources(msgspec.Struct, frozen=True, kw_only=True):
     components: ComponentHistory = msgspec.field(default_factory=ComponentHistory)  # with the faults among the marks
     now_ms: float
     seen_ms: Mapping[int, float] = {}  # the times of revisions that are known from elsewhere
+    has_all_members: bool = False
+    lost_quorum: str = ""
 
 
 class TimedVersion(NamedTuple):
@@ -69,6 +71,8 @@ def build_timeline(
         marks=sorted(marks, key=lambda mark: mark.at_ms),
         members=records.components.members,
         components=records.components.components,
+        has_all_members=records.has_all_members,
+        lost_quorum=records.lost_quorum,
     )
 
 

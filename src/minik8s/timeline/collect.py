@@ -4,12 +4,16 @@ from collections.abc import Iterator
 from math import inf
 from pathlib import Path
 
+import msgspec
+
 from minik8s.cluster.clients.request_log import LoggedRequest, read_requests_logged_so_far
 from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange, read_object_versions
 from minik8s.cluster.clients.store_members import StoreCallError, fetch_member_status
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.faults import clock_skip, fault_log
+from minik8s.cluster.quorum import check_quorum
 from minik8s.timeline import archive
 from minik8s.timeline.build import TimelineSources, build_timeline, timed_versions
 from minik8s.timeline.component_logs import ComponentHistory, LogLine, component_history, parse_log_lines
@@ -36,11 +40,11 @@ def collect_timeline(
     try:
         records = read_timeline_sources(cluster, directory, since_ms)
     except StoreCallError as error:
-        now_ms = clock_skip.cluster_time_s(directory) * _MILLISECONDS
-        components = read_components(directory)
+        records = read_component_sources(cluster, directory)
         text = f"the store does not respond, so its objects are missing: {error}"
-        components.marks.append(TimelineMarker(at_ms=now_ms, type="note", text=text))
-        records = TimelineSources(cluster=cluster.name, versions=(), components=components, now_ms=now_ms)
+        records.components.marks.append(TimelineMarker(at_ms=records.now_ms, type="note", text=text))
+    if lost_quorum := check_quorum(cluster, directory):
+        records = msgspec.structs.replace(records, lost_quorum=lost_quorum.problem)
     redactor = new_redactor()
     redactor.remember_secret_values(read_secrets(cluster, directory, records.versions))
     return redact_timeline(
@@ -57,18 +61,25 @@ def read_timeline_sources(cluster: Cluster, directory: Path, since_ms: float = 0
     if revisions.oldest and not (since_ms and since_ms > _complete_history_start_ms(revisions)):
         versions, seen_ms = _merge_with_archive(directory, revisions)
     # The requests are read after the versions, so that the audit log contains those that made them.
-    requests, components = _logged_requests(cluster, directory), read_components(directory)
+    requests = _logged_requests(cluster, directory)
+    records = read_component_sources(cluster, directory)
+    return msgspec.structs.replace(records, versions=versions, seen_ms=seen_ms, requests=requests)
+
+
+def read_component_sources(cluster: Cluster, directory: Path) -> TimelineSources:
+    """Read the records that need no working store: those of components, members and faults."""
+    identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
+    components = read_components(directory)
     now_ms = clock_skip.cluster_time_s(directory) * _MILLISECONDS
     urls = dict(zip(cluster.store_names, cluster.store_urls, strict=False))
     members = [fetch_member_status(url, identity, name=name, timeout_s=_MEMBER_TIMEOUT_S) for name, url in urls.items()]
     components.members += [member_state(member, now_ms) for member in members]
     return TimelineSources(
         cluster=cluster.name,
-        versions=versions,
-        seen_ms=seen_ms,
-        requests=requests,
+        versions=(),
         components=components,
         now_ms=now_ms,
+        has_all_members=not cluster.store and not with_known_members(cluster, directory).others,
     )
 
 

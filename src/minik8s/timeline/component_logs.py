@@ -1,4 +1,4 @@
-"""Reads starts, exits and elections from the logs of the supervisor and the store members. Pure."""
+"""Reads starts, exits, pauses and elections from the logs of the supervisor and the store members. Pure."""
 
 import json
 import re
@@ -12,6 +12,14 @@ from minik8s.timeline.revision_times import parse_time_ms
 
 _LINE = re.compile(r"(\d{4}-\d\d-\d\dT[\d:.]+Z) [A-Z]+ (\S+) (.*)")
 _FACT = re.compile(r' (\w+)=("(?:[^"\\]|\\.)*"|\S*)')
+_ROLES = {
+    "raft started": "follower",
+    "entered a raft term": "follower",
+    "following a later term": "follower",
+    "became raft leader": "leader",
+    "lost raft leadership": "follower",
+}
+"""A message of a store member → its role from then on."""
 
 
 class LogLine(NamedTuple):
@@ -47,16 +55,18 @@ def component_history(lines: Iterable[LogLine]) -> ComponentHistory:
     exits: dict[str, int] = {}  # component → the index of its last exit in the marks
     restarts: dict[str, int] = {}
     terms: dict[str, int] = {}
-    for line in lines:
+    retired: set[str] = set()  # members that were stopped on purpose, whatever they log while they end
+    for line in _lines_by_component(lines):
+        name = line.facts.get("component") or line.facts.get("member", "")
         match line.message:
-            case "started" if name := line.facts.get("component"):
+            case "started" if name:
                 if name in exits:
                     ended = exits.pop(name)
                     history.marks[ended] = msgspec.structs.replace(history.marks[ended], until_ms=line.at_ms)
                     restarts[name] = restarts.get(name, 0) + 1
                     history.marks.append(_marker_from_log_line(line, "restart", name, f"{name} was started again"))
                 history.components.append(_component_state(line, name, "running", restarts))
-            case "component ended" if name := line.facts.get("component"):
+            case "component ended" if name:
                 exits[name] = len(history.marks)
                 history.marks.append(
                     _marker_from_log_line(line, "exit", name, f"{name} ended: {line.facts.get('why', '')}")
@@ -64,15 +74,34 @@ def component_history(lines: Iterable[LogLine]) -> ComponentHistory:
                 history.components.append(_component_state(line, name, "stopped", restarts))
                 if name in terms:
                     history.members.append(MemberState(at_ms=line.at_ms, name=name, role="down", term=terms[name]))
-            case "became raft leader" | "lost raft leadership" | "raft started" | "following a later term":
-                name = line.facts.get("member", "")
+            case "component paused":
+                history.components.append(_component_state(line, name, "paused", restarts))
+            case "component resumed":
+                history.components.append(_component_state(line, name, "running", restarts))
+            case "removed from the plan" | "stopping" if line.module == "supervisor":
+                for member, term in terms.items():
+                    if name in ("", member):
+                        retired.add(member)
+                        history.members.append(MemberState(at_ms=line.at_ms, name=member, role="stopped", term=term))
+            case message if message in _ROLES and (name not in retired or message == "raft started"):
+                retired.discard(name)
                 terms[name] = int(line.facts.get("term", 0))
-                role = "leader" if line.message == "became raft leader" else "follower"
-                history.members.append(MemberState(at_ms=line.at_ms, name=name, role=role, term=terms[name]))
-                if role == "leader":
+                history.members.append(MemberState(at_ms=line.at_ms, name=name, role=_ROLES[message], term=terms[name]))
+                if _ROLES[message] == "leader":
                     text = f"{name} became the leader of the store (term {terms[name]})"
                     history.marks.append(_marker_from_log_line(line, "election", name, text))
     return history
+
+
+def _lines_by_component(lines: Iterable[LogLine]) -> Iterator[LogLine]:
+    """Repeat each line about a shared process for the components in it, as users know only these."""
+    parts: dict[str, list[str]] = {}
+    for line in lines:
+        process = line.facts.get("component", "")
+        if "parts" in line.facts:
+            parts[process] = line.facts["parts"].split(",")
+        for name in parts.get(process, [process]):
+            yield line._replace(facts=line.facts | {"component": name})
 
 
 def _marker_from_log_line(line: LogLine, kind: str, component: str, text: str) -> TimelineMarker:

@@ -67,6 +67,7 @@ class TimelineMarker(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     component: str = ""
     text: str
     object: int | None = None  # the index of the object that it is about
+    may_be_longer: bool = False  # of an outage whose end was not seen
 
 
 class MemberState(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -74,7 +75,7 @@ class MemberState(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     at_ms: float
     name: str
-    role: str  # leader, follower or down
+    role: str  # leader, follower, down, or stopped: it was removed, or its cluster was shut down
     term: int = 0
     log_index: int = 0
     commit_index: int = 0
@@ -112,6 +113,8 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     members: list[MemberState] = []
     components: list[ComponentState] = []
     focus: InitialPageFocus | None = None
+    has_all_members: bool = False  # No member is on another machine, so `members` shows when the store had a leader.
+    lost_quorum: str = ""  # what the store lacks at the end
 
 
 def qualified_resource_name(resource: str, api_version: str) -> str:

@@ -24,10 +24,17 @@ def fault_marks(faults: Iterable[LoggedFault]) -> Iterator[TimelineMarker]:
             continue
         at_ms, until_ms = fault.at_s * _MILLISECONDS, fault.until_s and fault.until_s * _MILLISECONDS
         yield TimelineMarker(at_ms=at_ms, until_ms=until_ms, type="fault", component=fault.component, text=fault.text)
-        if fault.writes_after_s is not None and fault.component.startswith(_NEEDED_TO_WRITE):
-            ends_ms = at_ms + fault.writes_after_s * _MILLISECONDS
-            text = f"no write succeeded for {fault.writes_after_s:.2f} s"
-            yield TimelineMarker(at_ms=at_ms, until_ms=ends_ms, type="outage", component=fault.component, text=text)
+        stopped_s = fault.no_writes_for_s or fault.writes_after_s
+        has_given_up = fault.no_writes_for_s is not None
+        if stopped_s is not None and (has_given_up or fault.component.startswith(_NEEDED_TO_WRITE)):
+            yield TimelineMarker(
+                at_ms=at_ms,
+                until_ms=at_ms + stopped_s * _MILLISECONDS,
+                type="outage",
+                component=fault.component,
+                text=f"no write succeeded for {'at least ' if has_given_up else ''}{stopped_s:.2f} s",
+                may_be_longer=has_given_up,
+            )
 
 
 def cluster_time_ms(at_ms: float, faults: Iterable[LoggedFault]) -> float:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Iterable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import msgspec
@@ -16,7 +16,6 @@ from minik8s.cluster.processes.process_identity import is_paused
 from minik8s.cluster.processes.supervisor_state import SupervisorState, TaskState, read_state
 from minik8s.cluster.status import collect_cluster_status
 from minik8s.kit.process.network_fault_files import read_injected_faults
-from minik8s.kit.time.clock import MachineClock
 from minik8s.timeline.document import ComponentState, MemberState, TimelineMarker
 from minik8s.timeline.faults import cluster_time_ms, fault_marks
 from minik8s.timeline.store_member_states import member_state
@@ -63,7 +62,6 @@ class ComponentStateWatcher:
     def __init__(self, cluster: Cluster, directory: Path, timeline: LiveTimeline, now_ms: Callable[[], float]) -> None:
         self._cluster, self._directory, self._timeline, self._now_ms = cluster, directory, timeline, now_ms
         self._identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
-        self._started_ms = MachineClock().now_s() * 1000
         self._components: dict[str, ComponentState] = {}
         self._members: dict[str, MemberState] = {}
         self._leader_term = 0
@@ -75,17 +73,33 @@ class ComponentStateWatcher:
             group.create_task(self._follow_components())
             group.create_task(self._follow_faults())
             group.create_task(self._follow_status())
-            for name, url in zip(self._cluster.store_names, self._cluster.store_urls, strict=False):
-                group.create_task(self._poll_store_member(name, url))
+            await self._follow_membership(group)
+
+    async def _follow_membership(self, group: asyncio.TaskGroup) -> None:
+        """Poll each member for as long as the cluster has it, so that a resized store does not seem to lack any."""
+        polls: dict[str, asyncio.Task[None]] = {}
+        while True:
+            with suppress(OSError, ClusterError):
+                self._cluster = load_cluster(self._directory) or self._cluster
+            urls = dict(zip(self._cluster.store_names, self._cluster.store_urls, strict=False))
+            for name in urls.keys() - polls.keys():
+                polls[name] = group.create_task(self._poll_store_member(name, urls[name]))
+            for name in polls.keys() - urls.keys():
+                polls.pop(name).cancel()
+                self._add_member_state(MemberState(at_ms=self._now_ms(), name=name, role="stopped"))
+            await asyncio.sleep(_LOOK_EVERY_S)
 
     async def _follow_status(self) -> None:
         """Ask as `minik8s status` does, so that the two agree on whether the cluster is healthy."""
         while True:
             try:
                 cluster = load_cluster(self._directory) or self._cluster  # Its size may have changed.
-                problems = (await asyncio.to_thread(collect_cluster_status, cluster, self._directory)).faults
+                status = await asyncio.to_thread(collect_cluster_status, cluster, self._directory)
+                problems = status.faults
+                self._timeline.lost_quorum = str(status.lost_quorum or "")
             except (OSError, ClusterError) as error:
                 problems = [str(error)]
+                self._timeline.lost_quorum = ""
             self._timeline.status_problems = problems
             await asyncio.sleep(_STATUS_EVERY_S)
 
@@ -111,12 +125,13 @@ class ComponentStateWatcher:
 
     async def _follow_faults(self) -> None:
         """Add faults when they begin, and again when more is known of them."""
-        log, known = LogTailer(fault_log.fault_log_path(self._directory)), set[TimelineMarker]()
+        log = LogTailer(fault_log.fault_log_path(self._directory))
+        known = set(fault_marks(fault_log.read_faults(self._directory)))
         while True:
             if log.new_lines():
                 faults = fault_log.read_faults(self._directory)
                 for mark in fault_marks(faults):
-                    if mark not in known and mark.at_ms >= self._started_ms:
+                    if mark not in known:
                         known.add(mark)
                         moved_ms = cluster_time_ms(mark.at_ms, faults) - mark.at_ms
                         until_ms = mark.until_ms and mark.until_ms + moved_ms
@@ -138,6 +153,8 @@ class ComponentStateWatcher:
         old = self._members.get(new.name)
         if new.role == "down" and old:
             new = msgspec.structs.replace(old, at_ms=new.at_ms, role="down")
+        if new.role == "down" and new.name == self._cluster.changing:  # It has no vote yet, or none any more.
+            new = msgspec.structs.replace(new, role="stopped")
         if old and msgspec.structs.replace(new, at_ms=old.at_ms) == old:
             return
         self._members[new.name] = new

@@ -46,6 +46,7 @@ class TimelineUpdate(msgspec.Struct, frozen=True, kw_only=True, rename="camel", 
     members: list[MemberState] = []
     components: list[ComponentState] = []
     status_problems: list[str] = []  # all that `minik8s status` has now
+    lost_quorum: str = ""  # the first of them, if the store lacks a quorum or a leader
 
 
 def is_same_mark(one: TimelineMarker, other: TimelineMarker) -> bool:
@@ -71,6 +72,7 @@ class LiveTimeline:
         self._changes: list[_PendingChange] = []
         self._requests: list[tuple[LoggedRequest, float]] = []
         self.status_problems: list[str] = []
+        self.lost_quorum = past.lost_quorum
         self._part = TimelineUpdate(end_ms=past.end_ms)
         self._parts: deque[bytes] = deque(maxlen=_PARTS_MAX)
         self._position = 0
@@ -126,11 +128,13 @@ class LiveTimeline:
         """Pass on to the pages what was added. Call it often."""
         now_ms = self._now_ms()
         self._add_changes_with_requests(now_ms)
-        part = msgspec.structs.replace(self._part, end_ms=now_ms, status_problems=self.status_problems)
+        part = msgspec.structs.replace(
+            self._part, end_ms=now_ms, status_problems=self.status_problems, lost_quorum=self.lost_quorum
+        )
         is_empty = not any((part.objects, part.changes, part.requests, part.marks, part.members, part.components))
         if is_empty and now_ms - self._timeline.end_ms < _ALIVE_EVERY_MS:
             return
-        self._timeline = msgspec.structs.replace(self._timeline, end_ms=now_ms)
+        self._timeline = msgspec.structs.replace(self._timeline, end_ms=now_ms, lost_quorum=self.lost_quorum)
         self._part = TimelineUpdate(end_ms=now_ms)
         self._publish_update(msgspec.json.encode(redact_timeline(part, self._redactor)))
 

@@ -1,6 +1,7 @@
 """Records a running cluster for the page: its recent past, and then what happens."""
 
 import asyncio
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -10,11 +11,12 @@ import msgspec
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.faults import clock_skip
+from minik8s.cluster.quorum import check_quorum
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kit.time.shielded_wait import await_shielded
 from minik8s.timeline.build import build_timeline as build
-from minik8s.timeline.collect import read_timeline_sources
+from minik8s.timeline.collect import read_component_sources, read_timeline_sources
 from minik8s.timeline.document import Timeline
 from minik8s.timeline.secret_collection import new_redactor, read_secrets
 from minik8s.ui.api_object_watcher import ApiObjectWatcher, Unreachable, readable_resources
@@ -30,6 +32,7 @@ log = get_logger(__name__)
 _PAST_MS = 300_000.0
 _FLUSH_EVERY_S = 0.1
 _RETRY_S = 0.5
+_QUORUM_EVERY_S = 1.0
 
 
 class WatchedCluster(NamedTuple):
@@ -62,7 +65,7 @@ class TimelineRecorder:
 
     async def _record_until_full(self) -> None:
         """Record until the timeline is full."""
-        scopes = await self._readable_scopes()
+        scopes = await self._wait_for_api()
         requests = AuditLogWatcher(*self._local) if self._local and self._local.cluster.logs_requests else None
         whole, revision = await self._recent_history()
         past = visible_timeline(whole, scopes)
@@ -82,6 +85,38 @@ class TimelineRecorder:
             for task in tasks:
                 task.cancel()
         live.close()
+
+    async def _wait_for_api(self) -> dict[ReadableScope, ApiResource]:
+        """Return what the user may read. Until the API tells that, pages learn of a lost quorum."""
+        async with asyncio.TaskGroup() as group:
+            outage = group.create_task(self._record_lost_quorum())
+            scopes = await self._readable_scopes()
+            outage.cancel()
+        return scopes
+
+    async def _record_lost_quorum(self) -> None:
+        """Once the store lacks its quorum, keep a timeline without objects, until cancelled."""
+        if self._local is None:
+            return
+        lost_quorum = None
+        while not lost_quorum:
+            await asyncio.sleep(_QUORUM_EVERY_S)
+            with suppress(OSError):
+                lost_quorum = await asyncio.to_thread(check_quorum, *self._local)
+        records = await asyncio.to_thread(read_component_sources, *self._local)
+        past = build(records, self.redactor.redact_secret, since_ms=records.now_ms - _PAST_MS)
+        live = LiveTimeline(_trim_time_before_first_entry(past), self._now_ms, self.redactor, has_requests=False)
+        live.lost_quorum = str(lost_quorum)
+        self._current.set_result(live)
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(ComponentStateWatcher(*self._local, live, self._now_ms).run(past.members))
+                while True:
+                    live.flush()
+                    await asyncio.sleep(_FLUSH_EVERY_S)
+        finally:
+            self._current = asyncio.get_running_loop().create_future()
+            live.close()
 
     async def _readable_scopes(self) -> dict[ReadableScope, ApiResource]:
         """Return what the user may read, once the API responds."""

@@ -28,6 +28,7 @@ class StoreMemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     version: str = ""
     error: str = ""
     problems: tuple[str, ...] = ()  # that the member reports, among them the store's alarms
+    is_learner: bool = False
 
     @property
     def is_leader(self) -> bool:
@@ -48,7 +49,7 @@ def stable_leader(members: Sequence[StoreMemberStatus]) -> StoreMemberStatus | N
 
 def no_stable_leader_reason(members: Sequence[StoreMemberStatus]) -> str:
     """Return why `stable_leader` finds no leader."""
-    if errors := [f"{member.name} does not respond ({member.error})" for member in members if member.error]:
+    if errors := [f"{member.name} does not respond" for member in members if member.error]:
         return "; ".join(errors)
     if len({member.leader for member in members}) > 1 or not any(member.is_leader for member in members):
         return "its members do not agree on a leader"
@@ -319,4 +320,5 @@ def _call_status_rpc(opened: grpc.Channel, url: str, name: str, timeout_s: float
         applied_index=answer.raftAppliedIndex,
         version=answer.version,
         problems=tuple(problem.strip() for problem in answer.errors),
+        is_learner=answer.isLearner,
     )

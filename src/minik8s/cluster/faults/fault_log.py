@@ -26,6 +26,7 @@ class LoggedFault(msgspec.Struct, omit_defaults=True):
     until_s: float | None = None  # when the components were healthy again; None while it lasts
     writes_after_s: float | None = None  # how long no write succeeded
     moved_s: float = 0.0  # how far the cluster's time was moved forward at that time
+    no_writes_for_s: float | None = None  # how long writes were tried, if none of them succeeded
 
 
 def fault_log_path(directory: Path) -> Path:

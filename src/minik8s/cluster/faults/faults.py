@@ -6,6 +6,8 @@ client (`client_relay`). Every fault ends with its context. All except a pause a
 `resume` ends a pause. Damage lasts until the member is repaired.
 """
 
+import fcntl
+import os
 import signal
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
@@ -132,9 +134,11 @@ class ClusterFaultInjector:
 
     def kill(self, target: str) -> Outage:
         """Kill a component (SIGKILL). The supervisor restarts it at once. Returns when writes succeed again."""
-        victims = self._resolve_target(target)
-        can_write = self._can_recover_despite_faults(victims)
-        with self._probe.measure_outage(f"killed {victims.title}", victims.names, can_write=can_write) as outage:
+        with ExitStack() as fault, self._take_turn(target):
+            victims = self._resolve_target(target)
+            can_write = self._can_recover_despite_faults(victims)
+            measurement = self._probe.measure_outage(f"killed {victims.title}", victims.names, can_write=can_write)
+            outage = fault.enter_context(measurement)
             victims.send_signal(signal.SIGKILL)
             outage.begin()
         return outage
@@ -167,26 +171,26 @@ class ClusterFaultInjector:
     @contextmanager
     def killed(self, target: str) -> Iterator[Outage]:
         """Kill a component, and keep it stopped until the context ends. Then wait until it is healthy."""
-        victims = self._resolve_target(target)
-        with (
-            self._measure_and_await_recovery("killed", victims, is_new=True) as outage,
-            self._hold_component_locks(victims, no_restart_lock_path),
-        ):
-            victims.send_signal(signal.SIGKILL)
+        with ExitStack() as fault:
+            with self._take_turn(target):
+                victims = self._resolve_target(target)
+                outage = fault.enter_context(self._measure_and_await_recovery("killed", victims, is_new=True))
+                fault.enter_context(self._hold_component_locks(victims, no_restart_lock_path))
+                victims.send_signal(signal.SIGKILL)
             outage.begin()
             yield outage
 
     @contextmanager
     def keep_paused(self, target: str) -> Iterator[Outage]:
         """Freeze a component until the context ends: connections stay open, but it does not respond."""
-        victims = self._resolve_target(target)
-        with self._measure_and_await_recovery("paused", victims) as outage:
-            try:
+        with ExitStack() as fault:
+            with self._take_turn(target):
+                victims = self._resolve_target(target)
+                outage = fault.enter_context(self._measure_and_await_recovery("paused", victims))
+                fault.callback(victims.send_signal, signal.SIGCONT)
                 victims.send_signal(signal.SIGSTOP)
-                outage.begin()
-                yield outage
-            finally:
-                victims.send_signal(signal.SIGCONT)
+            outage.begin()
+            yield outage
 
     @contextmanager
     def keep_partitioned(
@@ -386,6 +390,18 @@ class ClusterFaultInjector:
                 raise FaultError(f"cannot cut off the pods of {node}: {error}") from error
             yield
 
+    @contextmanager
+    def _take_turn(self, target: str) -> Iterator[None]:
+        """Let one program at a time find the leader and signal it. Otherwise two would report the same failover."""
+        with ExitStack() as stack:
+            if target == LEADER:
+                self._read_task_states()  # A running cluster has the folder.
+                descriptor = os.open(self.directory / "logs", os.O_RDONLY)
+                stack.callback(os.close, descriptor)
+                stack.callback(fcntl.flock, descriptor, fcntl.LOCK_UN)  # A forked child would keep the lock.
+                wait_until(lambda: _try_to_lock(descriptor), "another program that injects a fault into the leader")
+            yield
+
     def _resolve_target(self, target: str, *, is_hit: bool = True) -> _AffectedComponents:
         """Find the processes of a target, once each component has one. Before a fault (`is_hit`) that concerns
         components in a shared process, these get separate processes."""
@@ -490,6 +506,14 @@ class ClusterFaultInjector:
 
         if victims.are_components:
             wait_until(all_well, f"{', '.join(victims.names)} to be healthy again")
+
+
+def _try_to_lock(descriptor: int) -> bool:
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
 
 
 def _flip_first_bit(path: Path) -> None:

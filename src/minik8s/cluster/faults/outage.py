@@ -28,6 +28,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.faults import fault_log
 from minik8s.cluster.faults.client_latency import WriteLatencyProbe
+from minik8s.cluster.quorum import check_quorum
 from minik8s.kit.time.clock import MachineClock, SystemClock
 from minik8s.wire.etcd import rpc_pb2
 
@@ -61,6 +62,7 @@ class Outage:
         self._what, self._ways, self._record = what, ways, record
         self.next_fault = ""
         """Another fault that began during this one, after the measurement. It may have stopped the writes."""
+        self.has_given_up = False  # No write succeeded while it measured.
         self._gap_s: float | None = None
         self._clients: list[WriteLatencyProbe] = []
         self._is_over = threading.Event()
@@ -132,6 +134,7 @@ class Outage:
         writes: list[PendingWrite] = []
         while self._ways and not any(write.done() and write.exception() is None for write in writes):
             if clock.monotonic_s() - started_s > SETTLE_S:
+                self.has_given_up = True
                 return
             writes.append(self._ways[len(writes) % len(self._ways)]())
             sleep(WRITE_EVERY_S)
@@ -168,7 +171,9 @@ class OutageProbe:
             if leader := stable_leader(members):
                 return leader
             if clock.monotonic_s() > deadline_s:
-                raise FaultError(f"the store has not settled within {SETTLE_S:g} s: {no_stable_leader_reason(members)}")
+                error = f"the store has not settled within {SETTLE_S:g} s: {no_stable_leader_reason(members)}"
+                lost_quorum = check_quorum(self._cluster, self._directory)
+                raise FaultError(f"{lost_quorum}\n{error}" if lost_quorum else error)
             sleep(0.05)
 
     @contextmanager
@@ -195,6 +200,7 @@ class OutageProbe:
                 yield outage
             finally:
                 fault.writes_after_s = outage.end()
+                fault.no_writes_for_s = SETTLE_S if outage.has_given_up else None
                 fault.until_s = MachineClock().now_s()
                 outage.next_fault = fault_log.next_fault_text(fault, fault_log.read_faults(self._directory))
                 fault_log.append_fault(self._directory, fault)

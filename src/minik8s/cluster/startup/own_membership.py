@@ -18,7 +18,7 @@ def removal_error(cluster: Cluster, directory: Path) -> str:
     """Return the error and its remedy if a majority says that this machine has no member; otherwise ""."""
     if any((directory / f"{name}.repair").exists() for name in cluster.store_names):
         return ""  # A repair removes the member for a while, and can only be repeated in a running cluster.
-    members = _agreed_members(cluster, directory, [member.client for member in cluster.others.values()])
+    members = agreed_members(cluster, directory, [member.client for member in cluster.others.values()])
     if members is None:
         return ""
     own = {cluster.linked_url(f"{name}/peer") for name in cluster.store_names}
@@ -38,7 +38,7 @@ def describe_removal(cluster: Cluster, directory: Path) -> str:
 def missing_majority_error(cluster: Cluster, directory: Path) -> str:
     """Return which machines the store waits for, if it has no majority; otherwise ""."""
     others = [member.client for member in cluster.others.values()]
-    if not others or _agreed_members(cluster, directory, [*cluster.store_urls, *others]) is not None:
+    if not others or agreed_members(cluster, directory, [*cluster.store_urls, *others]) is not None:
         return ""
     hosts = sorted({urlsplit(url).hostname or "" for url in others})
     return (
@@ -47,7 +47,7 @@ def missing_majority_error(cluster: Cluster, directory: Path) -> str:
     )
 
 
-def _agreed_members(cluster: Cluster, directory: Path, urls: Sequence[str]) -> list[rpc_pb2.Member] | None:
+def agreed_members(cluster: Cluster, directory: Path, urls: Sequence[str]) -> list[rpc_pb2.Member] | None:
     """Return the members that a majority agrees on; None if no URL leads to one. All are asked at the same time."""
     if not urls:
         return None

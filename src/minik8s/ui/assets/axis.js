@@ -274,7 +274,9 @@ export class Axis {
     for (const {left, right, top, text} of bands.sort((one, other) => other.right - other.left - (one.right - one.left))) {
       if (right < this.gutter || left > this.gutter + this.width) continue;
       const textWidth = context.measureText(text).width;
-      const from = this.gutter + this.width - right - 6 > textWidth ? right + 5 : left - textWidth - 5;
+      const inside = Math.max(left, this.gutter) + 6;
+      const beside = this.gutter + this.width - right - 6 > textWidth ? right + 5 : left - textWidth - 5;
+      const from = inside + textWidth < Math.min(right, this.gutter + this.width) ? inside : beside;
       const to = from + textWidth + 5;
       if (labels.some((label) => label.from < to && from < label.to)) continue;
       labels.push({from, to});

@@ -1,7 +1,7 @@
 // Who made a change, and what led to it: from a pod back to the person, program or fault that began it.
 
 import {ENDED_BY_CLIENT, isFailed, isMap, kindOf} from "./timeline.js";
-import {inOneLine, differences, ownerOf, qualifiedName, stateOf} from "./values.js";
+import {inOneLine, differences, isMirrorPod, ownerOf, qualifiedName, stateOf} from "./values.js";
 
 /**
  * @typedef {import("./timeline.js").Timeline} Timeline
@@ -10,6 +10,9 @@ import {inOneLine, differences, ownerOf, qualifiedName, stateOf} from "./values.
  * @typedef {import("./timeline.js").Mark} Mark
  * @typedef {{version: Version, mark?: undefined} | {mark: Mark, version?: undefined}} Cause
  */
+
+/** How long it may take until the effect of a fault is recorded. */
+const NOTICED_WITHIN_MS = 5000;
 
 /** @param {Request} request @returns {boolean} Whether a component of the cluster made a request. */
 export function isOfComponent({user, agent}) {
@@ -83,8 +86,11 @@ function isDecision(version) {
 export function causeOf(timeline, version) {
   const request = timeline.requestOf(version.change);
   if (request && !isOfComponent(request)) return null;
+  if (isMirrorPod(version.value)) return null;
   const fault = faultBehind(timeline, version);
   if (fault) return {mark: fault};
+  // The health of a node follows from its machine, and not from earlier changes of its object.
+  if (kindOf(version.value) === "Node") return null;
   if (version.change.type === "update" && !version.value.metadata?.deletionTimestamp) {
     for (let earlier = version.previous; earlier; earlier = earlier.previous) {
       // What a pod does follows from its owner, not from the node that it was given.
@@ -107,8 +113,19 @@ function faultBehind(timeline, version) {
   if (!node || (stateOf(version.value).level === "ok" && !version.isDeleted)) return null;
   return timeline.document.marks.findLast((mark) => {
     const isOfNode = mark.component === node || mark.component.endsWith(`-${node}`);
-    return mark.type === "fault" && isOfNode && mark.atMs <= version.atMs && version.atMs - mark.atMs < 120_000;
+    const lastEffectMs = Math.min(mark.atMs + 120_000, (mark.untilMs ?? Infinity) + NOTICED_WITHIN_MS);
+    return mark.type === "fault" && isOfNode && mark.atMs <= version.atMs && version.atMs < lastEffectMs;
   }) ?? null;
+}
+
+/**
+ * The fault that hit a component when it got its state, if there was one.
+ * @param {Timeline} timeline @param {string} name @param {number} sinceMs @returns {Cause[]}
+ */
+export function causesOfComponent(timeline, name, sinceMs) {
+  const mark = timeline.document.marks.findLast(({type, component, atMs, untilMs}) =>
+    type === "fault" && component.split(",").includes(name) && Math.abs(sinceMs - atMs) < NOTICED_WITHIN_MS && sinceMs <= (untilMs ?? Infinity));
+  return mark ? [{mark}] : [];
 }
 
 /**

@@ -1,8 +1,9 @@
 // The cluster at the selected moment: store members, components, nodes with their pods, workloads and Services.
 
 import {h} from "./elements.js";
+import {storeOutages} from "./outages.js";
 import {group, lastBefore} from "./timeline.js";
-import {ownerOf, qualifiedName, stateOf} from "./values.js";
+import {isMirrorPod, ownerOf, qualifiedName, stateOf} from "./values.js";
 
 /**
  * @typedef {import("./main.js").View} View
@@ -26,7 +27,7 @@ export function clusterSections(view) {
   const pods = timeline.list("Pod", atMs);
   return [
     h("h2", {key: "title"}, view.isLive ? "The cluster now" : `The cluster at ${view.moment(atMs)}`),
-    h("section", {key: "nodes"}, ...nodes(view, pods)),
+    h("section", {key: "nodes"}, ...(timeline.document.objects.length ? nodes(view, pods) : [h("p.empty", {}, "No objects have been read.")])),
     h("section", {key: "control", "aria-label": "Control plane"}, ...controlPlane(view)),
     h("section", {key: "workloads"}, ...workloads(view, pods)),
     h("section", {key: "services"}, ...services(view, pods)),
@@ -39,23 +40,25 @@ function controlPlane(view) {
   const members = [...timeline.members.keys()].sort().flatMap((name) => {
     const samples = timeline.members.get(name) ?? [];
     return samples[lastBefore(samples, atMs)] ?? [];
-  });
+  }).filter(({role}) => role !== "stopped");
   const ofLeader = timeline.members.get(members.find(({role}) => role === "leader")?.name ?? "") ?? [];
   const expected = ofLeader[lastBefore(ofLeader, atMs - BEHIND_MS)]?.logIndex ?? 0;
   const cards = members.map(({name, role, term, logIndex, commitIndex}) => {
     const state = stateOfComponent(view, name);
     const behind = logIndex && role === "follower" ? expected - logIndex : 0;
-    return h(`article.member.${role}`, {key: name, "data-name": name},
+    return h(`article.member.${state === "paused" ? "down" : role}`, {key: name, "data-name": name},
       h("h3", {}, name, state === "running" && behind > 0 ? h("span.behind", {}, `${behind} behind`) : h("span.role", {}, state === "running" ? role : state)),
-      h("dl", {}, ...pairs([["term", term], ["log", logIndex || "–"], ["committed", commitIndex || "–"]])),
+      h("dl", {}, ...pairs([["term", term || "–"], ["log", logIndex || "–"], ["committed", commitIndex || "–"]])),
       faultButtons(view, name));
   });
   const others = [...timeline.components.keys()].filter((name) => !timeline.members.has(name)).sort();
+  // Without a store, a component that runs cannot work, so it is not green.
+  const running = storeOutages(timeline).some((outage) => outage.atMs <= atMs && atMs < (outage.untilMs ?? Infinity)) ? "wait" : "ok";
   const chips = others.flatMap((name) => {
     const samples = timeline.components.get(name) ?? [];
     const component = samples[lastBefore(samples, atMs)];
     if (!component) return [];
-    const level = component.state === "running" ? "ok" : ["paused", "delayed", "slow disk"].includes(component.state) ? "wait" : "bad";
+    const level = component.state === "running" ? running : ["paused", "delayed", "slow disk"].includes(component.state) ? "wait" : "bad";
     const text = [name, component.state !== "running" && ` ${component.state}`, component.restarts > 0 && ` ↻${component.restarts}`];
     const title = `${name}: ${component.state}, restarted ${component.restarts} times`;
     if (!view.faults.length) return [h(`span.chip.${level}`, {key: name, title}, ...text)];
@@ -135,7 +138,7 @@ function counted(count, noun) {
 
 /** @param {number} count */
 function more(count) {
-  return count > ROWS_MAX ? [h("p.more", {}, `${count - ROWS_MAX} more without problems: find them under «Objects».`)] : [];
+  return count > ROWS_MAX ? [h("p.more", {}, `${count - ROWS_MAX} more without problems: find them under "Objects".`)] : [];
 }
 
 /** @param {Entry} entry */
@@ -145,7 +148,7 @@ function isBad({value}) {
 
 /** @param {Entry} pod Whether it is a ready pod of the control plane, whose name would only hide those of the user's pods. */
 function isHealthyComponent({item, value}) {
-  return item.namespace === "kube-system" && ownerOf(value)?.kind === "Node" && stateOf(value).level === "ok";
+  return item.namespace === "kube-system" && isMirrorPod(value) && stateOf(value).level === "ok";
 }
 
 /** @param {Item} one @param {Item} other */

@@ -2,6 +2,7 @@
 
 import {faultText, isFailure} from "./causes.js";
 import {ROLLED_OUT, isRelapse, isRollingOut, qualifiedName, stateOf} from "./values.js";
+import {outagesOf} from "./outages.js";
 import {lastBefore} from "./timeline.js";
 
 /**
@@ -27,9 +28,7 @@ export function lanesOf(timeline) {
     const {atMs, fault, verb, path} = request;
     if (fault) faults.push({atMs, untilMs: timeline.endOf(request), color: "fault", text: `${faultText(fault)}: ${verb} ${path}`, row: 0});
   }
-  const outages = marks
-    .filter((mark) => mark.type === "outage")
-    .map(({atMs, untilMs, text}) => ({atMs, untilMs, color: "bad", text, row: 0}));
+  const outages = outagesOf(timeline).map(({atMs, untilMs, text}) => ({atMs, untilMs, color: "bad", text, row: 0}));
   /** @type {Lane[]} */
   const lanes = [
     spanLane("Faults", faults.sort((one, other) => one.atMs - other.atMs)),
@@ -71,7 +70,7 @@ function spanLane(name, spans) {
   return {name, type: "spans", rows: ends.map(() => ""), spans: shown};
 }
 
-/** @param {Timeline} timeline @returns {SpanLane} One row for each store member; the leader is filled, and a member that is down or cut off is red. */
+/** @param {Timeline} timeline @returns {SpanLane} One row for each store member; the leader is filled, and a member that is down, paused or cut off is red. */
 function memberLane(timeline) {
   const rows = [...timeline.members.keys()].sort();
   /** @type {Span[]} */
@@ -85,14 +84,14 @@ function memberLane(timeline) {
     for (const atMs of [...samples, ...states].map((sample) => sample.atMs).sort((one, other) => one - other)) {
       const sample = samples[lastBefore(samples, atMs)];
       if (!sample) continue;
-      const isCut = sample.role !== "down" && states[lastBefore(states, atMs)]?.state === "partitioned";
-      const role = isCut ? "partitioned" : sample.role;
+      const process = states[lastBefore(states, atMs)]?.state;
+      const role = process === "paused" || (process === "partitioned" && sample.role !== "down") ? process : sample.role;
       const now = role === "leader" ? `leader, term ${sample.term}` : role;
       if (now === state) continue;
       state = now;
       if (last) last.untilMs = atMs;
       last = {atMs, untilMs: null, color: role === "leader" ? "leader" : role === "follower" ? "follower" : "bad", text: now, row, isQuiet: role === "follower"};
-      spans.push(last);
+      if (role !== "stopped") spans.push(last);
     }
   }
   return {name: "Store", type: "spans", rows, spans};

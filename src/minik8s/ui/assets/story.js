@@ -1,7 +1,8 @@
 // What a reader has to know of a run: its key moments in order, and what does not work at a moment, with the cause.
 
-import {authorOf, causesOf, faultText, isFailure, isOfComponent, whatChanged} from "./causes.js";
-import {STABLE_MS, isRelapse, isRollingOut, ownerOf, qualifiedName, stateOf} from "./values.js";
+import {authorOf, causesOf, causesOfComponent, faultText, isFailure, isOfComponent, whatChanged} from "./causes.js";
+import {storeOutages} from "./outages.js";
+import {STABLE_MS, isMirrorPod, isRelapse, isRollingOut, ownerOf, qualifiedName, stateOf} from "./values.js";
 
 /**
  * @typedef {import("./timeline.js").Timeline} Timeline
@@ -11,7 +12,8 @@ import {STABLE_MS, isRelapse, isRollingOut, ownerOf, qualifiedName, stateOf} fro
  * @typedef {import("./causes.js").Cause} Cause
  * @typedef {{atMs: number, untilMs: number | null, type: string, text: string, detail: string, count: number,
  *   object: number | null, key: string}} Moment
- * @typedef {{text: string, detail: string, sinceMs: number, object: number | null, causes: Cause[], count: number}} Problem
+ * @typedef {{text: string, detail: string, sinceMs: number, object: number | null, causes: Cause[], count: number,
+ *   isHeadline?: boolean}} Problem
  */
 
 const SAME_WITHIN_MS = 5000;
@@ -105,7 +107,7 @@ export class Story {
     if (version.isDeleted) return;
     const state = stateOf(value);
     if (state.level === "bad" && (!previous || stateOf(previous.value).text !== state.text)) {
-      const owner = ownerOf(value);
+      const owner = isMirrorPod(value) ? null : ownerOf(value);
       const name = qualifiedName({namespace: item.namespace, name: (owner ?? item).name});
       const text = owner ? `a pod of ${owner.kind} ${name}: ${state.text}` : `${item.kind} ${name}: ${state.text}`;
       this.#add({atMs, type: "broken", text, detail: reasonOf(value), object, key: `${owner?.uid ?? object} ${state.text}`});
@@ -149,20 +151,25 @@ const LONG_MS = 3000;
 export function problemsAt(timeline, atMs) {
   /** @type {Map<string, Problem & {rank: number}>} */
   const found = new Map();
+  const plain = {detail: "", object: null, causes: [], count: 1, rank: 0};
+  const {lostQuorum, hasAllMembers} = timeline.document;
+  const outage = storeOutages(timeline).find(({untilMs}) => untilMs === null);
+  // The members are polled more often than the quorum is checked, so they show sooner that it is back.
+  const hasLeader = [...timeline.members.values()].some((samples) => samples.at(-1)?.role === "leader");
+  if (lostQuorum && (outage || !hasAllMembers || !hasLeader)) {
+    found.set("quorum", {...plain, text: lostQuorum, sinceMs: outage?.atMs ?? atMs, isHeadline: true, rank: -1});
+  }
   for (const [name, samples] of timeline.members) {
-    const member = samples.findLast((each) => each.atMs <= atMs);
+    const member = lastChange(samples, atMs, ({role}) => role);
     if (member?.role === "down") {
-      const mark = timeline.document.marks.findLast((each) => each.type === "fault" && each.component === name && each.atMs <= atMs);
-      const causes = mark ? [{mark}] : [];
-      found.set(name, {text: `store member ${name} is down`, detail: "", sinceMs: member.atMs, object: null, causes, count: 1, rank: 0});
+      found.set(name, {...plain, text: `store member ${name} is down`, sinceMs: member.atMs, causes: causesOfComponent(timeline, name, member.atMs)});
     }
   }
-  const plain = {detail: "", object: null, causes: [], count: 1, rank: 0};
   for (const [name, samples] of timeline.components) {
-    const component = samples.findLast((each) => each.atMs <= atMs);
+    const component = lastChange(samples, atMs, ({state}) => state);
     if (component?.state === "partitioned" || component?.state === "paused") {
       const target = targetOf(timeline, name, atMs);
-      found.set(target, {...plain, ...found.get(target), text: `${target} is ${component.state}`, sinceMs: component.atMs});
+      found.set(target, {...plain, text: `${target} is ${component.state}`, sinceMs: component.atMs, causes: causesOfComponent(timeline, name, component.atMs)});
     }
   }
   if (timeline.status && !found.size) {
@@ -182,7 +189,8 @@ export function problemsAt(timeline, atMs) {
       }
       const since = startOf(timeline, item, atMs);
       if (state.level === "wait" && (atMs - since.atMs < LONG_MS || value.metadata?.deletionTimestamp)) continue;
-      const owner = ownerOf(value);
+      if (isMirrorPod(value) && found.has(memberShownBy(value))) continue;
+      const owner = isMirrorPod(value) ? null : ownerOf(value);
       for (let above = owner; above; above = ownerOf(timeline.valueAt(timeline.byUid.get(above.uid) ?? item, atMs) ?? {})) {
         if (explained.has(above.uid)) break;
         explained.add(above.uid);
@@ -199,6 +207,19 @@ export function problemsAt(timeline, atMs) {
     }
   }
   return [...found.values()].sort((one, other) => one.rank - other.rank || one.sinceMs - other.sinceMs);
+}
+
+/**
+ * The sample since which the state at a moment has not changed.
+ * @template {{atMs: number}} T @param {T[]} samples @param {number} atMs @param {(sample: T) => string} stateIn @returns {T | undefined}
+ */
+function lastChange(samples, atMs, stateIn) {
+  return samples.findLast((sample, index) => sample.atMs <= atMs && (!index || stateIn(samples[index - 1]) !== stateIn(sample)));
+}
+
+/** @param {import("./timeline.js").Value} pod @returns {string} The store member that a mirror pod shows, or "". */
+function memberShownBy(pod) {
+  return /^minik8s store --name=(\S+)/.exec(pod.spec?.containers?.[0]?.command?.join(" ") ?? "")?.[1] ?? "";
 }
 
 /**

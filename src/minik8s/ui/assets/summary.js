@@ -2,6 +2,7 @@
 
 import {causes} from "./object.js";
 import {h} from "./elements.js";
+import {outagesOf} from "./outages.js";
 import {warningsAt} from "./story.js";
 import {duration} from "./time.js";
 
@@ -16,27 +17,27 @@ const PROBLEMS_MAX = 4;
 
 /** @param {View} view @param {Moment[]} moments @param {Problem[]} problems @param {number} failures The number of failed requests. @returns {Child[]} */
 export function summarySections(view, moments, problems, failures) {
-  const {title, summary, startMs, endMs, cluster, marks} = view.timeline.document;
-  const outages = marks.filter((mark) => mark.type === "outage");
-  const longest = Math.max(0, ...outages.map((mark) => (mark.untilMs ?? endMs) - mark.atMs));
+  const {title, summary, endMs, cluster} = view.timeline.document;
   const warnings = warningsAt(view.timeline, endMs);
   const [first, ...rest] = (summary || state(view, problems, warnings)).split("\n");
   const isBad = Boolean(summary) || problems.length > 0 || warnings.length > 0;
+  const listed = problems.filter((problem) => summary || !problem.isHeadline);
   return [
     h("h1", {}, title || `Cluster ${cluster}`),
     h(`p.verdict.${isBad ? "bad" : "ok"}`, {}, ...first.split(/`([^`]+)`/).map((part, index) => (index % 2 ? h("code", {}, part) : part))),
     rest.length > 0 && h("pre.report", {key: "report", tabindex: "0"}, rest.join("\n").replace(/^\n+/, "")),
-    problems.length > 0 && h("div.problems", {key: "problems"},
+    listed.length > 0 && h("div.problems", {key: "problems"},
       summary && h("h2", {}, view.isServed ? "What does not work now" : "What did not work at the end"),
-      h("ul", {}, ...problems.slice(0, PROBLEMS_MAX).map((problem) => problemItem(view, problem))),
-      problems.length > PROBLEMS_MAX && h("p.more", {}, `${problems.length - PROBLEMS_MAX} more problems`)),
-    h("dl.facts", {key: "facts"}, ...facts(moments, failures, endMs - startMs, longest, view.isServed, view.timeline.document.members.length > 0)),
+      h("ul", {}, ...listed.slice(0, PROBLEMS_MAX).map((problem) => problemItem(view, problem))),
+      listed.length > PROBLEMS_MAX && h("p.more", {}, `${listed.length - PROBLEMS_MAX} more problems`)),
+    h("dl.facts", {key: "facts"}, ...facts(view, moments, failures)),
   ];
 }
 
 /** @param {View} view @param {Problem[]} problems @param {string[]} warnings @returns {string} */
 function state(view, problems, warnings) {
   const count = problems.length;
+  if (problems[0]?.isHeadline) return problems[0].text.replace(/^./, (letter) => letter.toUpperCase());
   if (count) return `${count === 1 ? "One problem" : `${count} problems`}${view.isServed ? " now" : " at the end"}: ${problems[0].text}${count > 1 ? ", …" : ""}`;
   if (warnings.length) return `${warnings.length === 1 ? "A warning" : `${warnings.length} warnings, one`} about ${warnings[0]}`;
   if (view.isServed && !view.timeline.generation) return "Reading the cluster …";
@@ -55,17 +56,22 @@ function problemItem(view, {text, detail, sinceMs, object, causes: chain, count}
     detail && h("p.detail", {}, detail), causes(view, chain.slice(-1)));
 }
 
-/** @param {Moment[]} moments @param {number} failures @param {number} lastsMs @param {number} longestMs @param {boolean} isServed @param {boolean} hasStore */
-function facts(moments, failures, lastsMs, longestMs, isServed, hasStore) {
+/** @param {View} view @param {Moment[]} moments @param {number} failures */
+function facts({timeline, isServed}, moments, failures) {
+  const {startMs, endMs, hasAllMembers} = timeline.document;
+  const lengthMs = (/** @type {import("./outages.js").Outage} */ {atMs, untilMs}) => (untilMs ?? endMs) - atMs;
+  const longest = outagesOf(timeline).sort((one, other) => lengthMs(other) - lengthMs(one)).at(0);
   const count = (/** @type {string[]} */ ...types) => moments.reduce((sum, each) => sum + (types.includes(each.type) ? each.count : 0), 0);
   /** @type {[string, string | number, boolean][]} */
   const listed = [
-    [isServed ? "recorded" : "lasted", duration(lastsMs), false],
+    [isServed ? "recorded" : "lasted", duration(endMs - startMs), false],
     [count("fault") === 1 ? "fault" : "faults", count("fault"), false],
     [count("election") === 1 ? "election" : "elections", count("election"), false],
     [count("restart") === 1 ? "restart" : "restarts", count("restart"), false],
     [failures === 1 ? "failed request" : "failed requests", failures, true],
-    longestMs ? ["longest stop of writes", duration(longestMs), true] : ["stops of writes", 0, false],
+    ["longest stop of writes", longest ? `${longest.mayBeLonger ? "≥ " : ""}${duration(lengthMs(longest))}` : 0, true],
   ];
-  return listed.filter(([, value]) => hasStore || value).map(([name, value, isBad]) => h("div", {class: isBad && value ? "bad" : ""}, h("dt", {}, name), h("dd", {}, value)));
+  // A request that reaches no API server is in no log, and writes can stop unnoticed. So the page never claims 0 of these.
+  const known = listed.filter(([, value, isBad]) => value || (hasAllMembers && !isBad));
+  return known.map(([name, value, isBad]) => h("div", {class: isBad ? "bad" : ""}, h("dt", {}, name), h("dd", {}, value)));
 }

@@ -8,13 +8,14 @@
  *   request?: number | null}} Change
  * @typedef {{atMs: number, durationMs: number, user: string, agent: string, verb: string, path: string,
  *   object: number | null, code: number, fault: string}} Request
- * @typedef {{atMs: number, untilMs: number | null, type: string, component: string, text: string, object?: number | null}} Mark
+ * @typedef {{atMs: number, untilMs: number | null, type: string, component: string, text: string, object?: number | null,
+ *   mayBeLonger?: boolean}} Mark
  * @typedef {{atMs: number, name: string, role: string, term: number, logIndex: number, commitIndex: number}} Member
  * @typedef {{atMs: number, name: string, state: string, restarts: number}} Component
  * @typedef {{format: number, cluster: string, title: string, summary: string, startMs: number, endMs: number,
  *   focus?: {atMs: number | null, object: number | null} | null,
  *   objects: Item[], changes: Change[], requests: Request[], marks: Mark[], members: Member[],
- *   components: Component[], statusProblems?: string[]}} TimelineDocument
+ *   components: Component[], statusProblems?: string[], hasAllMembers?: boolean, lostQuorum?: string}} TimelineDocument
  * @typedef {{atMs: number, change: Change, value: Value, isDeleted: boolean, previous: Version | null}} Version
  */
 
@@ -107,6 +108,7 @@ export class Timeline {
       for (const each of part[name] ?? []) list.push(each);
     }
     this.document.endMs = Math.max(this.document.endMs, part.endMs ?? 0);
+    this.document.lostQuorum = part.lostQuorum ?? "";
     const lines = part.statusProblems ?? [];
     this.status = lines.length ? {lines, sinceMs: this.status?.sinceMs ?? this.document.endMs} : null;
     this.#index(part);

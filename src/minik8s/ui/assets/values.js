@@ -252,3 +252,8 @@ function scalar(value, indent) {
 export function qualifiedName({namespace, name = ""}) {
   return namespace && namespace !== "default" ? `${namespace}/${name}` : name;
 }
+
+/** @param {Value} value @returns {boolean} Whether it is a pod that only shows a process. Its owner is a Node, and no workload. */
+export function isMirrorPod(value) {
+  return value.kind === "Pod" && ownerOf(value)?.kind === "Node";
+}
