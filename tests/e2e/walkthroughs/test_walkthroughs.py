@@ -34,15 +34,13 @@ SIDE_BY_SIDE = 6
 LIMITS = {
     "auto": {"load_balancer_at_port_80": "1024"},
     "process": {
-        "postgres_password": "",
-        "wait_for_database": "",
-        "wget_service": "",
-        "nslookup_service": "",
-        "shell_starts_server": "",
-        "init_container_chowns_volume": "",
-        "sidecar_calls_localhost": "",
-        "security_context": "",
-        "network_policy": "",
+        "wget_service": "a program of this machine.*below 1024",
+        "nslookup_service": "a program of this machine.*DNS",
+        "shell_starts_server": "a program of this machine.*files of the image",
+        "init_container_chowns_volume": "a program of this machine.*no user but yours",
+        "sidecar_calls_localhost": "a program of this machine.*no localhost",
+        "security_context": "a program of this machine.*runAsUser",
+        "network_policy": "enforces no NetworkPolicies",
         "load_balancer_at_port_80": "1024",
     },
 }
