@@ -33,6 +33,7 @@ TESTS_OF_EXAMPLES = {
     "sweep/": "tests/sweep/test_examples.py",
     "testing/": "tests/testing/test_plugin.py",
     "watch_failover.py": "tests/e2e/test_lifecycle.py -k watches_across_failovers",
+    "write_once.py": "tests/store/client/test_guide.py -k applies_each_write_once",
 }
 """The start of a path in docs/examples → the arguments for pytest. The first match counts."""
 SWEEP_EXAMPLES = CLASSES | OTHER_CLASSES
