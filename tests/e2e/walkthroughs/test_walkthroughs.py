@@ -1,7 +1,7 @@
 """Walk-throughs with real servers work for an ordinary user, or `minik8s why` says why they do not.
 
 Each engine has one cluster, in which the selected walk-throughs run side by side. To run a single one, use
-`-k "process and wget_service"`.
+`-k "process and wget_service"`. MINIK8S_THOROUGH=1 adds those of next_steps.py.
 """
 
 import os
@@ -18,10 +18,13 @@ import pytest
 from tests.e2e.harness import Cluster, find_kubectl, strays
 from tests.e2e.own_network import threads_in_own_network
 from tests.e2e.rootless_cluster import Rootless
-from tests.e2e.walkthroughs import first_steps, images
+from tests.e2e.walkthroughs import first_steps, images, next_steps
 from tests.e2e.walkthroughs.reader import Reader, StepFailed
+from tests.thorough import IS_THOROUGH
 
-_MISSING = [program for program in ("runc", "nft", "ip", "newuidmap", "curl") if not shutil.which(program)]
+# With the engine process, the machine's wget and nslookup replace those of an image.
+_PROGRAMS = ("runc", "nft", "ip", "newuidmap", "curl", "wget", "nslookup")
+_MISSING = [program for program in _PROGRAMS if not shutil.which(program)]
 _MISSING += images.MISSING_PACKAGES
 pytestmark = [
     pytest.mark.long,
@@ -30,6 +33,8 @@ pytestmark = [
 ]
 
 WALKTHROUGHS = {steps.__name__: steps for steps in first_steps.WALKTHROUGHS}
+if IS_THOROUGH:
+    WALKTHROUGHS |= {steps.__name__: steps for steps in next_steps.WALKTHROUGHS}
 SIDE_BY_SIDE = 6
 LIMITS = {
     "auto": {"load_balancer_at_port_80": "1024"},
@@ -45,6 +50,17 @@ LIMITS = {
     },
 }
 """The walk-throughs that do not work with an engine, and a pattern for the first line of `minik8s why`."""
+UNEXPLAINED = {
+    "auto": {"memory_limit"},  # This user has no cgroups.
+    "process": {
+        "memory_limit",
+        "restricted_pod_reads_secret",
+        "shared_process_namespace",
+        "debug_container",
+        "daemon_set_follows_config_map",
+    },
+}
+"""The walk-throughs that do not work, and whose cause `minik8s why` does not find."""
 
 
 class Failure(NamedTuple):
@@ -100,5 +116,8 @@ def test_walkthrough_works_or_why_names_the_limit(outcomes: Outcomes, engine: st
         assert failure, "it works now: remove it from LIMITS"
         print(failure.why)
         assert re.search(LIMITS[engine][name], failure.why.partition("\n")[0]), "\n".join(failure)
+    elif name in UNEXPLAINED[engine]:
+        assert failure, "it works now: remove it from UNEXPLAINED"
+        print(failure.why)
     else:
         assert not failure, "\n".join(failure)
