@@ -10,6 +10,7 @@ import grpc
 import pytest
 
 from minik8s.store import errors, write_ids
+from minik8s.store.client import AsyncStoreClient
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.factories import scenario
 from tests.released.releases import RELEASE_OF_VERSION
@@ -20,6 +21,7 @@ pytestmark = pytest.mark.long
 
 WITHOUT_RECORD = "0.3.0"
 WITHOUT_SESSIONS = "0.4.0"
+WITH_SESSIONS = "0.5.0"
 
 
 @pytest.fixture
@@ -142,3 +144,40 @@ async def test_rolling_upgrade_under_writes_with_ids_loses_and_doubles_none(old_
             response = await store.call(name, "KV/Range", rpc.RangeRequest(key=b"s", range_end=b"t"), rpc.RangeResponse)
             assert {(kv.key, kv.mod_revision) for kv in response.kvs} >= acknowledged
             assert {kv.version for kv in response.kvs} == {1}
+
+
+@pytest.mark.parametrize("old_source", [WITH_SESSIONS], indirect=True)
+@scenario
+async def test_python_client_knows_each_outcome_during_a_rolling_upgrade(old_source: Path, tmp_path: Path) -> None:
+    store = Replicas(tmp_path)
+    store.environment["PYTHONPATH"] = str(old_source)
+    revisions: dict[bytes, int] = {}
+    is_upgraded = False
+
+    async def write(client: AsyncStoreClient, writer: int) -> None:
+        while not is_upgraded:
+            key = f"key/{writer}/{len(revisions)}".encode()
+            revisions[key] = await client.put(key, "")
+
+    async def wait_for_writes() -> None:
+        count = len(revisions)
+        await until(lambda: len(revisions) > count + 20)
+
+    identity = store.client_identity
+    files = {"cacert": identity.ca_file, "cert": identity.cert_file, "key": identity.key_file}
+    async with store, AsyncStoreClient(list(store.address.values()), **files, timeout_s=90) as client:
+        watch = await client.watch(prefix="key/")
+        async with asyncio.TaskGroup() as group:
+            for writer in range(3):
+                group.create_task(write(client, writer))
+            store.environment.clear()
+            for name in store.names:
+                await wait_for_writes()
+                await store.end(name, signal.SIGKILL)
+                await store.start(name)
+            await wait_for_writes()
+            is_upgraded = True
+        stored = await client.range(prefix="key/")
+        assert {kv.key: kv.mod_revision for kv in stored} == revisions
+        assert {kv.version for kv in stored} == {1}
+        assert [(await anext(watch)).kv.mod_revision for _ in revisions] == sorted(revisions.values())

@@ -7,6 +7,7 @@ import pytest
 
 from minik8s.store.backups import backup
 from minik8s.store.client import Compacted, LockLost, OutcomeUnknown, Put, StoreClient
+from minik8s.store.client.known_store import EndpointReport, KnownStore
 from minik8s.store.embedded import EmbeddedMember
 from minik8s.store.services.sessions import SessionService
 from minik8s.store.state import commands
@@ -108,3 +109,22 @@ def test_one_client_serves_stores_that_are_created_at_its_endpoint_in_turn():
         for _ in range(3):
             with EmbeddedMember(endpoint=endpoint):
                 assert client.put("key", "") == 2
+
+
+@pytest.mark.parametrize(
+    ("reports", "follows"),
+    [
+        pytest.param([("a", OTHER_ID, True)], True, id="others are down"),
+        pytest.param([("a", OTHER_ID, True), ("b", SAME_ID, False)], True, id="one old member is left over"),
+        pytest.param([("a", OTHER_ID, True), ("b", SAME_ID, True)], False, id="old store serves"),
+        pytest.param([("a", OTHER_ID, True), ("b", SAME_ID, False), ("c", 0, False)], False, id="old store elects"),
+        pytest.param([("a", OTHER_ID, False)], False, id="member is still joining"),
+        pytest.param([("wrong", OTHER_ID, True)], False, id="endpoint never had a member"),
+    ],
+)
+def test_only_a_store_that_has_taken_the_place_of_the_old_one_is_followed(reports, follows):
+    store = KnownStore()
+    store.cluster_id = SAME_ID
+    store.addresses = {"a", "b", "c"}
+    store.note_survey([EndpointReport(*report) for report in reports])
+    assert store.cluster_id == (OTHER_ID if follows else SAME_ID)
