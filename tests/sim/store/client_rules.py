@@ -170,6 +170,8 @@ class ClientRules:
             self._world.scheduler.reach(f"a retry of the Python client that gets {last.failure.text!r}")
         elif last.method == "denied" or (last.method != "Identify" and not last.write and _is_rejected(last)):
             self._world.scheduler.reach("a retry that is rejected before the log")
+        elif str(operation.error).endswith(self._login_denials(operation)):
+            self._world.scheduler.reach("a retry whose shared login is denied")
         elif doubts[-1].write or operation.name == "revoke_lease":
             self._fail(_PROGRESS, operation, "although it has time for another attempt")
         elif operation.name == "put" and doubts[-1].method == "Txn":
@@ -198,12 +200,17 @@ class ClientRules:
             if not last or not last.outcome or last.outcome.answer.succeeded:
                 self._fail(_TRUTH, operation, "but the log does not say so")
             return
-        logins = [sent for sent in self._requests if sent.method == "Authenticate"]
-        sources = [sent for sent in (last, *logins[-2:]) if sent and _is_rejected(sent)]
-        if str(error) in _NOT_FOR_CALLERS or str(error) not in [sent.failure.text for sent in sources]:
+        is_last_rejection = last and _is_rejected(last) and str(error) == last.failure.text
+        if str(error) in _NOT_FOR_CALLERS or not (is_last_rejection or str(error) in self._login_denials(operation)):
             self._fail(_PROGRESS, operation, "which is no outcome of the call")
         if not isinstance(error, _ERROR_TYPES.get(str(error), api.StoreError)):
             self._fail(_TRUTH, operation, "with a wrong class")
+
+    def _login_denials(self, operation: ClientOperation) -> tuple[str, ...]:
+        """Another call may have made the login for which an operation has waited."""
+        denied = [sent for sent in self._requests if sent.method == "Authenticate" and _is_rejected(sent)]
+        texts = {sent.failure.text for sent in denied if sent.call.ended_s >= operation.started_s - 0.01}
+        return tuple(texts - {errors.AUTH_NOT_ENABLED.text})
 
     def _check_result(self, operation: ClientOperation) -> None:
         if operation.name == "revoke_lease":

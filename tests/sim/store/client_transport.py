@@ -61,7 +61,7 @@ class SentRequest:
 
 @dataclass(eq=False)
 class SimulatedTransport:
-    """A ClientTransport. `meanwhile` runs between the loss of a write's response and the client's notice of it."""
+    """A ClientTransport. `meanwhile` runs between the loss of a write or its response and the client's notice of it."""
 
     world: World
     rng: random.Random
@@ -188,6 +188,8 @@ class SimulatedChannel:
                 response.set_result(CallFailure("PERMISSION_DENIED", "the proxy denies access"))
             return
         if fault in ("lost request", "late request"):
+            if transport.meanwhile and sent.method in WRITES:
+                await transport.meanwhile(sent)
             self._break(failure)
             await asyncio.sleep(rng.choice((0.02, 0.3, 2)) * rng.random())
             if fault == "lost request" or self._world.is_calm:

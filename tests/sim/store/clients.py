@@ -10,7 +10,7 @@ from tests.sim.store.calls import Call, Caller, Client, wait_for_end
 from tests.sim.store.machines import MemberProcess
 from tests.sim.store.messages import key_value_of, text
 from tests.sim.store.python_client import strain_python_client, use_python_client
-from tests.sim.store.repeats import repeat_writes
+from tests.sim.store.repeats import crowd_sessions, repeat_writes
 from tests.sim.store.requests import INVALID, PASSWORDS, ROLES, USERS, Fields, Requests
 from tests.sim.store.watches import WatchSession
 
@@ -305,6 +305,7 @@ CLIENTS = {
         act_as_user,
         inspect,
         repeat_writes,
+        crowd_sessions,
         use_python_client,
         strain_python_client,
     )

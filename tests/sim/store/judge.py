@@ -188,7 +188,7 @@ class Judge:
             self._fail("no stale read", call, "no response before a read index")
         if call.method == "MemberList":
             urls = [(url, not member.isLearner) for member in response.members for url in member.peerURLs]
-            listed = {url: is_voter for url, is_voter in urls if url.endswith(":2380")}
+            listed = {url: is_voter for url, is_voter in urls if url.endswith(":2380") and MISTYPED not in url}
             expected = [
                 {f"http://{name}:2380": name in possible.voters for name in possible.members if MISTYPED not in name}
                 for possible in rules.configurations_since(call.start.commit_index)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from minik8s.store.services.autocompaction import Retention
-from tests.sim.store.themes import THEMES, Theme
+from tests.sim.store.themes import Theme, theme_of
 
 MOMENTS = (
     *("asks for votes", "votes", "becomes leader", "becomes leader", "hands over", "changes the voters"),
@@ -69,7 +69,7 @@ _SERVICE = {
 }
 _CONSTANTS = {
     "client.connection._ASK_AGAIN_S": (0.5,),
-    "services.sessions.ROLLBACK_WINDOW_S": (2.4,),
+    "services.sessions.ROLLBACK_WINDOW_S": (1.5,),
     "member._LOG_ENTRY_SLACK_BYTES": (100,),
     "raft.config._FRAME_SLACK_BYTES": (200,),
     "backups.backup._PIECE_BYTES": (1000, None),
@@ -153,13 +153,13 @@ def draw_plan(
 ) -> Plan:
     """Draw a world. It has only some kinds of clients and faults, as each kind hides the effects of others."""
     rng = random.Random(seed)
-    name, theme = list(THEMES.items())[seed % len(THEMES)]
+    name, theme = theme_of(seed)
     machines, *limits = (_draw(rng, table, theme) for table in (_MACHINES, _FLAGS, _RAFT, _SERVICE, _CONSTANTS))
     machines |= {field: value for field, value in (("members", members), ("duration_s", duration_s)) if value}
     duration_s = machines.pop("duration_s")
     settings = Settings(**machines, **dict(zip(("flags", "raft", "service", "constants"), limits, strict=True)))
     kinds = [*theme.clients, *rng.sample(clients, rng.randint(0, 1) if theme.faults else 3)]
-    if "strain_python_client" not in kinds and rng.random() < 0.7:
+    if "strain_python_client" not in kinds and rng.random() < 0.5:
         kinds.append("use_python_client")
     actors = [Actor(kind, rng.getrandbits(32)) for kind in kinds]
     others = [f"{fault}@{rng.choice(('', rng.choice(MOMENTS)))}" for fault in rng.sample(faults, 5)]

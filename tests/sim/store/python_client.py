@@ -39,7 +39,7 @@ async def strain_python_client(actor: Client) -> None:
     has_users = actor.world.settings.has_users
     program = PythonProgram(actor, user=rng.choice(("", ROOT, ROOT, *USERS)) if has_users else "")
     program.transport.meanwhile = functools.partial(disturb_retry, actor, program.transport)
-    await in_own_process(actor.world, program.run(tasks=rng.randint(1, 3), pause=1))
+    await in_own_process(actor.world, program.run(tasks=rng.choice((1, 2, 3, 3)), pause=1))
 
 
 async def in_own_process(world: World, work: Coroutine[None, None, None]) -> None:
@@ -130,10 +130,11 @@ class PythonProgram:
 
     async def _write_once(self) -> None:
         rng, requests = self._rng, Requests(self._actor)
-        call = functools.partial(self.call, timeout_s=rng.choice((0.3, 1, 4, 4)))
+        call = functools.partial(self.call, timeout_s=rng.choice((0.1, 0.3, 1, 4)))
         key, other = rng.sample(KEYS, 2)
         value = requests.put().get("value") or b"%x" % rng.getrandbits(32)
-        match rng.choice(("put", "put", "put", "lease", "delete", "txn", "txn", "update", "revoke_lease")):
+        puts = ["put"] * (10 if self._world.settings.is_old else 2)
+        match rng.choice((*puts, "lease", "delete", "txn", "txn", "update", "revoke_lease")):
             case "put":
                 await call("put", key, value, lock=rng.choice((None, self._lock)))
             case "lease":

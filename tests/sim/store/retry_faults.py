@@ -12,9 +12,19 @@ from tests.sim.store.requests import PASSWORDS
 
 async def disturb_retry(actor: Client, transport: SimulatedTransport, sent: SentRequest) -> None:
     world, rng = actor.world, actor.rng
-    faults = ["an outage", "a proxy's denial", "new sessions", "other writes", "other writes", "an alarm", "a restart"]
+    faults = [
+        "an outage",
+        *["a proxy's denial"] * 2,
+        "new sessions",
+        "other writes",
+        "other writes",
+        "an alarm",
+        "a restart",
+    ]
     if world.settings.has_users:
         faults += ["a change of users"] * 6
+    if not sent.write and sent.method == "Txn":
+        faults += ["a change of the key"] * 10
     if world.is_calm or rng.random() < 0.5:
         return
     fault = rng.choice(faults)
@@ -22,7 +32,7 @@ async def disturb_retry(actor: Client, transport: SimulatedTransport, sent: Sent
     root = Client(world, rng.getrandbits(32))
     match fault:
         case "an outage":
-            transport.down_until_s = world.loop.time() + rng.choice((0.4, 0.4, 2.5))
+            transport.down_until_s = world.loop.time() + rng.choice((0.15, 0.15, 0.4, 0.4, 2.5))
         case "a proxy's denial":
             transport.denies_next_write = True
         case "new sessions":
@@ -31,11 +41,13 @@ async def disturb_retry(actor: Client, transport: SimulatedTransport, sent: Sent
         case "other writes":
             await root.call("DeleteRange", patience_s=0.1, key=b"a", range_end=rng.choice((b"b", b"e")))
             await repeats.repeat_writes(root)
+        case "a change of the key":
+            await root.call(rng.choice(("Put", "DeleteRange")), patience_s=0.1, key=sent.request.compare[0].key)
         case "an alarm":
             alarm = rng.choice((rpc.NOSPACE, rpc.NOSPACE, rpc.CORRUPT))
             await root.call("Alarm", patience_s=0.1, action="ACTIVATE", alarm=alarm, memberID=1)
             world.loop.spawn(_disarm_soon(root, alarm))
-        case "a restart":
+        case "a restart" if sent.call and rng.random() < 0.5:
             world.scheduler.tell(f"{sent.call.process.name} is killed before a retry")
             sent.call.process.machine.kill()
         case "a change of users":

@@ -7,15 +7,35 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.store.errors import RESPONSE_FORGOTTEN, SESSION_NOT_FOUND
 from tests.sim.store.plan import Actor
 from tests.sim.store.report import describe, shrink
 from tests.sim.store.story import plan_of, simulate
 
 
-@pytest.mark.parametrize("seed", range(1, 41))
+@pytest.mark.parametrize("seed", [seed for seed in range(1, 41) if seed % 3])
 def test_run_violates_no_rule(seed):
     world = simulate(plan := plan_of(seed))
     assert not world.scheduler.violation, describe(plan, world)
+
+
+@pytest.mark.long
+def test_retries_of_the_python_client_meet_rare_situations_and_violate_no_rule():
+    reached = set()
+    for seed in range(3, 46, 3):
+        world = simulate(plan := plan_of(seed))
+        assert not world.scheduler.violation, describe(plan, world)
+        reached.update(world.scheduler.reached)
+    assert reached >= {
+        "an alarm before a retry",
+        "a restart before a retry",
+        "a change of users before a retry",
+        "a session that expires",
+        "a restore under the Python client",
+        "a write of the Python client without an id",
+        f"a retry of the Python client that gets {RESPONSE_FORGOTTEN.text!r}",
+        f"a retry of the Python client that gets {SESSION_NOT_FOUND.text!r}",
+    }
 
 
 @pytest.mark.long

@@ -1,7 +1,7 @@
 """Themes of worlds. A rare bug needs several things at once, which a world with a bit of everything seldom has.
 
 A theme names the clients, faults and moments that bear on one part of the store. Each world adds others at random.
-Seeds take the themes in turn.
+Seeds take the themes in turn. Every third one takes one of `RETRY_THEMES`.
 """
 
 from collections.abc import Mapping
@@ -29,8 +29,10 @@ _RETRIES = {
     "restores": (1,),
     "snapshot_entries": (20,),
     "quota_bytes": (None, None, None, 6000),
-    "sessions_max": (3, 8, None),
-    "large_responses_bytes_max": (100, 200, 2500),
+    "sessions_max": (4, 10, None),
+    "large_responses_bytes_max": (60, 100, 200),
+    "pending_max": (2, 3, None),
+    "heartbeat_s": (0.2,),
     "state.sessions.SMALL_RESPONSE_BYTES": (12, 22, 30),
     "state.sessions._LARGEST_SHARE": (1, 2, 2),
     "state.sessions.IDLE_TICKS_MAX": (2, 3),
@@ -42,9 +44,23 @@ def _at(moments: tuple[str, ...], faults: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(f"{fault}@{moment}" for moment in moments for fault in faults)
 
 
+RETRY_THEMES = {
+    "retries": Theme(
+        ("strain_python_client", "strain_python_client", "repeat_writes", "crowd_sessions"), ("stall_disk",), _RETRIES
+    ),
+    "retries of users": Theme(
+        ("strain_python_client", "strain_python_client", "act_as_user"),
+        ("stall_disk",),
+        {**_RETRIES, "has_users": (True,)},
+    ),
+    "retries during an upgrade": Theme(
+        ("strain_python_client", "strain_python_client", "repeat_writes"),
+        ("reset_connections",),
+        {**_RETRIES, "members": (1, 1, 2), "duration_s": (7,), "is_old": (True,), "quota_bytes": (None,)},
+    ),
+}
 THEMES = {
     "anything": Theme(("write",), ()),
-    "retries": Theme(("strain_python_client", "repeat_writes"), ("pause", "stall_disk", "cut_power"), _RETRIES),
     "elections": Theme(
         ("write", "read"),
         (
@@ -76,9 +92,6 @@ THEMES = {
         ("write", "watch"),
         ("leave_behind", "leave_behind", "kill"),
         {**_LONG_LOG, "members": (3,), "large_values": (0.6, 1), "max_batch_bytes": (2500,), "duration_s": (3,)},
-    ),
-    "retries of users": Theme(
-        ("strain_python_client", "strain_python_client", "act_as_user"), ("pause",), {**_RETRIES, "has_users": (True,)}
     ),
     "files": Theme(
         ("write", "compact"),
@@ -112,11 +125,6 @@ THEMES = {
             *_at(("changes the voters",), ("isolate", "cut_power", "cut_links", "change_twice")),
         ),
         {**_LONG_LOG, "pause_s": (0.5,), "sync_s": (0.003, 0.05), "duration_s": (8, 12)},
-    ),
-    "retries during an upgrade": Theme(
-        ("strain_python_client", "repeat_writes"),
-        ("reset_connections",),
-        {**_RETRIES, "members": (1, 1, 2, 3), "duration_s": (7,), "pause_s": (0.15,), "is_old": (True,)},
     ),
     "reversals": Theme(
         ("write",),
@@ -181,3 +189,9 @@ THEMES = {
         {**_BEHIND, "pause_s": (0.1,), "duration_s": (5,)},
     ),
 }
+
+
+def theme_of(seed: int) -> tuple[str, Theme]:
+    turn, place = divmod(seed, 3)
+    themes, number = (THEMES, seed - turn) if place else (RETRY_THEMES, turn)
+    return list(themes.items())[number % len(themes)]

@@ -29,19 +29,26 @@ async def upgrade_members(actor: Client) -> None:
     def waiting() -> list[str]:
         return [machine.name for machine in world.members() if not machine.process or machine.process.why_not_ready()]
 
-    await asyncio.sleep(actor.rng.uniform(1, 3))
-    upgraded = []
+    await asyncio.sleep(actor.rng.uniform(2, 4))
     for machine in world.members():
         await world.expect("every member catches up", waiting)
         world.scheduler.tell(f"{machine.name} is upgraded")
         machine.kill()
         machine.is_old = False
         machine.start()
-        upgraded.append(machine.process)
+        upgraded = machine.process
+        upgraded_s = world.loop.time()
         await asyncio.sleep(0.1)
+        if any(other.is_old for other in world.members()):
+            await asyncio.sleep(sessions.ROLLBACK_WINDOW_S)
     # Only a sole member is sure to have seen the old release just now. It forgets that if it restarts.
-    await asyncio.sleep(sessions.ROLLBACK_WINDOW_S / 3)
-    if world.history.state.sessions.incarnation and upgraded == world.processes() and len(upgraded) == 1:
+    await actor.insist("Open")
+    is_early = world.loop.time() < upgraded_s + sessions.ROLLBACK_WINDOW_S
+    if (
+        world.history.state.sessions.incarnation
+        and is_early
+        and [upgraded] == [each.process for each in world.members()]
+    ):
         world.scheduler.fail("an upgrade can be undone", "the first session is opened just after the upgrade")
     while not world.history.state.sessions.incarnation:
         await actor.call("Open", patience_s=1)
