@@ -137,21 +137,18 @@ def command(
     chosen = functools.cache(lambda: select_cluster_directory(name, data_dir))
     job = functools.cache(lambda: _BackupJob(chosen(), file, secret, keep, has_volumes=has_volumes))
 
-    def save() -> None:
-        with exiting_on_signals():
-            job().save()
-
+    click.get_current_context().with_resource(exiting_on_signals())
     while every_s is not None:
         begun_s = SystemClock().monotonic_s()
         try:
             with exit_with_message_on_error(*BACKUP_ERRORS):
-                save()
+                job().save()
         except click.ClickException as error:
             error.show()  # Continue: the next backup may succeed.
         with suppress(ValueError):
             time.sleep(every_s - (SystemClock().monotonic_s() - begun_s))
     with exit_with_message_on_error(*BACKUP_ERRORS):
-        save()
+        job().save()
 
 
 class _BackupJob:

@@ -120,7 +120,7 @@ def command(
             if store_only:
                 check = restore_member_data.check_backup
                 summary, replaced = restore_store(file, directory, options, check, write_members, secret)
-                progress.print_line(f"restored the store as of {summary.made}; the volumes keep their data")
+                progress.print_line(f"restored the store of {summary.cluster} as of {summary.made}; no volume changed")
                 old_data = f"{directory}/store-*{force_new_cluster.REPLACED}"
                 progress.print_line(f"the old data of the store is kept in {old_data}, until you delete it")
             else:
