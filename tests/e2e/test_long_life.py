@@ -121,7 +121,10 @@ def test_running_cluster_survives_expiry_installation_and_upgrade_and_then_loses
     made.up(*SMALL, "--nodes", "2", "--engine", engine)
 
     sign_again(made.directory / "pki", time.time() - 3600, begin_s=time.time() - 7200)
-    assert "its certificates have expired: minik8s up --name old renews them" in problems(made)
+    assert (
+        f"its certificates have expired: minik8s up --name old --data-dir {made.data_directory} renews them"
+        in problems(made)
+    )
     assert "renewed certificates" in made.minik8s("up", "--wait", "30").stdout
 
     # Any module of this version that is imported from now on fails.
