@@ -289,7 +289,7 @@ TABLES: dict[str, Callable[[Results], Iterator[Row]]] = {
 """Each table of the page, by the heading above it."""
 
 _HEADLINES = (
-    ("longest wait of a client of the API, with 20 killed leaders", _failover, "longest wait for a write"),
+    ("longest API write during 20 leader failovers", _failover, "longest wait for a write"),
     ("puts per second, three store members, 100 clients", _store, "puts/s, 100 clients"),
     (
         "time from a put to its event, 10 watchers and 200 puts per second, median",
