@@ -157,8 +157,9 @@ class PythonProgram:
                 self._world.scheduler.fail("a client tells the truth", f"{operation}, and overwrites another change")
 
     async def _write_in_peace(self) -> None:
-        """After the faults, a write succeeds, and the next one has its session."""
+        """After the faults, a write succeeds although its response is lost, and the next one has its session."""
         world = self._world
+        self.transport.loses_next_response = True
         for _ in range(6):
             first = await self.call("put", b"a", b"%x" % self._rng.getrandbits(32))
             is_reachable = any(machine.name in self._endpoints for machine in world.members())
