@@ -1,4 +1,4 @@
-"""What the commands say first when the store has lost its quorum."""
+"""What the commands say first when the store has lost its quorum, and what is recorded of failovers."""
 
 import re
 import signal
@@ -15,7 +15,7 @@ from minik8s import testing
 from minik8s.cluster.faults.faults import ClusterFaultInjector
 from minik8s.cluster.faults.outage import OutageProbe
 from minik8s.cluster.processes.supervisor_state import read_state
-from minik8s.timeline.collect import read_components
+from minik8s.timeline.collect import collect_timeline, read_components
 from tests.ui.serving import place_of
 from tests.waiting import wait_until
 
@@ -91,3 +91,9 @@ def test_recorded_followers_have_the_term_of_the_new_leader(cluster: testing.Clu
         return min(terms.values()) >= leader.term
 
     wait_until(have_the_term, within_s=20)
+
+
+def test_saved_page_names_the_lost_quorum(cluster: testing.Cluster) -> None:
+    with ClusterFaultInjector(cluster.record, cluster.directory, measures_outages=False).killed("store"):
+        timeline = collect_timeline(cluster.record, cluster.directory)
+    assert timeline.lost_quorum == "the store has no quorum (0 of 3 members up, 2 needed)"

@@ -220,8 +220,8 @@ def test_only_cause_of_a_dead_member_is_the_fault_that_killed_it(
         run.put(kubelet, pod | {"metadata": {"name": name, "ownerReferences": of_node}, "status": status})
     run.at_s += 1
     run.put(kubelet, node("node-0", ready=False))
-    show(browser, run, tmp_path / "page.html", "coredns", ".problems")
+    show(browser, run, tmp_path / "page.html", "store-1 is down", ".problems")
     shown = browser.run("return [...document.querySelectorAll('.problems .causes button')].map((a) => a.innerText)")
     assert shown == causes
-    assert "etcd-1" not in browser.text(".problems")
+    assert "coredns" in browser.text(".problems") and "etcd-1" not in browser.text(".problems")
     assert "a pod of Node" not in browser.text("#list")
