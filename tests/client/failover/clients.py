@@ -149,7 +149,7 @@ class ProgramUser:
 
     async def write(self, token: str) -> Outcome:
         self._process.stdin.write(f"{token}\n".encode())
-        return await self._outcomes[token]
+        return await asyncio.shield(self._outcomes[token])
 
     async def watch(self) -> None:
         async for line in self._process.stdout:

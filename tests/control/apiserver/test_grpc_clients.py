@@ -9,7 +9,7 @@ import pytest
 from google.protobuf import any_pb2, empty_pb2, json_format, struct_pb2
 from google.protobuf.unknown_fields import UnknownFieldSet
 
-from minik8s.api.request import MERGE_PATCH, Request
+from minik8s.api.request import JSON_PATCH, MERGE_PATCH, Request
 from minik8s.wire.grpc.health_pb2 import HealthCheckRequest, HealthCheckResponse
 from minik8s.wire.minik8s import api_pb2
 from tests.control.apiserver.harness import scenario
@@ -166,3 +166,23 @@ async def test_the_health_service_knows_only_the_services_of_the_server(world):
         assert (await failure(check(HealthCheckRequest(service="other")))).code().name == "NOT_FOUND"
         watch = channel.unary_stream("/grpc.health.v1.Health/Watch", *codec)(HealthCheckRequest(service="other"))
         assert (await watch.read()).status == HealthCheckResponse.SERVICE_UNKNOWN
+
+
+@scenario
+async def test_the_writes_that_the_manual_calls_safe_to_retry_succeed_only_once(world):
+    async def code_of_retry(method, document, **fields):
+        body = json.dumps(document).encode()
+        await call(channel, method, name="a", body=body, **fields)
+        return (await failure(call(channel, method, name="a", body=body, **fields))).code().name
+
+    async def metadata():
+        return json.loads((await call(channel, "Get", name="a")).body)["metadata"]
+
+    async with connected(world) as (_, channel):
+        assert await code_of_retry("Update", {"metadata": await metadata(), "data": {"a": ""}}) == "ABORTED"
+        patch = {"metadata": await metadata(), "data": {"b": ""}}
+        assert await code_of_retry("Patch", patch, content_type=MERGE_PATCH) == "ABORTED"
+        test = {"op": "test", "path": "/metadata/resourceVersion", "value": (await metadata())["resourceVersion"]}
+        operations = [test, {"op": "add", "path": "/data/c", "value": ""}]
+        assert await code_of_retry("Patch", operations, content_type=JSON_PATCH) == "INVALID_ARGUMENT"
+        assert await code_of_retry("Delete", {"preconditions": {"uid": (await metadata())["uid"]}}) == "NOT_FOUND"
