@@ -52,6 +52,12 @@ def test_control_plane_pods_are_on_the_first_node_and_kube_proxy_on_every_node()
     assert names(["routes", "kubelet", "proxy"], "worker") == ["kube-proxy"]  # a machine that joined
 
 
+def test_proxy_of_the_machine_does_not_take_the_pod_of_the_first_nodes_proxy() -> None:
+    tasks = [TaskState(name=name) for name in ("kubelet-node-0", "proxy-node-0", "proxy")]
+    (shown,) = host_components(tasks, "node-0", Path("/c"))
+    assert "proxy-node-0" in str(shown)
+
+
 @pytest.mark.parametrize(
     ("task", "phase", "is_ready", "state", "last_state"),
     [

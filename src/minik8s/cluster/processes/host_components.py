@@ -49,6 +49,8 @@ def host_components(tasks: Sequence[TaskState], node: str, directory: Path) -> l
     """Return the components that `node` shows: its own proxy, and on the first node all others of the machine."""
     kubelets = [task.name for task in tasks if task.name.startswith("kubelet")]
     is_first = not kubelets or kubelets[0] in ("kubelet", f"kubelet-{node}")
+    if any(task.name == f"proxy-{node}" for task in tasks):
+        tasks = [task for task in tasks if task.name != "proxy"]  # The machine's proxy would have the same pod.
     return [
         HostProcessShownAsPod(
             _pod_manifest(task, name),
