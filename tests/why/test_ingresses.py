@@ -9,12 +9,16 @@ from tests.why.cluster_states import Document, ask, document, node, pod, service
 GROUP = "networking.k8s.io/v1"
 
 
-def diagnosis_of(*others: Document, controller: str = "minik8s.io/ingress-controller", **metadata: object) -> Diagnosis:
+def diagnosis_of(
+    *others: Document, controller: str = "minik8s.io/ingress-controller", runs: str = "images", **metadata: object
+) -> Diagnosis:
+    machine = node()
+    machine["status"]["nodeInfo"] = {"containerRuntimeVersion": f"minik8s://0.6.0+{runs}"}
     spec = "spec: {ingressClassName: main, defaultBackend: {service: {name: web, port: {number: 80}}}}"
     status = "status: {loadBalancer: {ingress: [{ip: 127.0.0.1}]}}"
     ingress = document(f"{GROUP}/Ingress", "web", f"{spec}, {status}", **metadata)
     ingress_class = document(f"{GROUP}/IngressClass", "main", f"spec: {{controller: {controller}}}")
-    return ask([ingress, ingress_class, *service("web"), pod("web"), pod("client"), node(), *others])
+    return ask([ingress, ingress_class, *service("web"), pod("web"), pod("client"), machine, *others])
 
 
 @pytest.mark.parametrize(
@@ -39,3 +43,8 @@ def test_policy_is_a_problem_if_it_does_not_select_the_controller(peer: str, is_
     spec = f"spec: {{podSelector: {{}}, policyTypes: [Ingress], ingress: [{{from: [{{{peer}}}]}}]}}"
     diagnosis = diagnosis_of(document(f"{GROUP}/NetworkPolicy", "p", spec))
     assert diagnosis.is_problem == ("does not admit the ingress controller" in diagnosis.cause) == is_refused
+
+
+def test_policy_is_not_blamed_with_the_engine_that_ignores_it() -> None:
+    spec = "spec: {podSelector: {}, policyTypes: [Ingress], ingress: [{from: [{podSelector: {}}]}]}"
+    assert not diagnosis_of(document(f"{GROUP}/NetworkPolicy", "p", spec), runs="programs.images").is_problem

@@ -97,11 +97,16 @@ def replaced_image_text(container: ContainerContext) -> str:
     return f"; {_replacement_text(container)}. If it needs the image, use a cluster of {_OCI}"
 
 
+def ignores_policies(objects: ClusterObjects) -> bool:
+    """Whether all nodes have the engine process, which enforces no NetworkPolicies."""
+    nodes = objects.list_objects("nodes")
+    return bool(nodes) and all(map(_has_process_engine, nodes))
+
+
 def diagnose_policy_and_engine(policy: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns the answer for a NetworkPolicy. It begins with the engine if no node enforces policies."""
     diagnosis = diagnose_policy(policy, objects)
-    nodes = objects.list_objects("nodes")
-    if not (nodes and all(map(_has_process_engine, nodes))):
+    if not ignores_policies(objects):
         return diagnosis
     why = f"{display_name(policy)} has no effect: the engine process enforces no NetworkPolicies, but {_OCI} does"
     if diagnosis.is_problem:

@@ -7,6 +7,7 @@ from minik8s.api.ingress_controller import is_served
 from minik8s.why.cluster_objects import ClusterObjects, display_name, object_names, similar_name
 from minik8s.why.connections import target_port
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, json_patch_command, unknown_diagnosis
+from minik8s.why.engine_limits import ignores_policies
 from minik8s.why.ingress_rules import diagnose_constant_rewrite, diagnose_rules, paths_of
 from minik8s.why.label_selectors import has_labels
 from minik8s.why.network_policies import INGRESS_CLASSES, diagnose_ingress_controller_access
@@ -73,7 +74,7 @@ def _diagnose_policies(ingress: Document, objects: ClusterObjects) -> Diagnosis 
         pods = filter(is_active, objects.list_objects("pods", namespace))
         pod = next((pod for pod in pods if has_labels(pod, spec["selector"])), None)
         if pod and (diagnosis := diagnose_ingress_controller_access(pod, target_port(port, pod), objects)):
-            return diagnosis
+            return None if ignores_policies(objects) else diagnosis
     return None
 
 
