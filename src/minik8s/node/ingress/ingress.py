@@ -29,10 +29,7 @@ from minik8s.kit.time.clock import Clock
 from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.controller import GatewayController
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse
-from minik8s.node.ingress.http.source_address import (
-    SourceAddresses,
-    usable_source_addresses,
-)
+from minik8s.node.ingress.http.source_address import SourceAddresses, usable_source_addresses
 from minik8s.node.ingress.ingresses.classes import served_ingresses
 from minik8s.node.ingress.ingresses.listeners import IngressListeners
 from minik8s.node.ingress.ingresses.nginx_configuration import IngressPorts

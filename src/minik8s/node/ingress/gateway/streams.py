@@ -20,9 +20,7 @@ from minik8s.node.ingress.http.backend_tls_verification import (
     verify_peer,
     verifying_tls_context,
 )
-from minik8s.node.ingress.http.source_address import (
-    connect_from,
-)
+from minik8s.node.ingress.http.source_address import connect_from
 from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 
 log = get_logger(__name__)

@@ -13,9 +13,7 @@ from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.gateway.hostnames import EVERY_HOST
 from minik8s.node.ingress.gateway.http_routes import HttpRule
 from minik8s.node.ingress.gateway.routing_table import PortRoutes
-from minik8s.node.ingress.http.source_address import (
-    socket_for,
-)
+from minik8s.node.ingress.http.source_address import socket_for
 
 _IDLE_S = 60.0
 _CLIENTS_MAX = 4096  # Beyond it, the client that has been silent for the longest time is forgotten.

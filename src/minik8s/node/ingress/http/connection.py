@@ -12,9 +12,7 @@ from minik8s.kit.net.bytestream import enable_tcp_keepalive
 from minik8s.node.ingress.http.backend_tls_verification import ExpectedBackendIdentity, verify_peer
 from minik8s.node.ingress.http.deadlines import MovableDeadline
 from minik8s.node.ingress.http.exchange import RequestNotProcessed
-from minik8s.node.ingress.http.source_address import (
-    connect_from,
-)
+from minik8s.node.ingress.http.source_address import connect_from
 
 IDLE_S = 75.0  # nginx's keepalive_timeout
 BACKEND_IDLE_S = 15.0

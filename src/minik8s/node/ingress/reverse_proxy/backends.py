@@ -12,10 +12,7 @@ from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import IngressBackend
 from minik8s.node.endpoints.choice import draining_endpoints, in_one_family, select_endpoints
 from minik8s.node.endpoints.slices import ServiceEndpoint, endpoints_of_port, slices_by_service
-from minik8s.node.ingress.http.source_address import (
-    SourceAddresses,
-    source_address_for,
-)
+from minik8s.node.ingress.http.source_address import SourceAddresses, source_address_for
 from minik8s.node.ingress.reverse_proxy.external_names import is_external_address
 
 
