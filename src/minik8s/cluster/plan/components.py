@@ -164,7 +164,7 @@ class _TaskBuilder:
             yield network_components.host_proxy_task(self._site)
         if cluster.advertise_address and not cluster.machine:
             yield network_components.routes_task(self._site)
-            if "proxy/health" in cluster.ports:  # The record of an earlier release gets it from the next `up`.
+            if "proxy/health" in cluster.ports:  # An older record gets it from `up` or `upgrade`.
                 yield network_components.host_proxy_task(self._site)
         yield network_components.dns_task(self._site)
         yield network_components.ingress_task(self._site)
