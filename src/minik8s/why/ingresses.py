@@ -113,7 +113,8 @@ def _backends_by_path(ingress: Document) -> dict[tuple[str, str, str], tuple[str
 
 def _diagnose_class(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
     """Returns the answer if no controller serves the Ingress."""
-    subject, classes = display_name(ingress), objects.list_objects(INGRESS_CLASSES)
+    subject = display_name(ingress)
+    classes = objects.list_objects(INGRESS_CLASSES)
     if _has_address(ingress):
         return None
     name = _ingress_class_name(ingress)
