@@ -6,7 +6,8 @@ import pytest
 
 from minik8s.store.client import AsyncStoreClient, OutcomeUnknown
 from tests.factories import scenario
-from tests.store.client.relay import relayed
+from tests.store.client.relay import intercept_writes, relayed
+from tests.store.serving import serving
 from tests.store.users import enable_auth
 
 
@@ -45,3 +46,29 @@ async def test_puts_succeed_under_contention_and_without_the_permission_to_read(
         await enable_auth(service)
         service.members_of_older_releases = older_members
         assert await client.put("inbox", "") == 12
+
+
+@pytest.mark.parametrize("later_value", ["theirs", "mine"])
+@scenario
+async def test_history_of_a_restored_store_does_not_decide_the_outcome_of_a_put(later_value):
+    async def switch():
+        relay.target = address
+
+    async def write_after_retry(_, propose):
+        result = await propose()
+        for _ in range(before):
+            await other.put("key", later_value)
+        return result
+
+    async with (
+        relayed(has_sessions=False) as (service, [relay], client),
+        serving() as (restored, address),
+        AsyncStoreClient(address) as other,
+    ):
+        restored.members_of_older_releases = service.members_of_older_releases
+        before = await client.put("key", "")
+        intercept_writes(restored, write_after_retry)
+        relay.lose_response(b"mine", switch)
+        with pytest.raises(OutcomeUnknown, match="restored"):
+            await client.put("key", "mine")
+        assert restored.mvcc.revision == before + 1

@@ -56,6 +56,8 @@ async def _put_unless_changed(
         return response.header.revision
     if not attempts.may_be_applied:
         return None
+    if attempts.required_history.has_ended:  # The response has revealed a restore.
+        raise attempts.error_for_caller(StoreReplaced())
     change = await _next_change(connection, put.key, before, attempts, connection.timeout_s)
     return change.kv.mod_revision if _shows_put(change, put) else None
 
