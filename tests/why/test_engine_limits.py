@@ -83,3 +83,33 @@ def test_missing_users_are_named_if_the_node_has_reported_them(log: str) -> None
 def test_network_policy_has_no_effect_with_the_default_engine(runs: str, is_ignored: bool) -> None:
     policy = document("networking.k8s.io/v1/NetworkPolicy", "closed", "spec: {podSelector: {}, policyTypes: [Ingress]}")
     assert ("enforces no NetworkPolicies" in ask([policy, pod(), node_that_runs(runs)]).cause) is is_ignored
+
+
+@pytest.mark.parametrize(
+    ("log", "is_blamed"),
+    [
+        ("Fatal error, can't open config file '/login/redis.conf': Permission denied", True),
+        ("can't open '/etc/shadow': Permission denied", False),
+        ("sh: /login/start: Permission denied", False),
+    ],
+)
+def test_ignored_fs_group_explains_a_file_of_a_volume_that_cannot_be_opened(log: str, is_blamed: bool) -> None:
+    mount = "volumeMounts: [{name: login, mountPath: /login}]"
+    web = pod(container=mount, spec="volumes: [{name: login, emptyDir: {}}]", state=CRASHED | IMAGE)
+    reported = event(web, "SecurityContextNotEnforced", "these fields: fsGroup")
+    assert ("does not apply fsGroup" in ask([web, reported], {"web/c": log}).cause) is is_blamed
+    assert "does not apply fsGroup" not in ask([web], {"web/c": log}).cause
+
+
+@pytest.mark.parametrize(
+    ("container", "spec", "field"),
+    [
+        ("ports: [{containerPort: 80, hostPort: 8080}]", "", "hostPort"),
+        ("", "shareProcessNamespace: true", "shareProcessNamespace"),
+    ],
+)
+def test_field_without_effect_on_an_image_is_a_hint(container: str, spec: str, field: str) -> None:
+    web = pod(container=container, spec=spec, state=RUNNING | IMAGE)
+    answer = ask([web, node_that_runs()])
+    assert answer.is_hint and f"ignores {field}" in answer.cause
+    assert ask([web, node_that_runs("images")]).is_healthy

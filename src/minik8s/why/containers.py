@@ -14,7 +14,12 @@ from minik8s.why.cluster_objects import LOG_END, ClusterObjects
 from minik8s.why.connections import diagnose_failed_connections
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.diagnosis import Diagnosis, current_first, kubectl_command, unknown_diagnosis
-from minik8s.why.engine_limits import diagnose_ignored_user, diagnose_taken_probe_port, replaced_image_text
+from minik8s.why.engine_limits import (
+    diagnose_ignored_fields,
+    diagnose_ignored_user,
+    diagnose_taken_probe_port,
+    replaced_image_text,
+)
 from minik8s.why.environment_variables import diagnose_outdated_values, diagnose_unexpanded_variables
 from minik8s.why.event_log import event_messages
 from minik8s.why.images import container_of
@@ -93,7 +98,8 @@ def diagnose_running_containers(pod: Document, objects: ClusterObjects) -> Diagn
                     return diagnosis.with_subject(f"container {status['name']}")
                 return diagnosis.with_symptom(f"container {status['name']} reports: {container.failures[0]}")
     for spec in pod["spec"]["containers"]:
-        if ignored := diagnose_ignored_user(ContainerContext(pod, spec["name"], objects)):
+        container = ContainerContext(pod, spec["name"], objects)
+        if ignored := diagnose_ignored_user(container) or diagnose_ignored_fields(container):
             return ignored
     unused = diagnose_unused_volumes(ContainerContext(pod, pod["spec"]["containers"][0]["name"], objects))
     return unused.as_hint() if unused else None

@@ -23,6 +23,7 @@ _OTHER_USER = (
     r"(chown|chgrp|ownership|set\w*[ug]id|(set|init) ?groups|set (user|group) id|switching to|su-exec)"
     r".*(invalid argument|EINVAL|not permitted)|invalid argument.*chown"
 )
+_DENIED_ACCESS = r"^(?=.*permission denied)(?=.*(open|read|writ|creat|mkdir|Errno)).*"  # not to run a file
 _NO_PROGRAM = r"sh: .*(: not found|command not found)|exec: .*no such file|No module named"
 _REFUSED = r"refused|(n't|not|failed to|unable to) connect"
 _DNS_TOOL = re.compile(r"\b(nslookup|dig)\b")
@@ -90,6 +91,32 @@ def diagnose_ignored_user(container: ContainerContext) -> Diagnosis | None:
     return _replaced_image(container, f"which ignores {', '.join(fields)}").as_hint()
 
 
+def diagnose_ignored_fs_group(container: ContainerContext) -> Diagnosis | None:
+    """Returns the answer if a container from an image is denied a file of a volume that fsGroup would give it."""
+    volumes = [mount for mount in container.mounts if "hostPath" not in mount.volume]
+    if not any(container.reports(_DENIED_ACCESS + re.escape(mount.path) + r"\b") for mount in volumes):
+        return None
+    is_ignored = any("fsGroup" in message for message in _events(container, "SecurityContextNotEnforced"))
+    if not is_ignored or _runs_machine_program(container):
+        return None
+    why = f"without root, the engine process does not apply fsGroup to volumes. Use a cluster of {_OCI}"
+    return Diagnosis(why, advice=_NEW_CLUSTER)
+
+
+def diagnose_ignored_fields(container: ContainerContext) -> Diagnosis | None:
+    """Returns a hint if a container from an image asks for something that the engine `process` does not have."""
+    spec = container.pod["spec"]
+    fields = ["shareProcessNamespace"] if spec.get("shareProcessNamespace") else []
+    if not spec.get("hostNetwork") and any(port.get("hostPort") for port in container.spec.get("ports") or ()):
+        fields.append("hostPort")
+    if not (fields and _status_of(container).get("user")):
+        return None
+    if not _has_process_engine(container.objects.get("nodes", spec["nodeName"]) or {}):
+        return None
+    why = f"the engine process ignores {' and '.join(fields)} for container {container.name}. Use a cluster of {_OCI}"
+    return Diagnosis(why, advice=_NEW_CLUSTER).as_hint()
+
+
 def replaced_image_text(container: ContainerContext) -> str:
     """Returns what to add to a failure without a known cause; "" if the container runs what it names."""
     if not _is_image_replaced(container):
@@ -126,7 +153,8 @@ def _service_with_privileged_port(container: ContainerContext) -> str:
     """Returns the name of a Service that the container calls at a port which the proxy may not open, or ""."""
     objects = container.objects
     for address in (*logged_addresses(container), *configured_addresses(container)):
-        name, namespace, *_ = (*address.host.split("."), container.namespace)
+        name, _, domain = address.host.partition(".")
+        namespace = domain.partition(".")[0] or container.namespace
         for service in objects.list_objects("services") or objects.list_objects("services", container.namespace):
             is_named = (name_of(service), service["metadata"]["namespace"]) == (name, namespace)
             if is_named or service["spec"].get("clusterIP") == address.host:
@@ -143,7 +171,7 @@ def _is_image_replaced(container: ContainerContext) -> bool:
 
 def _runs_machine_program(container: ContainerContext) -> bool:
     """The runtime reports a user only for containers from images. Unlike the event, that does not expire."""
-    status = next((status for status in _container_statuses(container.pod) if status["name"] == container.name), {})
+    status = _status_of(container)
     if status.get("user") or not status.get("containerID", "").startswith("minik8s://"):
         return False
     if node := container.objects.get("nodes", container.pod["spec"]["nodeName"]):
@@ -154,6 +182,10 @@ def _runs_machine_program(container: ContainerContext) -> bool:
 def _has_process_engine(node: Document) -> bool:
     version = (status_of(node).get("nodeInfo") or {}).get("containerRuntimeVersion") or ""
     return version.startswith("minik8s://") and "+programs" in version
+
+
+def _status_of(container: ContainerContext) -> Document:
+    return next((status for status in _container_statuses(container.pod) if status["name"] == container.name), {})
 
 
 def _container_statuses(pod: Document) -> list[Document]:

@@ -10,7 +10,12 @@ from minik8s.why.api_access import diagnose_api_access
 from minik8s.why.connections import diagnose_configured_addresses, diagnose_failed_connections
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.diagnosis import Diagnosis
-from minik8s.why.engine_limits import diagnose_missing_users, diagnose_replaced_image, diagnose_separate_localhost
+from minik8s.why.engine_limits import (
+    diagnose_ignored_fs_group,
+    diagnose_missing_users,
+    diagnose_replaced_image,
+    diagnose_separate_localhost,
+)
 from minik8s.why.environment_variables import (
     diagnose_quoted_values,
     diagnose_secret_values,
@@ -26,6 +31,7 @@ Check = Callable[[ContainerContext], Diagnosis | None]
 
 LOG_CHECKS: Sequence[Check] = (
     diagnose_missing_users,
+    diagnose_ignored_fs_group,
     diagnose_separate_localhost,
     diagnose_api_access,
     diagnose_service_links,

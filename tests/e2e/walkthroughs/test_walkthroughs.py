@@ -45,6 +45,9 @@ LIMITS = {
         "init_container_chowns_volume": "a program of this machine.*no user but yours",
         "sidecar_calls_localhost": "a program of this machine.*no localhost",
         "security_context": "a program of this machine.*runAsUser",
+        "restricted_pod_reads_secret": "does not apply fsGroup",
+        "shared_process_namespace": "ignores shareProcessNamespace",
+        "daemon_set_follows_config_map": "ignores hostPort",
         "network_policy": "enforces no NetworkPolicies",
         "load_balancer_at_port_80": "1024",
     },
@@ -54,10 +57,7 @@ UNEXPLAINED = {
     "auto": {"memory_limit"},  # This user has no cgroups.
     "process": {
         "memory_limit",
-        "restricted_pod_reads_secret",
-        "shared_process_namespace",
         "debug_container",
-        "daemon_set_follows_config_map",
     },
 }
 """The walk-throughs that do not work, and whose cause `minik8s why` does not find."""
