@@ -69,14 +69,30 @@ def _find_listener(ip: str, port: int) -> TcpListener | None:
 def _owner_of(listener: TcpListener) -> _PortOwner:
     """Searches the files of all processes, and so remembers the result."""
     where = f"which listens on port {listener.port} of {'all addresses' if listener.has_all_addresses else listener.ip}"
+    unreadable = []
     for process in Path("/proc").glob("[0-9]*"):
-        with suppress(OSError):  # It has ended, or belongs to another user.
+        try:
             if _has_socket(process, listener.inode):
                 name = (process / "comm").read_text(errors="replace").strip()
                 is_in_pod = _is_in_pod(process)
                 place = "in a pod" if is_in_pod else "of this machine"
                 return _PortOwner(f"{name} (process {process.name} {place}), {where}", is_in_pod)
-    return _PortOwner(f"a program of this machine's user {user_name_of(listener.uid)}, {where}")
+        except PermissionError:
+            unreadable.append(process)
+        except OSError:
+            continue  # It has ended.
+    user = user_name_of(listener.uid)
+    # Without CAP_SYS_PTRACE, as in Docker, even root cannot read the files of a pod with runAsUser.
+    if any(_runs_in_pod_as(process, listener.uid) for process in unreadable):
+        return _PortOwner(f"a program of the user {user} in a pod, {where}", is_in_pod=True)
+    return _PortOwner(f"a program of this machine's user {user}, {where}")
+
+
+def _runs_in_pod_as(process: Path, uid: int) -> bool:
+    with suppress(OSError):
+        status = (process / "status").read_bytes()
+        return b"\nUid:\t%d\t" % uid in status and b"\nState:\tZ" not in status and _is_in_pod(process)
+    return False
 
 
 def _has_socket(process: Path, inode: int) -> bool:
