@@ -59,3 +59,8 @@ def test_process_is_chosen_if_the_cluster_must_reach_the_machines_loopback() -> 
     assert choose_engine(MachineFacts(), has_program=True).engine == "process"
     assert choose_engine(MachineFacts(user="anna"), has_local_store=True).engine == "process"
     assert choose_engine(MachineFacts(), has_local_store=True).engine == "oci"
+
+
+def test_root_in_a_container_is_told_that_the_options_help_only_other_users() -> None:
+    choice = choose_engine(MachineFacts(namespaces_error="mount: Operation not permitted", is_container=True))
+    assert choice.notes[2].endswith("systempaths=unconfined, and run the cluster as an ordinary user")

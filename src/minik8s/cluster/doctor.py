@@ -135,5 +135,6 @@ def _suggest_remedy(machine: MachineFacts) -> str:
     if machine.hides_processes:
         return "sudo mount -o remount,hidepid=0 /proc"
     if machine.is_container:
-        return _DOCKER
+        # These options allow user namespaces. Root would also need capabilities, as its clusters do not use one.
+        return _DOCKER if machine.user else f"{_DOCKER}, and run the cluster as an ordinary user"
     return "run the cluster as root" if machine.user else "run it where root may mount"
