@@ -67,7 +67,9 @@ def test_readme_tour_works_with_each_python_version_and_installer(
     commands = install(_python(version, home / "python"), repository, home / "installation")
     (commands / "kubectl").write_text('#!/bin/sh\nexec minik8s kubectl "$@"\n')
     (commands / "kubectl").chmod(0o755)
-    readme.run_tour(home, f"{commands}:/usr/local/bin:/usr/bin:/bin")
+    # Where `auto` chooses oci, each Python must still run the default engine once.
+    engine = "auto" if install is lowest_versions else "process"
+    readme.run_tour(home, f"{commands}:/usr/local/bin:/usr/bin:/bin", engine)
 
 
 def _python(version: str, directory: Path) -> Path:
