@@ -5,6 +5,7 @@ The releases run from the repository's history, with today's dependencies.
 
 import json
 import shutil
+import signal
 import sys
 import tomllib
 from collections.abc import Callable, Iterator
@@ -12,14 +13,17 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.cluster.clients.health import check_readyz
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.supervisor_plan import apply_plan
 from minik8s.store.backups import backup
 from tests.e2e.harness import Cluster, run
 from tests.released.releases import RELEASES, Release
 from tests.thorough import IS_THOROUGH
+from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.long, pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH")]
+pytestmark = pytest.mark.long
 
 # So few entries make each member write snapshots, and drop a part of its log.
 FLAGS = ("--engine=fake", "--stores=3", "--apiservers=1", "--nodes=1", "--extra-config=store.snapshot-count=100")
@@ -51,6 +55,22 @@ def kept_objects(cluster: Cluster) -> list[dict]:
     return cluster.get("configmaps,secrets", "--selector=kept")["items"]
 
 
+def test_components_restart_after_a_change_of_a_cluster_that_runs_the_last_release(
+    cluster: Cluster, tmp_path: Path
+) -> None:
+    old = released_command(RELEASES[-1], tmp_path, cluster.environment)
+    selection = ("--name", cluster.name, "--data-dir", cluster.data_directory)
+    old("up", *selection, "--kubeconfig", cluster.kubeconfig, "--stores=1", "--apiservers=1", "--nodes=1")
+    shutil.rmtree(tmp_path / "src")  # As after `pip install`, a new interpreter finds today's source.
+    record = load_cluster(cluster.directory)
+    apply_plan(record, cluster.directory)
+    killed = cluster.processes()["proxy"]
+    killed.kill(signal.SIGKILL)
+    wait_until(lambda: not killed.is_alive(), "the proxy to end")
+    wait_until(lambda: check_readyz(record.ports["proxy/health"]) == "ok", "the proxy to start with today's flags")
+
+
+@pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH")
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_cluster_and_backups_of_a_release_open_whole(release: Release, cluster: Cluster, tmp_path: Path) -> None:
     old = released_command(release, tmp_path, cluster.environment)

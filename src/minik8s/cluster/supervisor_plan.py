@@ -13,7 +13,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.plan import components
-from minik8s.cluster.plan.tasks import apply_extra_config
+from minik8s.cluster.plan.tasks import STAGE_STORE, apply_extra_config
 from minik8s.cluster.processes import supervisor_state
 from minik8s.cluster.processes.process_identity import Process, stop_processes
 from minik8s.cluster.processes.supervisor import GRACE_S
@@ -72,6 +72,8 @@ def apply_plan(cluster: Cluster, directory: Path) -> None:
         upgrade = advised_command(directory, "upgrade")
         raise StartupError(f"an upgrade of cluster {cluster.name} was interrupted: continue it with {upgrade}")
     new_plan = build_supervisor_plan(cluster, directory, before.supervisor.pid)
+    if before.release != supervisor_state.own_release():
+        new_plan = msgspec.structs.replace(new_plan, tasks=[_run_by_installed_release(task) for task in new_plan.tasks])
     supervisor_state.send_new_plan(directory, new_plan)
     names = {name for task in new_plan.tasks for name in task.component_names}
 
@@ -96,6 +98,16 @@ def apply_plan(cluster: Cluster, directory: Path) -> None:
         wait(lambda: _is_restarted_and_ready("proxy", old, cluster, directory), "the proxy to use the new ports")
     gone: list[Process] = [task.process for task in before.tasks if task.process and task.name not in names]
     stop_processes(gone, GRACE_S)
+
+
+def _run_by_installed_release(task: SupervisedTask) -> SupervisedTask:
+    """Return the task for the supervisor of another release, whose own modules may not know the flags of this one.
+
+    Store members keep their release until `minik8s upgrade`, because a newer format of their data cannot be undone.
+    """
+    if task.stage == STAGE_STORE:
+        return task
+    return msgspec.structs.replace(task, uses_new_interpreter=True, uses_fork_server=False)
 
 
 def _is_restarted_and_ready(component: str, old: Process | None, cluster: Cluster, directory: Path) -> bool:

@@ -48,6 +48,7 @@ from minik8s.cluster.processes.supervisor_state import (
     SupervisorState,
     create_state_directories,
     log_path,
+    own_release,
     reserve_host_wide_name,
 )
 from minik8s.kit.crypto.lazy_trust_store import import_aiohttp_with_lazy_ca_load
@@ -386,7 +387,7 @@ class Supervisor:
         own = find_process(os.getpid())
         assert own is not None
         tasks = [state for slot in self._slots for state in slot.task_states()]
-        state = SupervisorState(supervisor=own, tasks=tasks, follows_plans=True)
+        state = SupervisorState(supervisor=own, tasks=tasks, follows_plans=True, release=own_release())
         # Replace the file, so that readers never see a part of it. It is not synced, as it is useless after a reboot.
         file = self._state_file
         scratch = file.with_name(f".{file.name}")

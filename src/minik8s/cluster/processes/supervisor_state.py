@@ -4,6 +4,7 @@
 supervisor a new plan.
 """
 
+import functools
 import shlex
 import signal
 import socket
@@ -104,6 +105,7 @@ class SupervisorState(msgspec.Struct, frozen=True, kw_only=True):
     supervisor: Process
     tasks: list[TaskState]
     follows_plans: bool = False  # False for the first release, which `send_new_plan` would end
+    release: str = ""  # the version of minik8s that it has imported; "" up to 0.5.0
     successor: Process | None = None  # in an upgrade: the new supervisor (supervisor_handover.py)
     taken: list[str] = []  # the tasks that it has taken over
 
@@ -111,6 +113,14 @@ class SupervisorState(msgspec.Struct, frozen=True, kw_only=True):
     def is_fork(self) -> bool:
         """Whether the cluster was forked from a snapshot: one process runs all components, without a supervisor."""
         return any(task.process == self.supervisor for task in self.tasks)
+
+
+@functools.cache
+def own_release() -> str:
+    """Return the version of minik8s that this process runs. It stays the same if another one is installed later."""
+    from importlib import metadata  # It is slow to import, and most commands do not need it.
+
+    return metadata.version("minik8s")
 
 
 def read_state(directory: Path) -> SupervisorState | None:
