@@ -35,6 +35,7 @@ missing_packages() {
     has tsc || echo node-typescript
     [ "$option" = --long ] || return 0
     has javac || echo default-jdk-headless
+    has wget || echo wget
     has redis-check-rdb || echo redis-tools
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || echo postgresql
 }
