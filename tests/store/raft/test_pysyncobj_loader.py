@@ -2,6 +2,7 @@
 
 import hashlib
 import inspect
+import socket
 
 import pysyncobj
 import pysyncobj.syncobj as stock
@@ -77,3 +78,7 @@ def test_pickle_is_disabled_in_the_private_pysyncobj_copy():
 
 def test_member_hash_is_deterministic_across_processes():
     assert hash(PySyncObjNode("m0")) == 3075684281
+
+
+def test_program_with_an_embedded_member_can_still_format_addresses():
+    assert socket.inet_ntop(socket.AF_INET, bytes([127, 0, 0, 1])) == "127.0.0.1"

@@ -8,7 +8,9 @@ tests/store/raft/test_pysyncobj_loader.py checks the source code that this relie
 change a hash.
 """
 
+import _socket
 import importlib.util
+import socket
 import sys
 import zlib
 from collections.abc import Callable
@@ -16,6 +18,9 @@ from typing import Any
 
 from pysyncobj.node import Node
 from pysyncobj.transport import Transport
+
+# An import of PySyncObj replaces this function, for the whole program, with one that works only on Windows.
+socket.inet_ntop = _socket.inet_ntop
 
 
 class PySyncObjNode(Node):
