@@ -3,6 +3,8 @@
 503 means that nothing was written, and client-go retries any verb after `Retry-After`. So a request can end with
 either only if each write that it has sent is proven to have no effect. `handler` serves each request in a
 `WriteOutcome`. Whoever sends a write calls `note_write_sent` before, and `note_write_refused` once it has that proof.
+
+A 429 loses only its `Retry-After`, because `kubectl drain` needs that code, also if an eviction has marked its pod.
 """
 
 from contextvars import ContextVar
