@@ -158,6 +158,8 @@ class ClientRules:
             self._fail(_SESSIONS, operation, "and writes without an id, although no member has refused one lately")
 
     def _check_unknown_outcome(self, operation: ClientOperation, *, is_late: bool) -> None:
+        if str(operation.error) == errors.NO_SPACE.text and not operation.writes[-1].write:
+            return  # The client cannot tell this store from etcd, which may have applied the write.
         # A member that is not ready refuses in words that the client need not know.
         doubts = [sent for sent in operation.writes if sent.leaves_doubt or _is_vague_refusal(sent)]
         if not doubts:

@@ -13,9 +13,10 @@ from minik8s.store.client import (
     LockLost,
     OutcomeUnknown,
     Put,
+    StoreError,
     StoreUnavailable,
 )
-from minik8s.store.errors import NO_LEADER, EtcdError
+from minik8s.store.errors import NO_LEADER, NO_SPACE, EtcdError
 from minik8s.store.state import commands, sessions
 from minik8s.wire.etcd import rpc_pb2
 from tests.factories import scenario
@@ -214,3 +215,26 @@ async def test_lease_or_lock_of_a_wrong_type_is_refused_and_nothing_is_written()
         with pytest.raises(TypeError, match="not bool"):
             await client.delete("key", lock=True)
         assert await client.get("key") is None
+
+
+@pytest.mark.parametrize(
+    ("has_sessions", "is_applied", "expected"),
+    [(False, True, OutcomeUnknown), (False, False, OutcomeUnknown), (True, False, StoreError)],
+    ids=["etcd applies it", "etcd refuses it", "with ids"],
+)
+@scenario
+async def test_exceeded_quota_proves_a_refusal_only_for_a_write_with_an_id(has_sessions, is_applied, expected):
+    async def exceed_quota(_, propose):
+        if is_applied:
+            await propose()
+        raise EtcdError(NO_SPACE)
+
+    async with relayed(has_sessions=has_sessions) as (service, _, client):
+        before = await client.put("old", "")
+        writes = [lambda: client.put("old", ""), lambda: client.put("new", ""), lambda: client.txn([], [Put("a", "")])]
+        for write in writes:
+            intercept_writes(service, exceed_quota)
+            with pytest.raises(StoreError, match=NO_SPACE.text) as raised:
+                await write()
+            assert raised.type is expected
+        assert service.mvcc.revision == before + (len(writes) if is_applied else 0)

@@ -15,6 +15,7 @@ from minik8s.store.client.failures import RequestTooLarge, StoreReplaced
 from minik8s.store.client.operations import Compare
 from minik8s.store.client.results import Event
 from minik8s.store.client.watch import AsyncWatch
+from minik8s.store.errors import NO_SPACE
 from minik8s.wire.etcd import rpc_pb2
 
 _RACES_MAX = 4  # Writers of one key must not starve each other.
@@ -45,8 +46,8 @@ async def _put_unless_changed(
         response = await connection.call(
             "KV/Txn", txn, rpc_pb2.TxnResponse, attempts, write_id=(), is_idempotent=exists, is_current=True
         )
-    except OutcomeUnknown:
-        if exists:
+    except OutcomeUnknown as error:
+        if exists or str(error) == NO_SPACE.text:  # A full store is reported at once.
             raise
         change = await _next_change(connection, put.key, before, attempts, connection.attempt_timeout_s)
         if _shows_put(change, put):

@@ -32,7 +32,7 @@ from minik8s.store.client.login import LOGIN_PATH, SharedLogin, encode_login
 from minik8s.store.client.member_links import LinkUser, MemberLink, MemberLinks
 from minik8s.store.client.settings import ConnectionSettings
 from minik8s.store.client.transport import NEEDS_LEADER, CallFailure, ClientTransport, Metadata
-from minik8s.store.errors import AUTH_NOT_ENABLED, LEASE_NOT_FOUND, PERMISSION_DENIED
+from minik8s.store.errors import AUTH_NOT_ENABLED, LEASE_NOT_FOUND, NO_SPACE, PERMISSION_DENIED
 from minik8s.wire.etcd import rpc_pb2
 
 log = logging.getLogger(__name__)
@@ -319,6 +319,8 @@ class FailoverConnection:
                 return
         elif kind is FailureKind.APPLIED:
             raise OutcomeUnknown(f"the write was applied, but its result is lost: {failure.text}")
+        elif kind is FailureKind.OVER_QUOTA:
+            raise OutcomeUnknown(failure.text)
         elif kind not in (FailureKind.NOT_ACCEPTED, FailureKind.UNANSWERED):
             raise to_error(failure)
         await self.leave_member(link, attempts, failure)
@@ -358,7 +360,9 @@ def _check_move_to_new_store(attempts: Attempts, write_id: Metadata | None) -> N
 def _note_failure(failure: CallFailure, attempts: Attempts, path: str, sent_id: Metadata | None) -> FailureKind:
     """Note what a failure proves about a write. `sent_id` is None if the failed call was no write."""
     kind = classify(failure, is_write=sent_id is not None)
-    if sent_id is not None and kind in (FailureKind.UNANSWERED, FailureKind.APPLIED):
+    if sent_id == () and failure.text == NO_SPACE.text:
+        kind = FailureKind.OVER_QUOTA
+    if sent_id is not None and kind in (FailureKind.UNANSWERED, FailureKind.APPLIED, FailureKind.OVER_QUOTA):
         attempts.may_be_applied = True
     elif sent_id and kind is FailureKind.REJECTED and is_logged_outcome(failure):
         attempts.may_be_applied = False

@@ -16,6 +16,7 @@ class FailureKind(Enum):
     NOT_ACCEPTED = auto()  # It had no effect, and another member may serve it.
     UNANSWERED = auto()  # It may have had an effect, or may still have one.
     APPLIED = auto()  # It had its effect, but no attempt can get the response.
+    OVER_QUOTA = auto()  # It had no id, and etcd applies the write that crosses its quota before it reports the error.
 
 
 class SessionEnded(StoreError):
