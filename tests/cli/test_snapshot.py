@@ -54,3 +54,19 @@ def test_fork_whose_context_cannot_be_added_is_deleted(tmp_path: Path, monkeypat
         done = CliRunner().invoke(snapshot.command, line)
     assert done.output.startswith(f"Error: {tmp_path / 'config'}"), done.output
     assert not (tmp_path / "a").exists()
+
+
+def test_fork_takes_a_folder_only_if_it_is_empty(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fork(source: Path, request: ForkRequest, timeout_s: float) -> ForkResponse:
+        write_record(Path(request.directory))
+        return ForkResponse()
+
+    monkeypatch.setattr(snapshot, "request_fork", fork)
+    write_record(tmp_path / ".snapshots/saved")
+    (tmp_path / "a/notes").mkdir(parents=True)
+    line = ["fork", "saved", "--name", "a", "--data-dir", str(tmp_path), "--kubeconfig", str(tmp_path / "config")]
+    with running(tmp_path / ".snapshots/saved"):
+        assert "exists already" in CliRunner().invoke(snapshot.command, line).output
+        (tmp_path / "a/notes").rmdir()
+        done = CliRunner().invoke(snapshot.command, line)
+    assert done.exit_code == 0, done.output

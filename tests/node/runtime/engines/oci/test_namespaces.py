@@ -46,3 +46,18 @@ def test_sysctl_value_rejected_by_the_kernel_is_reported_with_the_sysctl_name(tm
             )
     finally:
         namespaces.remove(tmp_path / "ns")
+
+
+def test_file_of_a_file_manager_is_not_a_lost_namespace(tmp_path):
+    (tmp_path / ".DS_Store").touch()
+    assert namespaces.namespaces_exist(tmp_path)
+    (tmp_path / "net").touch()
+    assert not namespaces.namespaces_exist(tmp_path)
+
+
+def test_file_of_a_file_manager_is_removed_with_the_namespaces(tmp_path):
+    directory = tmp_path / "ns"
+    directory.mkdir()
+    (directory / ".DS_Store").touch()
+    namespaces.remove(directory)
+    assert not directory.exists()

@@ -59,7 +59,7 @@ def sysctl_path(name: str, kinds: Collection[str]) -> Path:
 
 def namespaces_exist(directory: Path) -> bool:
     """Returns whether the namespaces exist. After a reboot only the files are left."""
-    return all(kernel.is_mounted(file) for file in directory.iterdir()) if directory.is_dir() else False
+    return directory.is_dir() and all(kernel.is_mounted(file) for file in directory.iterdir() if file.name in KINDS)
 
 
 def remove(directory: Path) -> None:
