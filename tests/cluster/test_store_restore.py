@@ -1,5 +1,6 @@
 """The store of an existing cluster is replaced only by a whole backup of that cluster."""
 
+import errno
 from pathlib import Path
 
 import pytest
@@ -8,10 +9,12 @@ from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.restore import RestoreOptions
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.directory.identity import read_cluster_uid
+from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.store_restore import restore_store
 from minik8s.store.backups.restore_member_data import LEAP, check_backup, create_from_backup, read_stopped_member
 from tests.chaos.commands.home import contents
 from tests.cluster.backups.saved_clusters import saved
+from tests.cluster.factories import wanted
 
 
 def restore(file: Path, directory: Path) -> int:
@@ -40,3 +43,25 @@ def test_foreign_or_incomplete_backup_changes_nothing(tmp_path: Path) -> None:
     with pytest.raises(ArchiveError, match="incomplete"):
         restore(own, directory)
     assert contents(directory) == before
+
+
+def test_restore_that_fills_the_disk_frees_it_again(tmp_path: Path) -> None:
+    def fill_disk(*arguments) -> None:
+        create_from_backup(*arguments)
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    file, directory = tmp_path / "a.backup", tmp_path / "a"
+    saved(tmp_path, file)
+    restore(file, directory)
+    before = {member: contents(member) for member in directory.glob("store-*")}
+    with pytest.raises(OSError, match="No space"):
+        restore_store(file, directory, RestoreOptions(), check_backup, fill_disk, "")
+    assert {member: contents(member) for member in directory.glob("store-*")} == before
+
+
+def test_new_member_does_not_get_the_data_that_a_killed_restore_has_left(tmp_path: Path) -> None:
+    directory = tmp_path / "a"
+    cluster = resolve_settings(directory, wanted(stores=1))
+    (directory / "store-1/snap").mkdir(parents=True)
+    (directory / "store-2/lost+found").mkdir(parents=True)  # a disk for the next member
+    assert reserve_new_store_member(cluster, directory)[1] == "store-2"

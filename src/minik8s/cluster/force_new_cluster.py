@@ -82,9 +82,13 @@ def rebuild_store_locally(directory: Path, from_members: FromMembers, address: s
     places = [directory / name for name in new.initial_store_members]
     for place in places:
         delete_tree(place)  # left by an interrupted attempt
-    best, members = from_members(
-        {name: directory / name for name in old.store_names}, places, keys_dropped_on_restore.machine_address_keys()
-    )
+    old_members = {name: directory / name for name in old.store_names}
+    try:
+        best, members = from_members(old_members, places, keys_dropped_on_restore.machine_address_keys())
+    except BaseException:
+        for place in places:
+            delete_tree(place)  # If they have filled the disk, the old members could not start either.
+        raise
     lost = {
         control_plane_membership.machine_name_of_member(name, ip): ip
         for name, ip in members.items()

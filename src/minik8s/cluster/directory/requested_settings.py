@@ -207,7 +207,9 @@ def _other_clusters(directory: Path) -> list[Cluster]:
 def reserve_new_store_member(cluster: Cluster, directory: Path) -> tuple[Cluster, str]:
     """Choose a name and ports for another store member, and record it as changing. Raises ClusterError, OSError."""
     used = {*cluster.initial_store_members, *cluster.store_names}
-    name = next(name for number in count() if (name := f"{cluster.store_prefix}{number}") not in used)
+    names = (f"{cluster.store_prefix}{number}" for number in count())
+    # An interrupted restore leaves the data of another store, which the member must neither start from nor delete.
+    name = next(name for name in names if name not in used and not ownership.list_entries(directory / name))
     with lock_data_directory(directory.parent):
         ports = {listener: port for listener, port in cluster.ports.items() if not listener.startswith(f"{name}/")}
         taken = {port for record in _other_clusters(directory) for port in record.ports.values()}
