@@ -38,7 +38,11 @@ def main() -> int:
     parser.add_argument(
         "--sample", type=int, default=0, help="use each disturbance at only so many steps, spread evenly"
     )
-    parser.add_argument("--only", default="", help="run the trials with this text, such as 'full disk at open'")
+    parser.add_argument(
+        "--only",
+        default="",
+        help="run the trials with this text, such as 'full disk at open'; for advice, several with commas",
+    )
     parser.add_argument("--root", type=Path, help=argparse.SUPPRESS)
     parser.add_argument("cases", nargs="*", help=f"of {', '.join([*_WITHOUT_STEPS, *CASES])}; by default all")
     flags = parser.parse_args()
