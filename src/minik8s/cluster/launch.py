@@ -115,7 +115,8 @@ def _lost_address_error(cluster: Cluster, directory: Path) -> str:
     if cluster.others:
         remedy = (
             f"minik8s remove-machine {cluster.machine or cluster.advertise_address} on another machine of the control "
-            f"plane, {advised_leave(directory)} here, and join again. If the others are lost: {move}"
+            f"plane, {advised_leave(directory)} here, and join again. If the others are lost, or have no quorum "
+            f"without this machine, as in a control plane of two: {move} (writes that only the others had are lost)"
         )
     return (
         f"this machine does not have the address {cluster.advertise_address}, at which other machines reach it. "

@@ -145,8 +145,10 @@ def select_cluster_to_delete(name: str | None, data_directory: Path | None, comm
     if (latest := latest_started_name(parent)) in existing and is_running(parent / latest):
         return parent / latest
     lines = _commands_with_names(command, existing, parent)
+    loss = "its data on this machine" if command == "leave" else "its objects and volumes"
     raise ClusterError(
-        f"cluster {DEFAULT} does not exist in {parent}, and nothing was deleted. To delete another one, name it:{lines}"
+        f"cluster {DEFAULT} does not exist in {parent}, and nothing was deleted. "
+        f"To delete another one (this deletes {loss}), name it:{lines}"
     )
 
 
