@@ -18,10 +18,11 @@ from tests.chaos.commands.advice_situations import NEW_ADDRESS, SITUATIONS, Situ
 from tests.chaos.commands.child import Child
 from tests.chaos.commands.home import Home, Start, changes, contents
 
-_VALUE = r"(?:'[^']*'|[^\s,;]*[^\s,;.:])"
+_VALUE = r"(?:'[^']*'|[^\s,;`]*[^\s,;.:`])"
 _COMMAND = re.compile(
-    rf"minik8s ((?:upgrade|up|down|leave|status|certs renew|(?:restore|store member repair) {_VALUE})"
-    rf"(?: --(?:delete|store-only|force-new-cluster)| --[-a-z]+ {_VALUE})*)"
+    rf"minik8s ((?:upgrade|up|down|leave|status|certs renew"
+    rf"|(?:restore|logs|fault resume|remove-machine|store member repair) {_VALUE})"
+    rf"(?: --(?:delete|store-only|force-new-cluster|force)| --[-a-z]+ {_VALUE})*)"
 )
 _VOLUME = "volumes/pvc-1/rows"
 _SHORT = ("damaged store", "second restore", "old certificate")
@@ -35,7 +36,7 @@ def try_advice(home: Home, *, is_short: bool, only: str) -> Iterator[str]:
 
 def _follow_advice(home: Home, situation: Situation) -> Iterator[str]:
     home.prepare(Start.INVITED if situation.is_second_machine else Start.NOTHING)
-    own_name, other_name = ("shop", "default") if situation.is_named else ("default", "shop")
+    own_name, other_name = ("shop", situation.neighbor) if situation.is_named else ("default", "shop")
     shop = home.path / "my data" / own_name
     run = partial(_run, home, situation, shop)
     others = [home.shop, home.data / "default", shop.with_name(other_name)]
@@ -56,13 +57,14 @@ def _follow_advice(home: Home, situation: Situation) -> Iterator[str]:
 
     if situation.is_disk_full:
         home.fill(home.path)
-    messages = [run(line, situation.user).output for line in situation.lines]
+    with situation.during():
+        messages = [run(line, situation.user, omits_name=situation.omits_name).output for line in situation.lines]
     home.free_space()
     if situation.by_hand:
         situation.by_hand(home, shop)
     advised = [_advised_commands(message, situation.way) for message in messages]
     for line, message, commands in zip(situation.lines, messages, advised, strict=True):
-        if not commands or commands != advised[0]:
+        if situation.says not in message or not commands or commands != advised[0]:
             yield f"{line} advises something else: {message}"
         if "--delete" in message and "this deletes" not in message:
             yield f"{line} does not say what will be lost"
@@ -74,6 +76,8 @@ def _follow_advice(home: Home, situation: Situation) -> Iterator[str]:
 
     if (done := run(situation.proof, situation.user)).code != 0 or not load_cluster(shop):
         yield f"it has not helped: {done.output}"
+    elif situation.says and situation.says in done.output:
+        yield f"the message remains: {done.output}"
     if not situation.may_delete and not (shop / _VOLUME).exists():
         yield "it has deleted an intact volume"
     for path, earlier in zip(others, before, strict=True):
@@ -82,8 +86,8 @@ def _follow_advice(home: Home, situation: Situation) -> Iterator[str]:
     yield from (f"it has changed {name}" for name in home.harm())
 
 
-def _run(home: Home, situation: Situation, shop: Path, line: str, user: int = 0) -> Child:
-    name = ["--name", shop.name] if situation.is_named else []
+def _run(home: Home, situation: Situation, shop: Path, line: str, user: int = 0, *, omits_name: bool = False) -> Child:
+    name = ["--name", shop.name] if situation.is_named and not omits_name else []
     selection = [] if line.startswith("kubectl") else [*name, "--data-dir", str(shop.parent)]
     os.setresuid(user, user, 0)
     child = Child([*_machine(home, situation), *home.words(line), *selection])

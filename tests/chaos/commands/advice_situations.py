@@ -3,14 +3,18 @@
 import os
 import re
 import shutil
+import signal
 import subprocess
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from unittest.mock import patch
 
 from minik8s.cluster.directory.certificates import ADMINISTRATOR
-from minik8s.cluster.processes.store_data_loss_guard import mark_member_as_forked
+from minik8s.cluster.processes.store_data_loss_guard import forget_member_data, mark_member_as_forked
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, read_state
 from minik8s.cluster.upgrade import MachineUpgrade
 from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.linux import kernel
@@ -23,6 +27,7 @@ NEW_ADDRESS = "192.0.2.3"
 _OWNER = 65534
 _HAS_DATA = "kubectl get configmap kept --context minik8s-shop"
 _TRIPLE = "up --engine fake --stores 3 --apiservers 1 --nodes 0 --fault-injection"
+_OPEN = "up --engine oci --apiservers 1 --nodes 0 --advertise-address 192.0.2.2"
 _FORK = ("up", "snapshot save saved", "down --delete", "snapshot fork saved")
 
 
@@ -96,6 +101,56 @@ def _change_address(home: Home, shop: Path) -> None:
     subprocess.run(["nsenter", f"--net={namespace}", "ip", "-batch", "-"], input=lines, text=True, check=True)
 
 
+def _lose_log(home: Home, shop: Path) -> None:
+    """Without the marker of the cluster, the member itself has to notice the loss."""
+    shutil.rmtree(shop / "store-0/wal")
+    forget_member_data(shop, "store-0")
+
+
+def _lose_unmarked_majority(home: Home, shop: Path) -> None:
+    for member in ("store-0", "store-1"):
+        shutil.rmtree(shop / member)
+        forget_member_data(shop, member)
+
+
+def _start_another_cluster(home: Home, shop: Path) -> None:
+    for line in (f"up {SMALL}", "down"):
+        done = Child([*line.split(), "--name", "later", "--data-dir", str(shop.parent)]).finish()
+        assert done.code == 0, done.output
+
+
+def _grow_hub(home: Home, shop: Path) -> None:
+    """It then has a quorum without the second machine."""
+    home.must("store member add --name hub")
+
+
+def _remove_lost_machine(home: Home, shop: Path) -> None:
+    home.must("remove-machine second --name hub")
+
+
+def _switch_context(home: Home, shop: Path) -> None:
+    home.must("kubectl config use-context production")
+
+
+def _pause_member(home: Home, shop: Path) -> None:
+    state = read_state(shop)
+    assert state
+    for task in state.tasks:
+        if task.name == "store-0" and task.process:
+            task.process.kill(signal.SIGSTOP)
+
+
+def _as_first_release(home: Home, shop: Path) -> None:
+    """Its supervisor follows no plans, and its components know no injected faults."""
+    state = (shop / STATE_FILE).read_text().replace("--injected-faults", "--other")
+    (shop / STATE_FILE).write_text(re.sub(r'(?i)("follows_?plans": ?)true', r"\1false", state))
+
+
+def _as_started_long_ago(home: Home, shop: Path) -> None:
+    state = (shop / STATE_FILE).read_text()
+    (shop / STATE_FILE).write_text(re.sub(r'(?i)("created_?at(?:_?s)?": ?)[\d.]+', r"\g<1>1", state))
+
+
 @dataclass(frozen=True)
 class Situation:
     """After the steps `before`, the command `lines` all advise the same. After that advice, `proof` must succeed."""
@@ -110,6 +165,10 @@ class Situation:
     user: int = 0  # who runs `lines` and `proof`
     is_named: bool = True  # Otherwise the cluster is `default`, and commands get no --name.
     is_second_machine: bool = False  # All commands run there, and can join the cluster `hub`.
+    says: str = ""  # what `lines` print, and `proof` does not
+    neighbor: str = "default"  # the other cluster in the data directory
+    omits_name: bool = False  # only in `lines`
+    during: Callable[[], AbstractContextManager[object]] = nullcontext  # surrounds `lines`
 
 
 SITUATIONS = {
@@ -191,6 +250,93 @@ SITUATIONS = {
         before=("down --delete", _join_control_plane, "down", _change_address),
         way="If the others.*",
         is_second_machine=True,
+        says="have no quorum",
+    ),
+    "unnamed deletion": Situation(
+        ("down --delete",),
+        f"up {SMALL} --no-cloud",
+        way="minik8s down --name shop[^\n]*",
+        may_delete=True,
+        says="name it",
+        neighbor="blog",
+        omits_name=True,
+    ),
+    "unnamed removal": Situation(
+        ("remove-machine 192.0.2.1 --force",),
+        "store member list",
+        ("down --delete", _join_control_plane, _start_another_cluster),
+        "[^\n]*--name shop[^\n]*",
+        is_second_machine=True,
+        says="192.0.2.1",
+        neighbor="blog",
+        omits_name=True,
+    ),
+    "automatic engine": Situation(
+        ("up --engine auto --stores 1 --apiservers 1 --nodes 0 --wait 0.1",),
+        "up --engine process --stores 1 --apiservers 1 --nodes 0",
+        ("down --delete",),
+        "keeps the engine.*",
+        may_delete=True,
+        says="keeps the engine oci",
+    ),
+    "lost log": Situation(("up",), before=(_lose_log,), way="Otherwise.*", says="wal/ is gone"),
+    "lost votes": Situation(
+        ("up",),
+        "status",
+        ("down --delete", _TRIPLE, "down", _lose_unmarked_majority),
+        "minority.*?Otherwise",
+        says="has been part of this cluster",
+    ),
+    "address of the only machine": Situation(
+        ("up",),
+        "status",
+        ("down --delete", f"{_OPEN} --stores 1", "down", _change_address),
+        is_second_machine=True,
+        says="which keeps the data",
+    ),
+    "address of a minority": Situation(
+        ("up",),
+        f"up {SMALL}",
+        ("down --delete", _join_control_plane, _grow_hub, "down", _change_address),
+        "minik8s leave.*?join again",
+        by_hand=_remove_lost_machine,
+        is_second_machine=True,
+        says="minik8s remove-machine second on another machine",
+    ),
+    "next steps": Situation(("up",), "up --apiservers 2", way="next:.*"),
+    "other context": Situation(("env",), "env", ("up", _switch_context), says="not the current context"),
+    "paused member": Situation(("status",), before=("up", _pause_member), way="resume what[^\n]*", says="resume what"),
+    "later installation": Situation(("status",), "status", ("up", _as_started_long_ago), says="installed after"),
+    "members of an earlier release": Situation(
+        ("store member add",), "store member add", ("up", _as_first_release), says="earlier release"
+    ),
+    "faults of an earlier release": Situation(
+        ("fault slow-disk store-0 --by 1ms --for 1s",),
+        "fault slow-disk store-0 --by 1ms --for 1s",
+        ("down --delete", f"up {SMALL} --fault-injection", _as_first_release),
+        says="earlier release",
+    ),
+    "slow end": Situation(
+        ("down",),
+        "up",
+        _FORK,
+        says="not ended yet",
+        during=partial(patch, "minik8s.cluster.snapshots.fork_saving._WAITS_MAX", 0),
+    ),
+    "unwritable data": Situation(
+        ("down",),
+        "up",
+        _FORK,
+        is_disk_full=True,
+        says="cannot write to",
+        during=partial(patch, "minik8s.cluster.snapshots.fork_saving.full_disk_message", return_value=""),
+    ),
+    "members on one machine": Situation(
+        ("token create --control-plane",),
+        "token create --control-plane",
+        ("down --delete", f"{_OPEN} --stores 2"),
+        is_second_machine=True,
+        says="members run on this machine",
     ),
     "removed machine": Situation(
         ("status",),
