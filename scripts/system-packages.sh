@@ -52,7 +52,8 @@ install_system_packages() (
         return 0
     fi
     say "installing ${packages[*]}"
-    trap 'disable_services "${packages[@]}"; allow_service_starts' EXIT
+    mapfile -t services < <(new_services "${packages[@]}")
+    trap 'disable_services "${services[@]}"; allow_service_starts' EXIT
     forbid_service_starts
     apt_get update || true
     ! apt_install "${packages[@]}" 2>/dev/null || return 0
@@ -75,12 +76,19 @@ forbid_service_starts() {
 
 allow_service_starts() { ! grep -qs MINIK8S_SETUP $POLICY || rm $POLICY; }
 
-# Debian enables the service of a new package for the next boot, whatever the policy says.
-disable_services() {
+# Prints the services of these packages, except for those that the machine has already: they are the user's.
+new_services() {
     local package service
     for package in "$@"; do
         service=${SERVICE_OF_PACKAGE[$package]:-}
-        [ -n "$service" ] || continue
+        [ -z "$service" ] || systemctl is-enabled "$service" &>/dev/null || systemctl is-active "$service" &>/dev/null || echo "$service"
+    done
+}
+
+# Debian enables the service of a new package for the next boot, whatever the policy says.
+disable_services() {
+    local service
+    for service in "$@"; do
         [ ! -d /run/systemd/system ] || systemctl stop "$service" || true
         [ ! -e "/etc/init.d/$service" ] || update-rc.d "$service" disable || true
         rm -f /etc/systemd/system/*.wants/"$service".service
