@@ -3,6 +3,10 @@
 import shutil
 from pathlib import Path
 
+import pytest
+
+needs_curl = pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
+
 
 def missing_programs(*names: str) -> list[str]:
     return [name for name in names if not _is_usable(name)]

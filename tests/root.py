@@ -1,9 +1,15 @@
-"""Fixtures with which other users can test code that only root runs."""
+"""Skips the tests that need root, and has fixtures with which other users can test code that only root runs."""
 
 import os
 from pathlib import Path
 
 import pytest
+
+from minik8s.kit.linux.kernel import may_mount
+
+needs_sys_admin = pytest.mark.skipif(
+    os.getuid() != 0 or not may_mount(), reason="needs root with CAP_SYS_ADMIN, which root in a container lacks"
+)
 
 
 @pytest.fixture

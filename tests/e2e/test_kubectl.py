@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.harness import ROOT, Cluster
+from tests.programs import needs_curl
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -65,6 +66,7 @@ def test_minik8s_status_is_healthy_and_shows_the_store_leader(cluster: Cluster) 
 
 
 @pytest.mark.every_store
+@needs_curl
 def test_apply_runs_a_deployment_and_applying_again_changes_nothing(cluster: Cluster, web: str) -> None:
     assert len(pods(cluster, web)) == 3
     assert "deployment.apps/web unchanged" in cluster.kubectl("apply", "-n", web, "-f", str(WEB))
@@ -114,6 +116,7 @@ def test_kubectl_scale_adds_and_removes_deployment_pods(cluster: Cluster, web: s
 
 
 @pytest.mark.every_store
+@needs_curl
 def test_kubectl_rollout_undo_reverts_a_rolling_update(cluster: Cluster, web: str) -> None:
     cluster.kubectl("set", "image", "deployment/web", "-n", web, "web=python:3.13")
     revision = r"--for=jsonpath={.metadata.annotations.deployment\.kubernetes\.io/revision}=2"
@@ -270,6 +273,7 @@ def test_ten_megabyte_configmap_is_rejected_as_too_large(cluster: Cluster, tmp_p
     assert "too large" in done.stdout.lower(), done.stdout[-500:]
 
 
+@needs_curl
 def test_client_certificate_from_an_unknown_ca_is_rejected(cluster: Cluster, tmp_path: Path) -> None:
     from minik8s.kit.crypto.tls import CertificateAuthority
 

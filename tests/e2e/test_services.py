@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from tests.e2e.harness import ROOT, Cluster, find_kubectl, run
+from tests.programs import needs_curl
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -53,6 +54,7 @@ def manifest() -> str:
     return json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
 
 
+@needs_curl
 def test_every_service_type_routes_traffic_to_its_pods(cluster: Cluster, namespace: str) -> None:
     cluster.kubectl("apply", "-n", namespace, "-f", "-", stdin=manifest())
     cluster.kubectl("rollout", "status", "daemonset/web", "-n", namespace, "--timeout=60s")
@@ -74,6 +76,7 @@ def test_every_service_type_routes_traffic_to_its_pods(cluster: Cluster, namespa
     cluster.kubectl("delete", "service", "front", "-n", namespace, "--timeout=60s")
 
 
+@needs_curl
 def test_documented_service_commands_work(cluster: Cluster) -> None:
     section = (ROOT / "docs/pods.md").read_text().split("## Reaching Services", 1)[1]
     kubectl = find_kubectl() or pytest.skip("needs kubectl")

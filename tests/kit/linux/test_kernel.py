@@ -1,6 +1,5 @@
 """What Python lacks of the kernel's calls."""
 
-import os
 import shutil
 import subprocess
 import sys
@@ -9,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kit.linux import kernel
+from tests.root import needs_sys_admin
 
 IN_PRIVATE = ["unshare", "--mount", "--propagation", "private"]
 SCRIPT = """
@@ -42,14 +42,14 @@ def test_release_unmounts_bind_mounts_and_follows_links(tmp_path: Path) -> None:
     assert sorted(done.stdout.strip().split(",")) == ["a place", "bound", "twice"]
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, which may mount")
+@needs_sys_admin
 def test_release_refuses_to_unmount_the_root_file_system() -> None:
     script = "from minik8s.kit.linux import kernel\nfrom pathlib import Path\nkernel.unmount_below(Path('/tmp/..'))"
     done = subprocess.run([*IN_PRIVATE, sys.executable, "-c", script], capture_output=True, text=True)
     assert "refusing to unmount the file systems of the machine: '/'" in done.stderr
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, which may mount")
+@needs_sys_admin
 @pytest.mark.parametrize(("dropped", "may"), [([], "True"), (["setpriv", "--bounding-set", "-sys_admin"], "False")])
 def test_may_mount_is_false_for_root_without_cap_sys_admin(dropped: list[str], may: str) -> None:
     script = "from minik8s.kit.linux import kernel; print(kernel.may_mount())"

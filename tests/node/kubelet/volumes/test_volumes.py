@@ -12,6 +12,7 @@ from minik8s.node.kubelet.spec.configmap_secret_refs import Objects, configmap_r
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.volumes import volumes
 from tests.node.kubelet.factories import ADDRESSES, api_pod
+from tests.root import needs_sys_admin
 
 SECRET = msgspec.convert({"metadata": {"name": "s"}, "data": {"user": "bWU=", "password": "cDR6eg=="}}, Secret)
 
@@ -305,7 +306,7 @@ def test_file_key_ref_env_files_are_read_only_from_inside_their_volume(tmp_path)
     assert volumes.read_env_files(tmp_path, pod, pod.spec.containers[0]) == {("v", "env"): "A='1'"}
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="needs root, to mount")
+@needs_sys_admin
 def test_memory_volumes_are_mounted_as_tmpfs(tmp_path):
     found = [
         {"name": "m", "emptyDir": {"medium": "Memory", "sizeLimit": "1Mi"}},

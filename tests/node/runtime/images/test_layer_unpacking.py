@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from minik8s.kit.linux.kernel import may_mount
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.limits import LIMITS, ImageLimits
 from tests.node.runtime.images.tars import digest, directory, entry, hard_link, link, tar, unpack_layer
@@ -25,7 +26,7 @@ def is_whiteout(path: Path) -> bool:
 
 
 def is_opaque(path: Path) -> bool:
-    attribute = f"{'trusted' if IS_ROOT else 'user'}.overlay.opaque"
+    attribute = f"{'trusted' if IS_ROOT and may_mount() else 'user'}.overlay.opaque"
     return attribute in os.listxattr(path)
 
 

@@ -1,6 +1,5 @@
 import asyncio
 import base64
-import os
 from pathlib import Path
 
 import pytest
@@ -14,6 +13,7 @@ from minik8s.node.runtime.images.store import ImageStore
 from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.images.serving import fake_registry
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
+from tests.root import needs_sys_admin
 from tests.waiting import until
 
 
@@ -124,7 +124,7 @@ def test_malformed_cri_auth_config_is_rejected(auth):
         credentials_for("docker.io", cri.AuthConfig(auth=auth))
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="needs root, to enter network namespaces")
+@needs_sys_admin
 def test_pulls_in_another_network_namespace_block_no_threads_and_can_be_cancelled(tmp_path):
     async def main() -> None:
         async with asyncio.timeout(120), fake_registry() as registry:

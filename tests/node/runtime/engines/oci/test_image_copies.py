@@ -14,8 +14,9 @@ from minik8s.wire.cri import api_pb2 as cri
 from tests.conformance.containerd.ours import running_oci
 from tests.node.runtime.process import OWN_PROCESSES
 from tests.programs import missing_programs
+from tests.root import needs_sys_admin
 
-pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="needs root: mounts an overlay to compare with")
+pytestmark = needs_sys_admin
 
 
 @pytest.fixture

@@ -1,12 +1,11 @@
 """Which of the kernel's settings are a pod's own."""
 
-import os
-
 import pytest
 
 from minik8s.node.runtime.engines.oci import namespaces
 from minik8s.node.runtime.engines.oci.namespaces import sysctl_path
 from minik8s.node.runtime.errors import CriCallError
+from tests.root import needs_sys_admin
 
 
 @pytest.mark.parametrize(
@@ -35,7 +34,7 @@ def test_network_sysctls_are_rejected_with_host_network():
         sysctl_path("net.core.somaxconn", ("ipc",))
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="needs root: makes a namespace")
+@needs_sys_admin
 def test_sysctl_value_rejected_by_the_kernel_is_reported_with_the_sysctl_name(tmp_path):
     try:
         with pytest.raises(
