@@ -69,7 +69,9 @@ def test_image_load_imports_from_docker_and_podman(stand_ins, tmp_path, flags):
     line = [sys.executable, "-c", "from minik8s.cli.main import main; main()", "image", "load", "a:1"]
     line += ["--root", str(tmp_path), *flags]
     done = subprocess.run(line, capture_output=True, text=True, env=os.environ | {"PYTHONPATH": ":".join(sys.path)})
-    assert (done.returncode, done.stderr) == (0, "")
+    # A user without subordinate IDs gets a warning.
+    errors = [line for line in done.stderr.splitlines() if not line.startswith("warning: images have no user but root")]
+    assert (done.returncode, errors) == (0, [])
     assert done.stdout == f"loaded docker.io/library/{'mine:2' if flags else 'a:1'}\n"
     (layer,) = (tmp_path / "images/layers").iterdir()
     assert [path.name for path in layer.iterdir()] == ["podman" if flags else "docker"]
