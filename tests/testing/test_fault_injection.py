@@ -48,6 +48,7 @@ def test_it(tmp_path, resource):
 def test_pytest_names_a_fault_that_hit_nothing_and_the_test_still_passes(tmp_path: Path) -> None:
     (tmp_path / "test_user.py").write_text(USER_TESTS)
     command = [sys.executable, "-m", "pytest", "-q", "-Werror", "--junitxml=junit.xml", f"--basetemp={tmp_path / 't'}"]
+    command += ["-p", "no:asyncio"]  # Without settings, that plugin has a warning of its own.
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120)
     assert done.returncode == 0, done.stdout
     named = [line for line in done.stdout.splitlines() if "api_fault" in line]
