@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import gzip
 import json
-import os
 import subprocess
 
 import pytest
@@ -16,6 +15,7 @@ from minik8s.node.runtime.images.registry_hosts import RegistriesConfig
 from minik8s.node.runtime.images.store import ImageStore
 from tests.node.runtime.images.serving import FakeRegistry, fake_registry, send_half
 from tests.node.runtime.images.tars import MANIFEST, described, digest, entry, image, oci_archive, tar
+from tests.root import needs_sys_admin
 from tests.waiting import until
 
 BASE, TOP, OTHER = tar(entry("a", b"base")), tar(entry("b", b"top")), tar(entry("c", b"other" * 50_000))
@@ -318,7 +318,7 @@ def test_garbage_collection_deletes_partial_downloads_and_orphan_layers(tmp_path
     assert store.find("test.local/a:1")
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")
+@needs_sys_admin
 def test_full_disk_is_reported_and_the_space_is_freed(tmp_path):
     (tmp_path / "disk").mkdir()
     archive = oci_archive(tmp_path / "a.tar", *image([BASE, tar(entry("big", bytes(3_000_000)))]))
@@ -332,7 +332,7 @@ def test_full_disk_is_reported_and_the_space_is_freed(tmp_path):
         subprocess.run(["umount", tmp_path / "disk"], check=True)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")
+@needs_sys_admin
 def test_image_is_removed_from_a_disk_that_has_no_room_for_a_directory(tmp_path):
     (tmp_path / "disk").mkdir()
     archive = oci_archive(tmp_path / "a.tar", *image([BASE, TOP]))
