@@ -39,5 +39,5 @@ def schedule(
     info: PodInfo, nodes: Sequence[NodeInfo], *, rankings: Mapping[str, Any], rng: Random, **plugins: Any
 ) -> scheduling_cycle.ScheduleResult:
     """Returns the best node for a pod. `plugins` are `filters`, `scores` and `prepared` of `find_feasible_nodes`."""
-    feasible = scheduling_cycle.find_feasible_nodes(info, nodes, tastes={}, rng=rng, **plugins)
-    return scheduling_cycle.select_best_node(feasible, tastes={}, rankings=rankings, rng=rng)
+    feasible = scheduling_cycle.find_feasible_nodes(info, nodes, normalized_scores={}, rng=rng, **plugins)
+    return scheduling_cycle.select_best_node(feasible, normalized_scores={}, rankings=rankings, rng=rng)

@@ -73,13 +73,13 @@ def decide_on(snapshot, asked, seed=1, by=DEFAULT):
         snapshot.nodes(),
         filters=by.filters,
         scores=by.scores,
-        tastes=by.normalized_scores,
+        normalized_scores=by.normalized_scores,
         prepared=by.prepare_filters(info, snapshot),
         rng=rng,
         percentage=by.percentage,
     )
     return scheduling_cycle.select_best_node(
-        found, tastes=by.normalized_scores, rankings=by.score_functions_for_pod(info, snapshot), rng=rng
+        found, normalized_scores=by.normalized_scores, rankings=by.score_functions_for_pod(info, snapshot), rng=rng
     )
 
 

@@ -72,13 +72,13 @@ def fit_results_per_node(
         feasible,
         filters={},
         scores=profile.scores,
-        tastes=profile.normalized_scores,
+        normalized_scores=profile.normalized_scores,
         prepared={},
         rng=random.Random(0),  # not used, because all nodes are compared  # noqa: S311
         percentage=100,
     )
     totals = scheduling_cycle.total_scores(
-        found, tastes=profile.normalized_scores, rankings=profile.score_functions_for_pod(info, snapshot)
+        found, normalized_scores=profile.normalized_scores, rankings=profile.score_functions_for_pod(info, snapshot)
     )
     scored = [NodeFitResult(node.name, score=total) for node, total in zip(found.nodes, totals, strict=True)]
     return sorted(scored, key=lambda one: -one.score) + results

@@ -184,7 +184,7 @@ class SchedulingAttemptRunner:
                 nodes,
                 filters=profile.filters,
                 scores=profile.scores,
-                tastes=profile.normalized_scores,
+                normalized_scores=profile.normalized_scores,
                 prepared=self._prepare_filters(profile, info, self._snapshot),
                 rng=self._rng,
                 percentage=profile.percentage,
@@ -194,22 +194,26 @@ class SchedulingAttemptRunner:
         # Extenders run outside of `hide_own_and_lower_nominations`, because event handlers need the complete snapshot
         # in the meantime.
         feasible = await self._extenders.filter(info, feasible)
-        more = await self._extenders.total_scores(info, feasible.nodes) if len(feasible.nodes) > 1 else None
+        extender_scores = await self._extenders.total_scores(info, feasible.nodes) if len(feasible.nodes) > 1 else None
         with self._nominations.hide_own_and_lower_nominations(info):
-            return self._select_node(profile, info, feasible, more)
+            return self._select_node(profile, info, feasible, extender_scores)
 
     def _select_node(
         self,
         profile: Profile,
         info: PodInfo,
         feasible: scheduling_cycle.FeasibleNodes,
-        more: Mapping[str, int] | None = None,
+        extender_scores: Mapping[str, int] | None = None,
     ) -> ScheduleResult:
         rankings = profile.score_functions_for_pod(info, self._snapshot)
         if weight := profile.enabled["score"].get(dynamicresources.NAME):
             rankings |= self._devices.weighted_score_functions(info, weight)
         return scheduling_cycle.select_best_node(
-            feasible, tastes=profile.normalized_scores, rankings=rankings, rng=self._rng, more=more
+            feasible,
+            normalized_scores=profile.normalized_scores,
+            rankings=rankings,
+            rng=self._rng,
+            extender_scores=extender_scores,
         )
 
     def _prepare_filters(

@@ -11,9 +11,8 @@ at a random node.
 
 import random
 from collections import Counter
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Mapping, Sequence
 from itertools import chain, islice
-from operator import itemgetter
 
 import msgspec
 
@@ -60,10 +59,8 @@ class SchedulingError(Exception):
 
 
 # As upstream's percentageOfNodesToScore: up to this number of nodes, all are compared.
-_ENOUGH_MIN = 100
-_ENOUGH_PERCENTAGE_MIN = 5
-
-_IS_REJECTED, _TOTAL, _MEASURES = itemgetter(0), itemgetter(1), itemgetter(2)
+_MIN_FEASIBLE_NODES = 100
+_MIN_FEASIBLE_PERCENTAGE = 5
 
 
 class ScheduleResult(msgspec.Struct, frozen=True):
@@ -78,9 +75,9 @@ class ScheduleResult(msgspec.Struct, frozen=True):
         """Returns why the pod is not scheduled, in upstream's words."""
         if self.refusal:
             return f"0/{len(self.reasons)} nodes are available: {self.refusal}."
-        counts = Counter(reason for reasons in self.reasons.values() for reason in reasons)
         if not self.reasons:
             return "no nodes available to schedule pods"
+        counts = Counter(chain.from_iterable(self.reasons.values()))
         summary = ", ".join(sorted(f"{count} {reason}" for reason, count in counts.items()))
         return f"0/{len(self.reasons)} nodes are available: {summary}."
 
@@ -89,19 +86,22 @@ class FeasibleNodes(msgspec.Struct, frozen=True):
     """The nodes that passed all filters, with their scores so far, and the reasons against the other nodes."""
 
     nodes: list[NodeInfo]
-    totals: list[int]
-    measures: list[Sequence[int]]
-    reasons: dict[str, Sequence[str]]
-    plugins: set[str]
+    scores: list[int]  # for each node, the weighted sum of the scores that need no normalization
+    raw_scores: list[Sequence[int]]  # for each node, the values that still have to be normalized
+    reasons: dict[str, Sequence[str]]  # excluded node → why it is not suitable
+    plugins: set[str]  # names of the plugins that excluded nodes
 
     def restrict_to(self, names: Container[str], reasons: Mapping[str, Sequence[str]], plugin: str) -> "FeasibleNodes":
-        """Returns only the named nodes, and adds the reasons of `plugin` against the others."""
-        rows = zip(self.nodes, self.totals, self.measures, strict=True)
-        left = [row for row in rows if row[0].name in names and row[0].node is not None]
-        plugins = self.plugins if len(left) == len(self.nodes) else self.plugins | {plugin}
+        """Returns only the named nodes that still exist, and adds the reasons of `plugin` against the others."""
+        kept = [index for index, node in enumerate(self.nodes) if node.name in names and node.node is not None]
         without_reason: dict[str, Sequence[str]] = {node.name: () for node in self.nodes if node.name not in names}
-        nodes, totals, measures = (list(column) for column in zip(*left, strict=True)) if left else ([], [], [])
-        return FeasibleNodes(nodes, totals, measures, {**self.reasons, **without_reason, **reasons}, plugins)
+        return FeasibleNodes(
+            nodes=[self.nodes[index] for index in kept],
+            scores=[self.scores[index] for index in kept],
+            raw_scores=[self.raw_scores[index] for index in kept],
+            reasons={**self.reasons, **without_reason, **reasons},
+            plugins=self.plugins if len(kept) == len(self.nodes) else self.plugins | {plugin},
+        )
 
 
 def find_feasible_nodes(
@@ -110,93 +110,114 @@ def find_feasible_nodes(
     *,
     filters: Mapping[str, Filter],
     scores: Mapping[str, tuple[Score, int]],
-    tastes: Mapping[str, NormalizedScore],
+    normalized_scores: Mapping[str, NormalizedScore],
     prepared: Mapping[str, Filter],
     rng: random.Random,
     percentage: int = 0,
 ) -> FeasibleNodes:
     """Returns the nodes that pass all filters. Plugins are given by name, in order, and scores with their weights.
 
-    The results of `filters`, `scores` and `tastes` depend only on the pod and the node. They are cached until the node
-    changes, because many pods are alike. `prepared` has the filters that were created for this cycle.
+    The results of `filters`, `scores` and `normalized_scores` depend only on the pod and the node. They are cached
+    until the node changes, because many pods are alike. `prepared` has the filters that were created for this cycle,
+    such as that of pod affinity. They depend on other nodes, too, so they always run.
     """
-    enough = feasible_nodes_to_find(len(nodes), percentage)
-    start = rng.randrange(len(nodes)) if enough < len(nodes) else 0
+    wanted = feasible_nodes_to_find(len(nodes), percentage)
+    start = rng.randrange(len(nodes)) if wanted < len(nodes) else 0
     shape = info.shape()
-    if enough and not prepared:  # Usually, the first nodes all pass.
 
-        def result(node: NodeInfo) -> tuple[bool, int, tuple[int, ...]]:
-            verdict = node.verdicts.get(shape) or node.keep(
-                shape, _filter_and_score_node(info, node, filters, scores, tastes)
-            )
-            return bool(verdict[1]), verdict[2], tuple(verdict[3])
+    def verdict_for(node: NodeInfo) -> Verdict:
+        if cached := node.verdicts.get(shape):
+            return cached
+        return node.keep(shape, _filter_and_score_node(info, node, filters, scores, normalized_scores))
 
-        first = WrappingNodeRange(nodes, start, enough)
-        results = cached_node_values(first, shape, result)
-        if not any(map(_IS_REJECTED, results)):
-            return FeasibleNodes(first, list(map(_TOTAL, results)), list(map(_MEASURES, results)), {}, set())
-    feasible: list[NodeInfo] = []
-    totals: list[int] = []
-    measures: list[Sequence[int]] = []
-    reasons: dict[str, Sequence[str]] = {}
-    plugins: set[str] = set()
-    for node in chain(islice(nodes, start, None), islice(nodes, start)):
-        verdict = node.verdicts.get(shape)
-        if verdict is None:
-            verdict = node.keep(shape, _filter_and_score_node(info, node, filters, scores, tastes))
-        plugin, rejections, total, measured = verdict
-        if prepared and not rejections:
-            plugin, rejections = first_rejecting_plugin(info, node, prepared)
-        if rejections:
-            reasons[node.name] = rejections
-            plugins.add(plugin)
-            continue
-        feasible.append(node)
-        totals.append(total)
-        measures.append(measured)
-        if len(feasible) == enough:
-            break
-    return FeasibleNodes(feasible, totals, measures, reasons, plugins)
+    if nodes and not prepared:
+        feasible = _accept_whole_range(WrappingNodeRange(nodes, start, wanted), shape, verdict_for)
+        if feasible is not None:
+            return feasible
+    from_start = chain(islice(nodes, start, None), islice(nodes, start))
+    return _filter_nodes(info, from_start, wanted, verdict_for, prepared)
 
 
 def select_best_node(
     feasible: FeasibleNodes,
     *,
-    tastes: Mapping[str, NormalizedScore],
+    normalized_scores: Mapping[str, NormalizedScore],
     rankings: Mapping[str, tuple[Ranking, int]],
     rng: random.Random,
-    more: Mapping[str, int] | None = None,
+    extender_scores: Mapping[str, int] | None = None,
 ) -> ScheduleResult:
-    """Returns the best of the feasible nodes.
-
-    `rankings` were created for this cycle. `more` has additional scores by node, from extenders.
-    """
+    """Returns the feasible node with the highest total score. `rankings` were created for this cycle."""
     nodes = feasible.nodes
     if not nodes:
         return ScheduleResult(reasons=feasible.reasons, plugins=frozenset(feasible.plugins))
     if len(nodes) == 1:
         return ScheduleResult(nodes[0].name)
-    totals = total_scores(feasible, tastes=tastes, rankings=rankings)
-    if more:
-        totals = [total + more.get(node.name, 0) for total, node in zip(totals, nodes, strict=True)]
-    best = max(totals)
-    position = rng.choice([position for position, total in enumerate(totals) if total == best])
-    return ScheduleResult(nodes[position].name)
+    totals = total_scores(feasible, normalized_scores=normalized_scores, rankings=rankings)
+    if extender_scores:
+        totals = _add_scores(totals, [extender_scores.get(node.name, 0) for node in nodes], weight=1)
+    highest = max(totals)
+    best_indexes = [index for index, total in enumerate(totals) if total == highest]
+    return ScheduleResult(nodes[rng.choice(best_indexes)].name)
 
 
 def total_scores(
-    feasible: FeasibleNodes, *, tastes: Mapping[str, NormalizedScore], rankings: Mapping[str, tuple[Ranking, int]]
+    feasible: FeasibleNodes,
+    *,
+    normalized_scores: Mapping[str, NormalizedScore],
+    rankings: Mapping[str, tuple[Ranking, int]],
 ) -> list[int]:
     """Returns the weighted sum of scores of each feasible node, without those of extenders."""
-    nodes, totals = feasible.nodes, feasible.totals
-    if any(feasible.measures):
-        for place, (_, scale, weight) in enumerate(tastes.values()):
-            shares = scale([measured[place] if measured else 0 for measured in feasible.measures])
-            totals = [total + share * weight for total, share in zip(totals, shares, strict=True)]
+    totals = feasible.scores
+    if any(feasible.raw_scores):
+        for plugin_index, (_, normalize, weight) in enumerate(normalized_scores.values()):
+            raw_scores = [of_node[plugin_index] if of_node else 0 for of_node in feasible.raw_scores]
+            totals = _add_scores(totals, normalize(raw_scores), weight)
     for rank, weight in rankings.values():
-        if ranks := rank(nodes):
-            totals = [total + share * weight for total, share in zip(totals, ranks, strict=True)]
+        if scores := rank(feasible.nodes):
+            totals = _add_scores(totals, scores, weight)
     return totals
+
+
+def _add_scores(totals: Sequence[int], scores: Sequence[int], weight: int) -> list[int]:
+    return [total + score * weight for total, score in zip(totals, scores, strict=True)]
+
+
+def _filter_nodes(
+    info: PodInfo,
+    nodes: Iterable[NodeInfo],
+    wanted: int,
+    verdict_for: Callable[[NodeInfo], Verdict],
+    prepared: Mapping[str, Filter],
+) -> FeasibleNodes:
+    """Checks one node after another, until the wanted number has passed."""
+    feasible = FeasibleNodes(nodes=[], scores=[], raw_scores=[], reasons={}, plugins=set())
+    for node in nodes:
+        verdict = verdict_for(node)
+        plugin = verdict.plugin
+        reasons = verdict.reasons
+        if prepared and not reasons:
+            plugin, reasons = first_rejecting_plugin(info, node, prepared)
+        if reasons:
+            feasible.reasons[node.name] = reasons
+            feasible.plugins.add(plugin)
+            continue
+        feasible.nodes.append(node)
+        feasible.scores.append(verdict.score)
+        feasible.raw_scores.append(verdict.raw_scores)
+        if len(feasible.nodes) == wanted:
+            break
+    return feasible
+
+
+def _accept_whole_range(
+    nodes: WrappingNodeRange[NodeInfo], shape: Hashable, verdict_for: Callable[[NodeInfo], Verdict]
+) -> FeasibleNodes | None:
+    """A shortcut for `_filter_nodes` in the usual case that the first nodes all pass. Returns None if one does not."""
+    verdicts = cached_node_values(nodes, shape, verdict_for)
+    scores = [verdict.score for verdict in verdicts if not verdict.reasons]
+    if len(scores) < len(nodes):
+        return None
+    return FeasibleNodes(nodes, scores, [verdict.raw_scores for verdict in verdicts], reasons={}, plugins=set())
 
 
 def _filter_and_score_node(
@@ -206,19 +227,20 @@ def _filter_and_score_node(
     scores: Mapping[str, tuple[Score, int]],
     normalized_scores: Mapping[str, NormalizedScore],
 ) -> Verdict:
-    plugin, rejections = first_rejecting_plugin(info, node, filters)
-    if rejections:
-        return plugin, rejections, 0, ()
-    measured = [measure(info, node) for measure, _, _ in normalized_scores.values()]
+    plugin, reasons = first_rejecting_plugin(info, node, filters)
+    if reasons:
+        # A verdict must be hashable, and the class of a tuple says whether preemption can help.
+        return Verdict(plugin=plugin, reasons=reasons if isinstance(reasons, tuple) else tuple(reasons))
+    raw_scores = [raw_score(info, node) for raw_score, _, _ in normalized_scores.values()]
     total = sum(score(info, node) * weight for score, weight in scores.values())
-    return "", (), total, measured if any(measured) else ()
+    return Verdict(score=total, raw_scores=tuple(raw_scores) if any(raw_scores) else ())
 
 
 def first_rejecting_plugin(info: PodInfo, node: NodeInfo, filters: Mapping[str, Filter]) -> tuple[str, Sequence[str]]:
     """Returns the first plugin that excludes a node, and its reasons; "" and () if none does."""
-    for name, allows in filters.items():
-        if rejections := allows(info, node):
-            return name, rejections
+    for name, reasons_against in filters.items():
+        if reasons := reasons_against(info, node):
+            return name, reasons
     return "", ()
 
 
@@ -227,15 +249,18 @@ def feasible_nodes_to_find(nodes: int, percentage: int = 0) -> int:
 
     Without a percentage: half of the nodes in a cluster of 100, and a tenth of 5,000.
     """
-    percentage = percentage or max(_ENOUGH_PERCENTAGE_MIN, 50 - nodes // 125)
-    return min(nodes, max(_ENOUGH_MIN, nodes * percentage // 100))
+    percentage = percentage or max(_MIN_FEASIBLE_PERCENTAGE, 50 - nodes // 125)
+    return min(nodes, max(_MIN_FEASIBLE_NODES, nodes * percentage // 100))
 
 
 def normalize_min_max(sums: Sequence[int]) -> Sequence[int]:
     """Normalizes sums to scores: the lowest gets 0 and the highest 100. All get 0 if they are equal."""
-    least, greatest = min(sums), max(sums)
+    least = min(sums)
+    greatest = max(sums)
+    if least == greatest:
+        return [0] * len(sums)
     # With floats, as upstream, whose rounding turns 29 of 100 into 28.
-    return [int(100.0 * ((value - least) / (greatest - least))) if greatest > least else 0 for value in sums]
+    return [int(100.0 * ((value - least) / (greatest - least))) for value in sums]
 
 
 def normalize_to_highest(sums: Sequence[int]) -> Sequence[int]:

@@ -7,6 +7,7 @@ same resources. This ends when the informer shows the pod as bound or deleted, o
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Namespace, Node, Pod, Service
@@ -18,14 +19,17 @@ from minik8s.control.scheduler.pod_info import CPU, EXPECTED, MEMORY, Amounts, P
 from minik8s.control.scheduler.topology_domain_counts import DomainCountsCache
 from minik8s.kit.data.bounded_cache import BoundedCache
 
-Verdict = tuple[str, Sequence[str], int, Sequence[int]]
-"""The cached result for a pod on a node: the rejecting plugin and its reasons; or the sum of scores and raw values.
-
-The raw values, which have to be normalized, are empty if all are 0.
-"""
-
 # The maximum number of cached results for a node. When it is reached, its cache is cleared.
 _VERDICTS_MAX = 64
+
+
+class Verdict(Struct, frozen=True, gc=False):
+    """The cached result for a pod on a node: either a rejection, or its scores."""
+
+    plugin: str = ""  # the filter that rejects the pod
+    reasons: Sequence[str] = ()
+    score: int = 0  # the weighted sum of the scores that need no normalization
+    raw_scores: Sequence[int] = ()  # the values that have to be normalized; empty if all are 0
 
 
 @dataclass(slots=True)
@@ -39,6 +43,7 @@ class NodeInfo:
     pods: dict[str, PodInfo] = field(default_factory=dict)  # by uid
     nominated: dict[str, PodInfo] = field(default_factory=dict)  # those of `pods` that wait for room here
     requested: Amounts = field(default_factory=dict)
+    # The requests that scoring uses. A container without requests counts with a default, so that such pods spread.
     scored: Amounts = field(default_factory=lambda: {CPU: 0, MEMORY: 0})
 
     verdicts: BoundedCache[Hashable, Verdict] = field(default_factory=lambda: BoundedCache(_VERDICTS_MAX))
@@ -71,14 +76,14 @@ class Snapshot:
     """All nodes with their pods, namespaces and Services, as scheduling cycles see them."""
 
     def __init__(self) -> None:
-        self.census = PodCounts()
+        self.pod_counts = PodCounts()
         self.domains: DomainCountsCache[NodeInfo] = DomainCountsCache()
         self.images = NodeImages()
         self.namespaces: dict[str, Mapping[str, str]] = {}  # their labels
         self.services: dict[str, dict[str, Mapping[str, str]]] = {}  # namespace → name → selector, if there is one
         self._nodes: dict[str, NodeInfo] = {}
         self._existing: NodesWithCachedValues[NodeInfo] | None = None  # None: has to be computed again
-        self._places: dict[str, str] = {}  # pod's uid → node
+        self._node_of_pod: dict[str, str] = {}  # pod's uid → node
         self._assumed: set[str] = set()
 
     def nodes(self) -> list[NodeInfo]:
@@ -98,17 +103,20 @@ class Snapshot:
 
     def find_pod(self, uid: str) -> PodInfo | None:
         """Returns a pod that uses resources of a node, by UID; None if there is none."""
-        return self._nodes[self._places[uid]].pods[uid] if uid in self._places else None
+        return self._nodes[self._node_of_pod[uid]].pods[uid] if uid in self._node_of_pod else None
 
     def set_node(self, node: Node) -> None:
         """Adds or updates a node."""
         info = self._get_or_create_node(node.metadata.name)
         if info.node is None:
             self._invalidate_node_list()
-        if info.node is None or info.node.spec != node.spec or info.labels != (node.metadata.labels or {}):
+        labels = node.metadata.labels or {}
+        # Labels and taints decide which topology domains count for a pod.
+        if info.node is None or info.node.spec != node.spec or info.labels != labels:
             self.domains.clear()
-        info.node, info.labels = node, node.metadata.labels or {}
-        info.allocatable = parse_amounts((node.status and (node.status.allocatable or node.status.capacity)) or {})
+        info.node = node
+        info.labels = labels
+        info.allocatable = _allocatable_resources(node)
         info.verdicts.clear()
         self._invalidate_node(info)
         self.images.set_node(node)
@@ -116,7 +124,8 @@ class Snapshot:
     def delete_node(self, name: str) -> None:
         """Removes a node. Its pods may stay for a while."""
         info = self._get_or_create_node(name)
-        info.node, info.labels = None, {}
+        info.node = None
+        info.labels = {}
         self._invalidate_node_list()
         self.domains.clear()
         self.images.delete_node(name)
@@ -153,18 +162,21 @@ class Snapshot:
         uid = pod.metadata.uid
         if is_finished(pod):
             self.delete_pod(uid)
-        elif pod.spec.nodeName:
-            self._assumed.discard(uid)
-            info, before = pod_info(pod), self.find_pod(uid)
-            if before is not None and self._places[uid] == pod.spec.nodeName and replace(before, pod=pod) == info:
-                self._nodes[pod.spec.nodeName].pods[uid] = info  # Most changes of a pod leave all sums as they are.
-            else:
-                self.place_pod(info, pod.spec.nodeName)
+            return
+        node_name = pod.spec.nodeName
+        if not node_name:
+            return
+        self._assumed.discard(uid)
+        info = pod_info(pod)
+        if self._is_counted_as(info, node_name):
+            self._nodes[node_name].pods[uid] = info
+        else:
+            self.place_pod(info, node_name)
 
     def delete_pod(self, uid: str) -> None:
         """Removes a pod."""
         self._assumed.discard(uid)
-        if uid in self._places:
+        if uid in self._node_of_pod:
             self._forget_if_empty(self.remove_from_node(uid))
 
     def assume(self, info: PodInfo, node_name: str) -> None:
@@ -188,27 +200,34 @@ class Snapshot:
 
     def assumed_node(self, uid: str) -> str:
         """Returns the node to which a pod is being bound; "" if none."""
-        return self._places.get(uid, "") if uid in self._assumed else ""
+        return self._node_of_pod.get(uid, "") if uid in self._assumed else ""
 
     def place_pod(self, info: PodInfo, node_name: str) -> None:
         """Counts a pod on this node, and no longer on any other."""
-        if info.uid in self._places:
+        if info.uid in self._node_of_pod:
             self.remove_from_node(info.uid)
-        self._places[info.uid] = node_name
+        self._node_of_pod[info.uid] = node_name
         node = self._get_or_create_node(node_name)
         node.add(info)
         self._invalidate_node(node)
         self.domains.count_pod(info, node, 1)
-        self.census.add(info, node_name)
+        self.pod_counts.add(info, node_name)
 
     def remove_from_node(self, uid: str) -> NodeInfo:
         """Removes a pod from its node, and returns the node."""
-        node = self._nodes[self._places.pop(uid)]
+        node = self._nodes[self._node_of_pod.pop(uid)]
         info = node.remove(uid)
         self._invalidate_node(node)
         self.domains.count_pod(info, node, -1)
-        self.census.remove(info, node.name)
+        self.pod_counts.remove(info, node.name)
         return node
+
+    def _is_counted_as(self, info: PodInfo, node_name: str) -> bool:
+        """Whether the pod's update leaves all sums as they are. Most do, and then the cached verdicts stay valid."""
+        if self._node_of_pod.get(info.uid) != node_name:
+            return False
+        counted = self._nodes[node_name].pods[info.uid]
+        return replace(counted, pod=info.pod) == info
 
     def _invalidate_node(self, node: NodeInfo) -> None:
         if self._existing is not None:
@@ -220,7 +239,9 @@ class Snapshot:
         self._existing = None
 
     def _get_or_create_node(self, name: str) -> NodeInfo:
-        return self._nodes.get(name) or self._nodes.setdefault(name, NodeInfo(name))
+        if name not in self._nodes:
+            self._nodes[name] = NodeInfo(name)
+        return self._nodes[name]
 
     def _forget_if_empty(self, info: NodeInfo) -> None:
         if info.node is None and not info.pods:
@@ -249,6 +270,12 @@ def build_snapshot(
     for pod in pods:
         snapshot.set_pod(pod)
     return snapshot
+
+
+def _allocatable_resources(node: Node) -> Amounts:
+    if node.status is None:
+        return {}
+    return parse_amounts(node.status.allocatable or node.status.capacity or {})
 
 
 def _add_amounts(total: Amounts, more: Amounts, sign: int) -> None:

@@ -154,8 +154,10 @@ def test_pod_counts_per_node_stay_correct_after_pod_updates_and_deletions():
     snapshot.delete_pod("p1")
     snapshot.assume(pod_info(pod("new", labels=WEB)), "b")
     snapshot.set_pod(pod("p2", on="c", phase="Failed"))
-    found = {(group.labels["app"], *sorted(group.hosts.items())) for group in snapshot.census.groups_in_namespaces()}
+    found = {
+        (group.labels["app"], *sorted(group.hosts.items())) for group in snapshot.pod_counts.groups_in_namespaces()
+    }
     assert found == {("web", ("a", 1), ("b", 2), ("c", 1)), ("db", ("a", 1))}
     for name in ("p0", "p3", "p4", "p5", "new"):
         snapshot.delete_pod(name)
-    assert not list(snapshot.census.groups_in_namespaces()) and not snapshot.census.apart
+    assert not list(snapshot.pod_counts.groups_in_namespaces()) and not snapshot.pod_counts.apart

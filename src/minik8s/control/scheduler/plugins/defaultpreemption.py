@@ -99,7 +99,7 @@ def find_candidates(
             return CandidateSearch(outcome=PreemptionResult(nominated, message=_LEAVING, waits=True))
     node_reasons: dict[str, Sequence[str]] = dict.fromkeys(reasons, _NOT_HELPFUL)
     occupied = [name for name, against in reasons.items() if isinstance(against, PreemptionResolvableReasons)]
-    if all(priority >= info.priority for priority in snapshot.census.priorities):
+    if all(priority >= info.priority for priority in snapshot.pod_counts.priorities):
         node_reasons |= dict.fromkeys(occupied, _NOBODY)
         occupied = []
     budgets = list(budgets)

@@ -27,18 +27,18 @@ def prepare_filter(info: PodInfo, snapshot: Snapshot) -> Filter | None:
     near, apart = info.affinity.near, info.affinity.apart
     namespaces = snapshot.namespaces
     kept_away: Domains = {}
-    for term, hosts in snapshot.census.apart.items():
+    for term, hosts in snapshot.pod_counts.apart.items():
         if term.matches_pod(info.namespace, info.labels, namespaces):
             _add_domains_of_nodes(kept_away, snapshot, term.topology_key, hosts)
     if not near and not apart and not kept_away:
         return None
     avoided: Domains = {}
     for term in apart:
-        _add_domains_of_pod_groups(avoided, snapshot, [term], snapshot.census.matching_groups([term], namespaces))
+        _add_domains_of_pod_groups(avoided, snapshot, [term], snapshot.pod_counts.matching_groups([term], namespaces))
     domains: Domains = {}
     if near:
         # As upstream: a pod counts only if all terms select it. Nominated pods do not count: they may never run.
-        there = [group for group in snapshot.census.matching_groups(near, namespaces) if group.presence != EXPECTED]
+        there = [group for group in snapshot.pod_counts.matching_groups(near, namespaces) if group.presence != EXPECTED]
         _add_domains_of_pod_groups(domains, snapshot, near, there)
     # The first pod of a group with affinity to itself may run anywhere.
     is_first = not domains and all(term.matches_pod(info.namespace, info.labels, namespaces) for term in near)
@@ -78,9 +78,9 @@ def preferred_term_weights(
         return None
     weights: dict[str, dict[str, int]] = {}  # topology key → value → sum
     for term, weight in info.affinity.preferred:
-        for group in snapshot.census.matching_groups([term], snapshot.namespaces):
+        for group in snapshot.pod_counts.matching_groups([term], snapshot.namespaces):
             _add_term_weights(weights, snapshot, term, group.hosts, weight)
-    for (term, weight), hosts in snapshot.census.preferred.items():
+    for (term, weight), hosts in snapshot.pod_counts.preferred.items():
         worth = hard_weight if weight == REQUIRED else weight
         if worth and term.matches_pod(info.namespace, info.labels, snapshot.namespaces):
             _add_term_weights(weights, snapshot, term, hosts, worth)

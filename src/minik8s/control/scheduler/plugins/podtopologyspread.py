@@ -89,14 +89,14 @@ class _ConstraintPodSelector(msgspec.Struct, frozen=True):
     def counts_by_node(self, snapshot: Snapshot) -> Hosts:
         """Returns the number of these pods by node."""
         if self.owner:
-            return snapshot.census.siblings.get(self.owner, {})
+            return snapshot.pod_counts.siblings.get(self.owner, {})
         return snapshot.domains.get(
             self, lambda: PodCountsByDomain(self.selects_pod, _node_name, self._count_by_node(snapshot))
         )
 
     def _count_by_node(self, snapshot: Snapshot) -> Hosts:
         hosts: Hosts = {}
-        for group in snapshot.census.groups_in_namespaces([self.namespace]):
+        for group in snapshot.pod_counts.groups_in_namespaces([self.namespace]):
             if self._matches_labels(group.presence, group.labels):
                 for name, count in group.hosts.items():
                     hosts[name] = hosts.get(name, 0) + count

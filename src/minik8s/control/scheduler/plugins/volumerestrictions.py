@@ -23,7 +23,7 @@ Disk = tuple[object, ...]
 
 def prepare_filter(info: PodInfo, snapshot: Snapshot, claims: Mapping[str, PersistentVolumeClaim]) -> Filter | None:
     """Creates the filter for one pod; None if its volumes have no restrictions. `claims` are by key."""
-    if any(key in snapshot.census.claims and _is_read_write_once_pod(claims.get(key)) for key in info.claims):
+    if any(key in snapshot.pod_counts.claims and _is_read_write_once_pod(claims.get(key)) for key in info.claims):
         return lambda info, node: _IN_USE
     disks = dict(_in_tree_disks(info.pod))
     if not disks:
