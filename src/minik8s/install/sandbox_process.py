@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.machine.mount_flags import locked_mount_flags
 from minik8s.kit.net.relay import connect_socket, relay_accepted_socket
 from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 
@@ -38,8 +39,7 @@ def main() -> None:
         socket.sethostname(spec["hostname"])
         _mount_root_and_volumes(spec["frame"], spec["volumes"])
         for target in spec["read_only"]:
-            locked = os.statvfs(target).f_flag & kernel.MS_NOSUID_NODEV_NOEXEC  # A user namespace must keep these.
-            kernel.mount("none", target, flags=kernel.MS_BIND | _MS_REMOUNT | _MS_RDONLY | locked)
+            kernel.mount("none", target, flags=kernel.MS_BIND | _MS_REMOUNT | _MS_RDONLY | locked_mount_flags(target))
         relays, ports = _set_up_network(spec) if spec["has_network"] else ([], spec["ports"])
     except OSError as error:
         sys.exit(f"{error.filename}: {error.strerror}" if error.filename else str(error))

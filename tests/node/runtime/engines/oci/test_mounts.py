@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.runtime.engines.oci.mounts import OciSpecMounts, render_mounts
+from minik8s.node.runtime.engines.oci.mounts import OciSpecMounts, render_mounts, with_locked_options
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.wire.cri.api_pb2 import Mount, MountPropagation
 
@@ -63,3 +63,9 @@ def test_sysfs_is_writable_only_for_privileged_containers():
 def test_mount_path_must_be_inside_the_container(path):
     with pytest.raises(CriCallError, match="is not a path within the container"):
         render(Mount(container_path=path, host_path="/x"))
+
+
+def test_read_only_mounts_repeat_the_restrictions_that_a_user_namespace_cannot_lift():
+    mounts = render(Mount(container_path="/config", host_path="/tmp/config", readonly=True))
+    locked = with_locked_options(mounts, {"/tmp/config": ["nosuid", "nodev"]}.__getitem__)
+    assert options(locked) == options(mounts) | {"/config": ["rbind", "rprivate", "ro", "nosuid", "nodev"]}

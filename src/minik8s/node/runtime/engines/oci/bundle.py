@@ -10,9 +10,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.api.documents import Document
+from minik8s.kit.linux import kernel
+from minik8s.kit.machine.mount_flags import locked_mount_options
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci import devices, image_copies, overlay, seccomp, users
-from minik8s.node.runtime.engines.oci.mounts import TTY_GROUP, render_mounts, with_cdi_edits
+from minik8s.node.runtime.engines.oci.mounts import TTY_GROUP, render_mounts, with_cdi_edits, with_locked_options
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
 from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, granted_capabilities, render_spec
 from minik8s.node.runtime.errors import invalid_argument, operation_failed
@@ -55,6 +57,9 @@ def make_bundle(
         has_tty_group=host.has_uid_or_gid(TTY_GROUP),
     )
     prepare_mounts(config.mounts, image)
+    mounts = with_cdi_edits(mounts, bundle.edits)
+    if kernel.is_in_user_namespace():
+        mounts = with_locked_options(mounts, locked_mount_options)
     passwd, group = (read_image_file(image.layers, f"etc/{name}") for name in ("passwd", "group"))
     user_name = users.requested_user(security, image.config.user)
     is_strict = security.supplemental_groups_policy == SupplementalGroupsPolicy.Strict
@@ -67,7 +72,7 @@ def make_bundle(
         devices=devices.container_devices(config.devices, is_privileged=security.privileged, described=described),
         seccomp=_seccomp_profile(security, granted_capabilities(config, host), host),
     )
-    document = render_spec(config, image.config, user, with_cdi_edits(mounts, bundle.edits), place, host)
+    document = render_spec(config, image.config, user, mounts, place, host)
     document["annotations"] = {STOP_SIGNAL: image.config.stop_signal or "SIGTERM"}
     if bundle.edits.hooks:
         document["hooks"] = bundle.edits.hooks

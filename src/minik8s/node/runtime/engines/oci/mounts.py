@@ -1,11 +1,12 @@
 """Renders the mounts of a container: kernel file systems, files of the pod such as /etc/hosts, and volumes. Pure."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import PurePosixPath
 
 import msgspec
 
 from minik8s.api.documents import Document
+from minik8s.kit.machine.mount_flags import RESTRICTIONS
 from minik8s.node.runtime.cdi import OciContainerEdits
 from minik8s.node.runtime.errors import invalid_argument
 from minik8s.wire.cri.api_pb2 import Mount, MountPropagation
@@ -72,6 +73,17 @@ def with_cdi_edits(mounts: OciSpecMounts, edits: OciContainerEdits) -> OciSpecMo
     ]
     if edits.file_systems:
         entries = sorted([*entries, *edits.file_systems], key=lambda entry: _path_depth(entry["destination"]))
+    return OciSpecMounts(entries, mounts.root_propagation)
+
+
+def with_locked_options(mounts: OciSpecMounts, locked_options: Callable[[str], list[str]]) -> OciSpecMounts:
+    """Returns the mounts for a user namespace, where a restricted bind mount must repeat the options of its source."""
+    entries = []
+    for entry in mounts.entries:
+        options = entry.get("options", [])
+        if entry.get("type") == "bind" and {"ro", *RESTRICTIONS}.intersection(options):
+            options = [*options, *locked_options(entry["source"])]
+        entries.append(entry | {"options": options})
     return OciSpecMounts(entries, mounts.root_propagation)
 
 
