@@ -34,12 +34,12 @@ def test_complete_machine_gets_no_advice() -> None:
                 namespaces_error=_CLOSED,
                 settings={"kernel/apparmor_restrict_unprivileged_userns": "1", "user/max_user_namespaces": "9"},
             ),
-            "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0",
+            "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0 | sudo tee -a /etc/sysctl.d/99-minik8s.conf",
             id="Ubuntu's rule",
         ),
         pytest.param(
             MachineFacts(user="anna", namespaces_error=_CLOSED, settings={"user/max_user_namespaces": "0"}),
-            "sudo sysctl -w user.max_user_namespaces=28633",
+            "sudo sysctl -w user.max_user_namespaces=28633 | sudo tee -a /etc/sysctl.d/99-minik8s.conf",
             id="no namespaces at all",
         ),
         pytest.param(
@@ -76,8 +76,16 @@ def test_subordinate_ids_cgroups_and_conntrack_are_optional() -> None:
     (delegated,) = find_missing_requirements(MachineFacts(user="anna", has_cgroups=False, delegates_cgroups=True))[
         "oci"
     ]
-    assert delegated.remedy.startswith("sudo loginctl enable-linger anna; systemd-run --user --scope")
-    assert "first minik8s down" in delegated.what, "a cluster that runs stays where it is"
+    assert "sudo loginctl enable-linger anna" in delegated.remedy
+    assert "restart the cluster" in delegated.remedy, "a cluster that runs stays where it is"
+
+
+def test_controller_that_the_kernel_lacks_is_not_blamed_on_systemd() -> None:
+    machine = MachineFacts(user="anna", unlimited=["cpu", "memory"], absent_controllers=["memory"])
+    memory, cpu = find_missing_requirements(machine)["oci"]
+    assert memory.what == "limits of memory are not enforced"
+    assert "cgroup_enable=memory" in memory.remedy
+    assert cpu.what == "limits of cpu are not enforced"
 
 
 def test_advice_explains_how_to_delegate_cgroups_from_systemd() -> None:

@@ -36,7 +36,8 @@ def test_limits_that_oci_cannot_enforce_are_named() -> None:
                 namespaces_error="mount: Permission denied",
                 settings={"kernel/apparmor_restrict_unprivileged_userns": "1"},
             ),
-            "sudo apt-get install runc; sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0",
+            "sudo apt-get install runc; sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
+            " | sudo tee -a /etc/sysctl.d/99-minik8s.conf",
             id="Ubuntu's rule",
         ),
     ],

@@ -248,6 +248,14 @@ Example:
     "without write access to /sys/fs/cgroup.",
 )
 @click.option(
+    "--pod-max-pids",
+    type=click.IntRange(max=2**22),  # The kernel refuses more.
+    default=-1,
+    show_default=True,
+    metavar="NUMBER",
+    help="Most processes and threads in each pod; -1 means no limit. Ignored where --cgroup-root is.",
+)
+@click.option(
     "--cgroup-driver",
     type=click.Choice(["cgroupfs", "systemd"]),
     default="cgroupfs",
@@ -292,6 +300,7 @@ def command(
     memory_volumes: bool,
     cgroups_per_qos: bool,
     cgroup_root: str,
+    pod_max_pids: int,
     cgroup_driver: "Driver",
     **server: Any,
 ) -> Component:
@@ -375,6 +384,7 @@ def command(
             "--cgroups-per-qos", cgroups_per_qos and is_root, kernel.may_create_cgroups
         ),
         cgroup_parents=tuple(filter(None, cgroup_root.split("/"))),
+        pod_max_pids=pod_max_pids,
         cgroup_driver=cgroup_driver,
     )
     client = Client(build_grpc_transport(**server), field_manager="kubelet")

@@ -14,7 +14,7 @@ _HAND_DOWN = (
     "sudo mkdir -p /etc/systemd/system/user@.service.d; printf '[Service]\\nDelegate=cpu cpuset io memory pids\\n' | "
     "sudo tee /etc/systemd/system/user@.service.d/delegate.conf; sudo systemctl daemon-reload, and log in again"
 )
-_DELEGATE = "systemd-run --user --scope --property=Delegate=yes minik8s up --engine oci"
+_SYSCTL_FILE = "/etc/sysctl.d/99-minik8s.conf"  # keeps a setting after a reboot
 _SINGLE_USER = "images have no user but root, and those of many servers need others"
 _LOOPS = "sudo apt-get install e2fsprogs, and run it where root has loop devices"
 _DOCKER = "start the container with --security-opt " + " --security-opt ".join(
@@ -46,19 +46,7 @@ def find_missing_requirements(machine: MachineFacts) -> dict[str, list[MissingRe
     if machine.user and machine.users == 1:
         users.append(MissingRequirement(_SINGLE_USER, _more_users_command(machine), is_needed=False))
     oci += users
-    if not machine.has_cgroups:
-        what, remedy = "limits of pods are not enforced", "run the cluster as root"
-        if machine.user and machine.delegates_cgroups:
-            what += " but for a cluster that is started by this; first minik8s down, if it runs"
-            # Otherwise systemd stops it when the user's last session ends.
-            remedy = f"sudo loginctl enable-linger {machine.user}; {_DELEGATE}"
-        oci.append(MissingRequirement(what, remedy, is_needed=False))
-    if machine.unlimited:
-        oci.append(
-            MissingRequirement(
-                f"limits of {' and '.join(machine.unlimited)} are not enforced", _HAND_DOWN, is_needed=False
-            )
-        )
+    oci += _unenforced_limits(machine)
     if machine.user and not find_userspace_network(machine):
         remedy = (
             f"sudo modprobe tun; sudo chmod 666 {userspace_network.DEVICE}"
@@ -112,6 +100,31 @@ def single_user_warning() -> str:
     return f"{_SINGLE_USER}. Run this, restart the cluster, and pull or load them again: {_more_users_command(machine)}"
 
 
+def _unenforced_limits(machine: MachineFacts) -> list[MissingRequirement]:
+    def entry(resources: Sequence[str], remedy: str) -> MissingRequirement:
+        return MissingRequirement(f"limits of {' and '.join(resources)} are not enforced", remedy, is_needed=False)
+
+    if not machine.has_cgroups:
+        return [entry(["pods"], _cgroups_remedy(machine))]
+    entries = []
+    if absent := machine.absent_controllers:
+        options = " ".join(f"cgroup_enable={name}" for name in absent)
+        remedy = f"remove cgroup_disable from the kernel's command line, or add {options} on a Raspberry Pi, and reboot"
+        entries.append(entry(absent, remedy))
+    if not_delegated := [name for name in machine.unlimited if name not in absent]:
+        entries.append(entry(not_delegated, _HAND_DOWN))
+    return entries
+
+
+def _cgroups_remedy(machine: MachineFacts) -> str:
+    if not machine.user:
+        return "run the cluster where root can write to /sys/fs/cgroup"
+    if not machine.delegates_cgroups:
+        return "run the cluster as root"
+    commands = f"sudo apt-get install dbus-user-session; sudo loginctl enable-linger {machine.user}"
+    return f"{commands}, and restart the cluster"
+
+
 def _more_users_command(machine: MachineFacts, other_packages: Sequence[str] = ()) -> str:
     install = " ".join(["sudo apt-get install", *other_packages, "uidmap"])
     if machine.has_subordinate_ids:
@@ -131,7 +144,7 @@ def _missing_programs_entry(why: str, missing: Sequence[str], *, is_needed: bool
 def _suggest_remedy(machine: MachineFacts) -> str:
     for name, (closed, opened) in NAMESPACE_SETTINGS.items():
         if machine.settings.get(name) == closed:
-            return f"sudo sysctl -w {name.replace('/', '.')}={opened}"
+            return f"sudo sysctl -w {name.replace('/', '.')}={opened} | sudo tee -a {_SYSCTL_FILE}"
     if machine.hides_processes:
         return "sudo mount -o remount,hidepid=0 /proc"
     if machine.is_container:

@@ -22,9 +22,9 @@ def scope(root: Path, members: Sequence[int]) -> Path:
     return place
 
 
-def find(root: Path, path: str = SCOPE, closed: str = "") -> Path | None:
+def find(root: Path, path: str = SCOPE, closed: str = "", delegated: str = "run-r1.scope") -> Path | None:
     found = cgroup_delegation.find_delegated_cgroup(
-        root, membership=f"0::/{path}\n", may_write=lambda file: file.name != closed
+        root, membership=f"0::/{path}\n", may_write=lambda file: file.name != closed, is_unit_delegated=delegated.__eq__
     )
     assert found is None or found.is_dir()
     return found
@@ -43,9 +43,21 @@ def test_cgroup_without_write_permission_is_not_used(tmp_path: Path, closed: str
     assert find(tmp_path, closed=closed) is None
 
 
-def test_systemd_scope_with_foreign_processes_is_not_used(tmp_path: Path) -> None:
-    scope(tmp_path, [1, os.getpid()])
-    assert find(tmp_path) is None
+def test_writable_unit_without_delegation_is_not_used(tmp_path: Path) -> None:
+    scope(tmp_path, [os.getpid()])
+    assert find(tmp_path, delegated="another.scope") is None
+
+
+def test_delegated_scope_is_used_with_wrappers_and_by_a_second_cluster(tmp_path: Path) -> None:
+    place = scope(tmp_path, [7, 8, os.getppid(), os.getpid()])
+    assert find(tmp_path) == place
+    cgroup_delegation.prepare_cgroup_for_pods(place)
+    assert find(tmp_path, f"{SCOPE}/own") == place
+
+
+def test_cgroup_that_root_has_handed_over_needs_no_user_manager(tmp_path: Path) -> None:
+    place = scope(tmp_path, [os.getpid()]).rename(tmp_path / "runner.service")
+    assert find(tmp_path, "runner.service") == place
 
 
 def test_no_delegated_cgroup_is_found_on_cgroup_v1(tmp_path: Path) -> None:

@@ -127,7 +127,7 @@ IN_HELP = {
         log-text-split-stream logging-format machine-id-file make-iptables-util-chains manifest-url manifest-url-header
         max-open-files max-pods maximum-dead-containers maximum-dead-containers-per-container memory-manager-policy
         minimum-container-ttl-duration minimum-image-ttl-duration node-status-max-images node-status-update-frequency
-        oom-score-adj pod-infra-container-image pod-max-pids pods-per-core protect-kernel-defaults provider-id
+        oom-score-adj pod-infra-container-image pods-per-core protect-kernel-defaults provider-id
         qos-reserved read-only-port register-node register-with-taints registry-burst registry-qps reserved-cpus
         reserved-memory runonce runtime-cgroups runtime-request-timeout seccomp-default serialize-image-pulls
         storage-driver-buffer-duration storage-driver-db storage-driver-host storage-driver-password

@@ -55,7 +55,7 @@ from minik8s.kit.crypto.lazy_trust_store import import_aiohttp_with_lazy_ca_load
 from minik8s.kit.process import lazy_packages
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import configure, get_logger
-from minik8s.kit.rootless import cgroup_delegation, id_mappings, rootless_namespaces
+from minik8s.kit.rootless import id_mappings, rootless_namespaces
 from minik8s.kit.time.clock import Clock, SystemClock
 
 log = get_logger("minik8s.supervisor")
@@ -134,7 +134,7 @@ class Supervisor:
         gate = 0
         if plan.gate:
             gate = rootless_namespaces.enter_new_namespaces(
-                Path(plan.gate), plan.nameserver, self._held, cgroup_delegation.delegated_cgroup()
+                Path(plan.gate), plan.nameserver, self._held, delegates=True
             )
         self._namespaces.create_namespaces(self.plan.networks)
         self._held += self._namespaces.fds.values()

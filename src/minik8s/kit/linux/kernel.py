@@ -204,6 +204,6 @@ def may_mount() -> bool:
 
 
 def may_create_cgroups(hierarchies: Path = Path("/sys/fs/cgroup")) -> bool:
-    """Returns whether this process can create cgroups, in version 1 (memory controller) or version 2."""
-    place = next((each for each in (hierarchies / "memory", hierarchies) if each.is_dir()), None)
+    """Returns whether this process can create cgroups, in version 1 (for memory or cpu) or version 2."""
+    place = next((each for each in (hierarchies / "memory", hierarchies / "cpu", hierarchies) if each.is_dir()), None)
     return place is not None and os.access(place, os.W_OK)

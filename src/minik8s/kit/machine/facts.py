@@ -1,7 +1,8 @@
 """Finds out what this machine allows the current user.
 
 `minik8s doctor`, `--engine auto`, `up` and `join` all ask here, so that they agree. cluster/doctor.py and
-cluster/engine_choice.py draw the conclusions.
+cluster/engine_choice.py draw the conclusions. A component that needs one fact asks the module beside this one that
+finds it.
 """
 
 import os
@@ -13,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.machine.cgroups import read_cgroup_facts
 from minik8s.kit.machine.container_trial import SYSTEM_PATH, container_error
 from minik8s.kit.rootless import cgroup_delegation, id_mappings, probe_user_namespaces, userspace_network
 
@@ -46,6 +48,7 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     has_cgroups: bool = True
     delegates_cgroups: bool = False  # systemd delegates cgroups to users on request
     unlimited: Sequence[str] = ()  # resources that this user's cgroups do not limit
+    absent_controllers: Sequence[str] = ()  # resources that not even root can limit
     carriers: Sequence[str] = tuple(userspace_network.CARRIERS)  # installed programs for user-space networks
     may_make_links: bool = True  # whether this user may create network devices, as carriers do
     disks_error: str = ""  # why volumes cannot be disks; "": they can, or it was not checked
@@ -57,9 +60,8 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
 def collect_machine_facts(*, tries_container: bool = False) -> MachineFacts:
     """Collect the facts about this machine. Takes a moment, and another one to run a container."""
     files = {name: Path("/proc/sys", name) for name in NAMESPACE_SETTINGS}
-    uid = os.getuid()
-    cgroup = cgroup_delegation.find_delegated_cgroup() if uid else None
-    has_unified_cgroups = (cgroup_delegation.ROOT / "cgroup.controllers").exists()
+    absent_controllers = read_cgroup_facts().unlimited
+    unlimited = _find_unlimited_resources(absent_controllers)
     mounts = Path("/proc/mounts").read_bytes().splitlines()
     namespaces_error = _namespaces_error()
     return replace(
@@ -70,9 +72,10 @@ def collect_machine_facts(*, tries_container: bool = False) -> MachineFacts:
         settings={name: path.read_text().strip() for name, path in files.items() if path.exists()},
         is_container=any(map(os.path.exists, ("/.dockerenv", "/run/.containerenv"))),
         hides_processes=any(line.split()[1] == b"/proc" and b"hidepid=" in line for line in mounts),
-        has_cgroups=cgroup is not None if uid else kernel.may_create_cgroups(),
-        unlimited=cgroup_delegation.missing_cgroup_controllers(cgroup) if cgroup else (),
-        delegates_cgroups=has_unified_cgroups and bool(shutil.which("systemd-run")),
+        has_cgroups=unlimited is not None,
+        unlimited=unlimited or (),
+        absent_controllers=absent_controllers,
+        delegates_cgroups=cgroup_delegation.can_systemd_delegate(),
         carriers=[program for program in userspace_network.CARRIERS if shutil.which(program)],
         may_make_links=os.access(userspace_network.DEVICE, os.R_OK | os.W_OK),
     )
@@ -88,6 +91,13 @@ def collect_user_facts() -> MachineFacts:
         has_subordinate_ids=id_mappings.granted_mappings() is not None,
         first_free_id=id_mappings.first_free_id(),
     )
+
+
+def _find_unlimited_resources(absent_controllers: list[str]) -> list[str] | None:
+    """Return the resources that a cluster of this user could not limit; None if it would have no cgroups at all."""
+    if os.getuid():
+        return cgroup_delegation.try_delegation()
+    return absent_controllers if kernel.may_create_cgroups() else None
 
 
 def _is_installed(program: str) -> bool:

@@ -36,13 +36,17 @@ class RootlessNamespaces(msgspec.Struct, frozen=True):
         os.chdir(place)  # setns changes the working directory to the root.
 
 
-def enter_new_namespaces(place: Path, nameserver: str, held: Iterable[int] = (), cgroup: Path | None = None) -> int:
+def enter_new_namespaces(
+    place: Path, nameserver: str, held: Iterable[int] = (), cgroup: Path | None = None, *, delegates: bool = False
+) -> int:
     """Makes this single-threaded process root in new namespaces.
 
     Returns the PID of the socket broker, which listens at `place`.
 
-    Processes there send DNS queries to `nameserver`. The broker closes the file descriptors `held`. `cgroup` is mounted
-    as the root of all cgroups. Raises OSError.
+    Processes there send DNS queries to `nameserver`. The broker closes the file descriptors `held`. Raises OSError.
+
+    `cgroup` is mounted as the root of all cgroups. With `delegates`, that is a delegated one, if this process can move
+    to one. The broker then stays in the login session, which keeps systemd from stopping the cluster at a logout.
     """
     granted, parent = id_mappings.current_user_mappings(), os.getpid()
     with socket_broker.open_broker_socket(place) as listener:
@@ -53,6 +57,8 @@ def enter_new_namespaces(place: Path, nameserver: str, held: Iterable[int] = (),
                 ours.close()
                 _run_socket_broker(listener, theirs, parent, granted, held)
             theirs.close()
+            if delegates:
+                cgroup = cgroup_delegation.delegated_cgroup()
             kernel.unshare(kernel.CLONE_NEWUSER | kernel.CLONE_NEWNET | kernel.CLONE_NEWNS | kernel.CLONE_NEWIPC)
             kernel.allow_proc_inspection()
             ours.sendall(b"\n")

@@ -48,6 +48,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     has_memory_volumes: bool = False  # keep Secrets and emptyDirs of medium Memory in tmpfs; needs root
     propagates_mounts: bool = False  # let drivers in containers mount volumes below `root`; needs root
     has_pod_cgroups: bool = False  # create a cgroup for each pod below `kubepods`; needs root
+    pod_max_pids: int = -1  # Only a positive number is a limit.
     cgroup_parents: tuple[str, ...] = ()  # names of the cgroups that contain `kubepods`, the outermost first
     cgroup_driver: Driver = "cgroupfs"  # used if the runtime does not report its driver
     # Certificates to renew: PEM files that also contain the key.

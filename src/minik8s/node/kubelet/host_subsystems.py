@@ -15,6 +15,7 @@ from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.linux import mount_propagation
+from minik8s.kit.machine.cgroups import can_limit_swap
 from minik8s.kit.time.clock_jumps import watch_clock_jumps
 from minik8s.node.kubelet.devices import device_plugins
 from minik8s.node.kubelet.devices import dra_drivers as dra
@@ -159,7 +160,11 @@ class HostSubsystems:
         if config.has_pod_cgroups:
             cpu_milli = quantity.milli_value(machine.allocatable["cpu"])
             cgroups = PodCgroupManager(
-                context.cgroup_driver, context.admitted, cpu_milli=cpu_milli, parents=config.cgroup_parents
+                context.cgroup_driver,
+                context.admitted,
+                cpu_milli=cpu_milli,
+                parents=config.cgroup_parents,
+                pod_max_pids=config.pod_max_pids,
             )
         return PodLauncher(
             cri=context.cri,
@@ -172,7 +177,9 @@ class HostSubsystems:
             root=config.root,
             node_ips=machine.ips,
             allocatable=machine.allocatable,
-            host=HostResources(machine.capacity, has_unified_cgroups=UNIFIED_CGROUPS.exists()),
+            host=HostResources(
+                machine.capacity, has_unified_cgroups=UNIFIED_CGROUPS.exists(), can_limit_swap=can_limit_swap()
+            ),
             local_volumes=config.local_volumes,
             storage_network=config.storage_network,
             drivers=self._drivers,

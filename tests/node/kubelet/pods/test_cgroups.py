@@ -74,7 +74,7 @@ def test_kubepods_cpu_weight_matches_the_node_cpus(tmp_path):
 
 
 def test_cgroup_v2_setup_enables_controllers_in_parents_and_writes_the_pod_limits(tmp_path):
-    (tmp_path / "cgroup.controllers").touch()
+    (tmp_path / "cgroup.controllers").write_text("cpuset cpu io memory pids")
     PodCgroupManager(lambda: "cgroupfs", list, tmp_path).set_up(pod_with_resources(GUARANTEED))
     group = tmp_path / "kubepods/podu1"
     assert {path.name: path.read_text() for path in group.iterdir()} == {
@@ -126,3 +126,27 @@ def test_slices_are_created_and_removed_through_systemd(tmp_path, monkeypatch):
     program.write_text("#!/bin/sh\necho no >&2; exit 1")
     with pytest.raises(OSError, match="systemctl set-property: no"):
         made.set_up(pod_with_resources(GUARANTEED))
+
+
+@pytest.mark.parametrize(
+    ("controllers", "files"), [("memory pids", {"memory.max"}), ("cpu pids", {"cpu.max", "cpu.weight"})]
+)
+def test_missing_controller_costs_only_its_own_limit(tmp_path, controllers, files):
+    (tmp_path / "cgroup.controllers").write_text(controllers)
+    (tmp_path / "kubepods/podu1").mkdir(parents=True)  # as after an attempt that failed
+    PodCgroupManager(lambda: "cgroupfs", list, tmp_path).set_up(pod_with_resources(GUARANTEED))
+    assert {path.name for path in (tmp_path / "kubepods/podu1").iterdir()} == files
+    assert (tmp_path / "kubepods/cgroup.subtree_control").read_text().replace("+", "") == controllers
+
+
+def test_missing_hierarchy_of_cgroup_v1_is_not_created(tmp_path):
+    (tmp_path / "cpu").mkdir()
+    PodCgroupManager(lambda: "cgroupfs", list, tmp_path).set_up(pod_with_resources(GUARANTEED))
+    assert [path.name for path in tmp_path.iterdir()] == ["cpu"]
+
+
+def test_pod_max_pids_limits_each_pod_and_not_their_sum(tmp_path):
+    (tmp_path / "cgroup.controllers").write_text("pids")
+    PodCgroupManager(lambda: "cgroupfs", list, tmp_path, pod_max_pids=20).set_up(pod_with_resources(GUARANTEED))
+    limits = {path.parent.name: path.read_text() for path in tmp_path.rglob("pids.max")}
+    assert limits == {"podu1": "20"}

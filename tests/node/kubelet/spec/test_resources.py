@@ -76,6 +76,11 @@ def test_memory_oom_group_is_set_only_on_cgroup_v2():
     assert not of(api_pod()).unified
 
 
+def test_container_without_a_memory_limit_does_not_swap():
+    host = HostResources(has_unified_cgroups=True, can_limit_swap=True)
+    assert of(api_pod(), host=host).unified["memory.swap.max"] == "0"
+
+
 def test_hugepage_limits_use_the_page_size_names_of_the_kernel():
     limits = {"hugepages-2Mi": "4Mi", "hugepages-1Gi": "1Gi", "memory": "1Gi", "cpu": "1"}
     found = of(api_pod(containers=[container(limits=limits)])).hugepage_limits

@@ -22,6 +22,7 @@ from typing import Literal
 import msgspec
 
 from minik8s.api.core_v1 import Pod
+from minik8s.kit.machine.cgroups import read_cgroup_facts
 from minik8s.node.kubelet.spec.resources import (
     BEST_EFFORT,
     BURSTABLE,
@@ -117,6 +118,7 @@ class PodCgroupManager(msgspec.Struct, frozen=True):
     root: Path = Path("/sys/fs/cgroup")
     cpu_milli: int = 1000
     parents: tuple[str, ...] = ()
+    pod_max_pids: int = -1  # Only a positive number is a limit.
 
     def cgroup_parent(self, pod: Pod) -> str:
         """Returns the cgroup in which the runtime has to place the pod's containers."""
@@ -124,7 +126,7 @@ class PodCgroupManager(msgspec.Struct, frozen=True):
 
     def set_up(self, pod: Pod, limits: LinuxContainerResources | None = None) -> None:
         """Creates or updates a pod's cgroup, by default with the limits of the pod. Raises OSError."""
-        self._write_limits(pod_cgroup_names(pod), limits or pod_cgroup_resources(pod))
+        self._write_limits(pod_cgroup_names(pod), limits or pod_cgroup_resources(pod), self.pod_max_pids)
         self._update_qos_weights()
 
     def remove(self, pod: Pod) -> None:
@@ -144,7 +146,8 @@ class PodCgroupManager(msgspec.Struct, frozen=True):
                 with suppress(OSError):
                     self._run_systemctl(verb, slice_)
         place = cgroup_path(self.driver(), steps).strip("/")
-        for directory in [self.root / place] if self._is_cgroup_v2 else self.root.glob(f"*/{place}"):
+        is_unified = read_cgroup_facts(self.root).is_unified
+        for directory in [self.root / place] if is_unified else self.root.glob(f"*/{place}"):
             with suppress(OSError):
                 directory.rmdir()
         with suppress(OSError):
@@ -160,31 +163,37 @@ class PodCgroupManager(msgspec.Struct, frozen=True):
         self._write_limits((TOP, "burstable"), LinuxContainerResources(cpu_shares=cpu_shares(burstable)))
         self._write_limits((TOP, "besteffort"), LinuxContainerResources(cpu_shares=SHARES_MIN))
 
-    def _write_limits(self, inner: Sequence[str], resources: LinuxContainerResources) -> None:
+    def _write_limits(self, inner: Sequence[str], resources: LinuxContainerResources, max_pids: int = -1) -> None:
+        """Sets those limits of a cgroup for which the machine has a controller."""
         steps = (*self.parents, *inner)
+        machine = read_cgroup_facts(self.root)
         if self.driver() == "systemd":
             slice_ = cgroup_path("systemd", steps).rpartition("/")[2]
-            self._run_systemctl(
-                "set-property", "--runtime", slice_, *systemd_properties(resources, is_unified=self._is_cgroup_v2)
-            )
+            properties = systemd_properties(resources, is_unified=machine.is_unified)
+            if max_pids > 0:
+                properties.append(f"TasksMax={max_pids}")
+            self._run_systemctl("set-property", "--runtime", slice_, *properties)
             return
         place = cgroup_path("cgroupfs", steps).strip("/")
-        for file, text in cgroup_file_contents(resources, is_unified=self._is_cgroup_v2).items():
+        contents = cgroup_file_contents(resources, is_unified=machine.is_unified)
+        if max_pids > 0:
+            contents["{}/pids.max" if machine.is_unified else "pids/{}/pids.max"] = str(max_pids)
+        for file, text in contents.items():
             target = self.root / file.format(place)
-            if not target.parent.exists():
-                target.parent.mkdir(parents=True)
-                if self._is_cgroup_v2:
-                    self._enable_controllers(target.parent)
+            controller = target.name.partition(".")[0]
+            if controller not in machine.controllers:
+                continue
+            if not target.exists():
+                target.parent.mkdir(parents=True, exist_ok=True)
+                if machine.is_unified:
+                    self._enable_controllers(target.parent, machine.limited)
             target.write_text(text)
 
-    def _enable_controllers(self, directory: Path) -> None:
+    def _enable_controllers(self, directory: Path, controllers: Sequence[str]) -> None:
         """Enables the controllers in all parent cgroups, without which cgroups v2 has no files for them."""
+        request = " ".join(f"+{name}" for name in controllers)
         for above in reversed(directory.relative_to(self.root).parents):
-            (self.root / above / "cgroup.subtree_control").write_text("+cpu +memory +pids")
-
-    @property
-    def _is_cgroup_v2(self) -> bool:
-        return (self.root / "cgroup.controllers").exists()
+            (self.root / above / "cgroup.subtree_control").write_text(request)
 
     def _run_systemctl(self, *arguments: str) -> None:
         """Raises OSError."""

@@ -31,6 +31,7 @@ class HostResources(msgspec.Struct, frozen=True):
 
     capacity: Mapping[str, str] = msgspec.field(default_factory=dict)
     has_unified_cgroups: bool = False  # cgroups v2
+    can_limit_swap: bool = False
 
 
 def cpu_shares(milli: int) -> int:
@@ -71,6 +72,8 @@ def container_resources(pod: Pod, container: Container, host: HostResources) -> 
     if host.has_unified_cgroups:
         # If the kernel kills one process for lack of memory, it kills all processes of the container.
         resources.unified["memory.oom.group"] = "1"
+        if host.can_limit_swap:
+            resources.unified["memory.swap.max"] = "0"  # as upstream's default, NoSwap
     return resources
 
 

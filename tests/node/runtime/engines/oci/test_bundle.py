@@ -87,7 +87,8 @@ def test_total_cpu_weight_matches_the_machine_cpus(tmp_path, monkeypatch, marker
 
 @pytest.mark.parametrize("files", [{"memory.memsw.limit_in_bytes"}, set()])
 def test_swap_limit_is_omitted_if_cgroup_v1_does_not_account_it(tmp_path, monkeypatch, files):
-    (tmp_path / "memory").mkdir()
+    for controller in ("cpu", "cpuset", "hugetlb", "memory", "pids"):
+        (tmp_path / controller).mkdir()
     for name in files:
         (tmp_path / "memory" / name).touch()
     monkeypatch.setattr(cgroup, "ROOT", tmp_path)

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from minik8s.kit.machine.cgroups import can_limit_swap, read_cgroup_facts
 from minik8s.node.runtime.engines.engine import ContainerResourceUsage
 
 ROOT = Path("/sys/fs/cgroup")
@@ -21,11 +22,11 @@ def missing_controllers() -> frozenset[str]:
 
     With version 1, `swap` may be missing: the kernel only counts it with `swapaccount=1`.
     """
-    if not is_unified():
-        return frozenset(() if (ROOT / "memory/memory.memsw.limit_in_bytes").exists() else ("swap",))
-    return frozenset(("cpu", "cpuset", "hugetlb", "io", "memory", "pids")) - {
-        *(ROOT / "cgroup.controllers").read_text().split()
-    }
+    machine = read_cgroup_facts(ROOT)
+    missing = frozenset(("cpu", "cpuset", "hugetlb", "memory", "pids")) - machine.controllers
+    if machine.is_unified:
+        return missing | ({"io"} - machine.controllers)
+    return missing if can_limit_swap(ROOT) else missing | {"swap"}
 
 
 def expand_slice_path(path: str) -> str:
@@ -78,7 +79,8 @@ def usage(path: str) -> ContainerResourceUsage | None:
 
 def kill(path: str) -> None:
     """Sends SIGKILL to every process in the cgroup and in those below it, which systemd and Docker create."""
-    for group in _cgroup_and_descendants(_controller_directory("memory", path)):
+    controller = "memory" if (ROOT / "memory").exists() else "cpu"
+    for group in _cgroup_and_descendants(_controller_directory(controller, path)):
         with suppress(OSError):
             # The kernel lists a process of another PID namespace as 0, which would mean our own process group.
             for pid in filter(None, map(int, (group / "cgroup.procs").read_text().split())):

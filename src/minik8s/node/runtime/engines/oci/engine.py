@@ -22,6 +22,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.machine.cgroups import read_cgroup_facts
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
@@ -68,8 +69,7 @@ log = get_logger(__name__)
 POLL_S = 0.002  # runc writes a file when the program is running
 START_TIMEOUT_S = 120.0
 COPIES = "containers start more slowly, each with a copy of its image, as overlays cannot be mounted here"
-NO_LIMITS = "are not enforced, as only root can set them on this system: minik8s doctor shows what to change"
-_USUAL = frozenset(("cpu", "memory", "pids"))
+NO_LIMITS = "are not enforced, as this node has no cgroup controller for them: minik8s doctor shows what to change"
 NO_REASONS = (
     "containers that run out of memory end with the reason Error, not OOMKilled: use runc, or crun 1.15 or later"
 )
@@ -96,8 +96,8 @@ class OciEngine:
         self.handlers: Sequence[str] = tuple(dict.fromkeys(("runc", *self._handlers)))
         self._host = _detect_host_features()
         self.warnings = {} if self._has_cgroups else {"NoCgroups": f"limits of pods {NO_LIMITS}"}
-        if self._has_cgroups and (missing := _USUAL.intersection(self._host.missing)):
-            self.warnings["NoCgroups"] = f"limits of {' and '.join(sorted(missing))} {NO_LIMITS}"
+        if self._has_cgroups and (unlimited := read_cgroup_facts().unlimited):
+            self.warnings["NoCgroups"] = f"limits of {' and '.join(unlimited)} {NO_LIMITS}"
         if self._has_cgroups and not self._runc.keeps_cgroups:
             self.warnings["NoOOMKilled"] = NO_REASONS
         self._network = CniNetworkManager(options.cni_bin_dir, options.cni_conf_dir, state.root / "addresses")
@@ -260,7 +260,7 @@ class OciEngine:
         usages = {}
         without_cgroup = {}
         for bundle in bundles:
-            if path := cgroup_path(bundle.home):
+            if "memory" not in self._host.missing and (path := cgroup_path(bundle.home)):
                 usages[bundle.id] = cgroup.usage(path)
             elif first := _init_pid(bundle.home):
                 without_cgroup[bundle.id] = first

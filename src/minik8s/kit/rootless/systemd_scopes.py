@@ -1,0 +1,76 @@
+"""Talks to the user's service manager, `systemd --user`: asks it for a scope, and whether a unit is delegated."""
+
+import os
+import socket
+import struct
+import subprocess
+from pathlib import Path
+
+from minik8s.kit.rootless import id_mappings
+
+_TIMEOUT_S = 10.0
+_MANAGER = ("org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager")
+_LINGERING_USERS = Path("/var/lib/systemd/linger")
+
+
+def is_systemd_running() -> bool:
+    """Returns whether systemd has started this machine, as sd_booted(3) does."""
+    return Path("/run/systemd/system").is_dir()
+
+
+def is_unit_delegated(unit: str) -> bool:
+    """Returns whether a unit of the user has `Delegate=`; False if systemd does not answer."""
+    try:
+        return _run("systemctl", "show", "--property=Delegate", "--value", "--", unit) == "yes"
+    except OSError:
+        return False
+
+
+def move_to_new_scope(pid: int) -> str:
+    """Moves a process to a new delegated scope, which ends with its last process. Returns its name. Raises OSError."""
+    _check_manager()
+    unit = f"minik8s-{pid}.scope"
+    properties = [
+        ("Description", "s", "A cluster of minik8s"),
+        ("PIDs", "au", "1", str(pid)),
+        ("Delegate", "b", "true"),
+        ("CollectMode", "s", "inactive-or-failed"),
+    ]
+    arguments = [unit, "fail", str(len(properties))]
+    for words in properties:
+        arguments += words
+    _run("busctl", "call", *_MANAGER, "StartTransientUnit", "ssa(sv)a(sa(sv))", *arguments, "0")
+    _run("systemctl", "start", unit)  # The call has only queued a job. This waits for it.
+    return unit
+
+
+def _check_manager() -> None:
+    """Raises OSError unless the manager runs, outlasts this process, and means the same process by a PID."""
+    is_in_login = f"/user-{os.getuid()}.slice/" in Path("/proc/self/cgroup").read_text()
+    if not is_in_login and not (_LINGERING_USERS / id_mappings.user_name_of(os.getuid())).exists():
+        raise OSError("this process belongs to no login session of its user")
+    with socket.socket(socket.AF_UNIX) as bus:
+        bus.settimeout(_TIMEOUT_S)
+        bus.connect(f"{_runtime_directory()}/bus")
+        credentials = bus.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
+    manager_pid, _, _ = struct.unpack("3i", credentials)
+    if not manager_pid:
+        raise OSError("systemd runs in another PID namespace")
+
+
+def _runtime_directory() -> str:
+    # After `su` or `sudo`, $XDG_RUNTIME_DIR is unset, or that of another user.
+    return f"/run/user/{os.getuid()}"
+
+
+def _run(program: str, *arguments: str) -> str:
+    """Returns the output of one of systemd's programs. Raises OSError."""
+    environment = {"PATH": os.environ.get("PATH", os.defpath), "XDG_RUNTIME_DIR": _runtime_directory()}
+    line = [program, "--user", *arguments]
+    try:
+        done = subprocess.run(line, capture_output=True, errors="replace", env=environment, timeout=_TIMEOUT_S)
+    except subprocess.TimeoutExpired as error:
+        raise OSError(f"{program}: no response within {_TIMEOUT_S:g} s") from error
+    if done.returncode:
+        raise OSError(f"{program}: {done.stderr.strip()}")
+    return done.stdout.strip()
