@@ -19,6 +19,7 @@ from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.latest_start import forget_latest_start
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.processes.component_locks import lock_data_directory
+from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.snapshots.fork_saving import stop_fork
 from minik8s.cluster.startup.progress import StartupProgress
@@ -41,6 +42,9 @@ _OTHER_COMMAND_S = 120.0
 def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
     """Stop a cluster, or this machine's part of one. `minik8s up` or `minik8s join` starts it again with its data.
 
+    A container that handles SIGTERM gets the grace period of its pod to save its data, but at most 60 seconds. With
+    --delete, it gets 2 seconds.
+
     \b
     minik8s down
     minik8s down --name b --delete
@@ -54,6 +58,8 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
             directory = select_cluster_directory(name, data_dir)
         elif not _has_remains(directory, name):
             directory = select_cluster_to_delete(name, data_dir, "down --delete")
+        if delete:
+            skip_grace_periods(directory)
         # A command that waits for the cluster gives up when that stops.
         with lock_cluster(
             directory,
@@ -85,7 +91,7 @@ def _stop(directory: Path, progress: StartupProgress, *, delete: bool) -> str:
         killed = ClusterTeardown(cluster, directory).run(delete=delete, report=progress.print_line)
     elif node := node_record.load(directory):
         what = f"node {node.node} of {node.url}"
-        killed = node_components.stop(node, directory)
+        killed = node_components.stop(node, directory, progress.print_line)
         if delete:
             _delete_cluster_data(directory, progress)
     else:

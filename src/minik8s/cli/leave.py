@@ -65,7 +65,7 @@ def _leave(directory: Path, progress: StartupProgress) -> None:
     node = node_record.load(directory)
     if node is None:
         raise ClusterError(f"cluster {directory.name} was deleted meanwhile by another command")
-    node_components.stop(node, directory)
+    node_components.stop(node, directory, progress.print_line)
     _delete(directory, progress)
     progress.print_line(
         f"left the cluster at {node.url}; to delete the Node, run there: kubectl delete node {node.node}"

@@ -14,6 +14,7 @@ from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.process.umask import node_umask
 from minik8s.kit.time.clock import SystemClock
+from minik8s.node.runtime.shutdown_files import GRACE_S_MAX
 
 if TYPE_CHECKING:
     from minik8s.node.runtime.images.limits import ImageLimits
@@ -114,9 +115,10 @@ Example:
 )
 @click.option(
     "--stop-grace",
-    default=2.0,
+    default=GRACE_S_MAX,
     show_default=True,
-    help="Seconds that containers get to stop after SIGTERM when the runtime itself stops. Then they are killed.",
+    help="When the runtime itself stops, containers get the grace period of their pod, but at most this many seconds. "
+    "Then they are killed.",
 )
 @node_umask()
 @as_component_command

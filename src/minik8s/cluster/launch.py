@@ -37,6 +37,7 @@ from minik8s.cluster.plan import network
 from minik8s.cluster.processes import store_data_loss_guard, supervisor_pool
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
+from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.processes.supervisor_state import is_running, read_state
 from minik8s.cluster.startup import degraded_components, service_network
 from minik8s.cluster.startup.progress import StartupProgress
@@ -400,10 +401,14 @@ class ClusterLauncher:
         return cluster.api_url
 
     def run_in_foreground(self, supervisor: "subprocess.Popen[bytes]") -> NoReturn:
-        """Wait for Ctrl-C, and stop the cluster."""
+        """Wait for Ctrl-C, and stop the cluster. A second Ctrl-C ends the wait for pods."""
 
         def end(number: int, frame: FrameType | None) -> NoReturn:
             raise KeyboardInterrupt
+
+        def hurry(number: int, frame: FrameType | None) -> None:
+            skip_grace_periods(self._directory)
+            signal.signal(signal.SIGINT, end)
 
         signal.signal(signal.SIGTERM, end)
         self._progress.print_line("Ctrl-C stops the cluster")
@@ -413,5 +418,6 @@ class ClusterLauncher:
         except KeyboardInterrupt:
             code = 0
         teardown = ClusterTeardown(self.cluster, self._directory)
-        teardown.run()
+        signal.signal(signal.SIGINT, hurry)
+        teardown.run(report=self._progress.print_line)
         raise SystemExit(code)

@@ -17,17 +17,19 @@ from minik8s.cluster.processes.leftover_resources import (
     find_supervisors,
     release_mounts_and_cgroups,
 )
-from minik8s.cluster.processes.process_identity import Process, stop_processes, wait_for_exit
-from minik8s.cluster.processes.supervisor import GRACE_S
+from minik8s.cluster.processes.process_identity import Process, is_paused, stop_processes, wait_for_exit
+from minik8s.cluster.processes.runtime_shutdown import forget_notes, skip_grace_periods, wait_and_report
+from minik8s.cluster.processes.supervisor import GRACE_S, RUNTIME_GRACE_S
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SUCCESSOR_FILE, read_state
 from minik8s.kit.rootless.id_mappings import add_sbin_to_path
 from minik8s.kubectl.connection import kubeconfig
 from minik8s.node.routes import PROTOCOL
 from minik8s.node.routes.tunnel import Tunnel
+from minik8s.node.runtime.shutdown_files import GRACE_S_MAX
 
 _TABLES = ("kube-proxy", "network-policies")
-# The supervisor has five stages with GRACE_S each, and needs some time itself.
-_SUPERVISOR_GRACE_S = 5 * GRACE_S + 10
+# The supervisor has four stages beside that of the runtimes, and needs some time itself.
+_SUPERVISOR_GRACE_S = RUNTIME_GRACE_S + 4 * GRACE_S + 10
 
 
 class ClusterTeardown(msgspec.Struct, frozen=True):
@@ -39,9 +41,11 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
     def run(self, *, delete: bool = False, report: Callable[[str], None] = lambda note: None) -> list[Process]:
         """Stop the cluster, and delete its data if requested. Returns processes that had to be killed.
 
-        `report` gets a sentence for each thing that the deletion leaves.
+        `report` gets a sentence for each container that delays the stop, and each thing that the deletion leaves.
         """
-        killed = stop_cluster(self.directory)
+        if delete:
+            skip_grace_periods(self.directory)
+        killed = stop_cluster(self.directory, report=report)
         if self.cluster.machine:
             remove_routes_and_rules(self.cluster.cidr)
         elif self.cluster.advertise_address:
@@ -69,29 +73,43 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
             raise kubeconfig.KubeconfigError(message) from error
 
 
-def stop_cluster(directory: Path, grace_s: float = GRACE_S) -> list[Process]:
+def stop_cluster(
+    directory: Path, grace_s: float = GRACE_S, *, report: Callable[[str], None] = lambda note: None
+) -> list[Process]:
     """Stop all processes of the cluster in `directory`. Returns those that had to be killed. It need not be running.
 
+    `report` gets a sentence for each container that delays the stop.
     Raises OSError if the directory cannot be that of a cluster.
     """
     state = read_state(directory)
     if state is None:
-        killed = stop_processes(find_supervisors(directory), _SUPERVISOR_GRACE_S)
+        killed = _stop_supervisors(directory, find_supervisors(directory), report)
         _release_mounts(directory)  # A stopped supervisor leaves the pods' memory volumes.
+        forget_notes(directory)
         return killed
     supervisors = [state.successor, state.supervisor] if state.successor else [state.supervisor]
     if not state.supervisor.is_alive():  # The state may be left from an earlier start.
         supervisors += find_supervisors(directory)
-    killed = stop_processes(supervisors, _SUPERVISOR_GRACE_S)
+    killed = _stop_supervisors(directory, supervisors, report)
     components = [task.process for task in state.tasks if task.process]
     # Without a supervisor, the kernel has sent them SIGTERM. A second one would interrupt their cleanup.
+    runtimes = [task.process for task in state.tasks if task.process and task.name.startswith("runtime")]
+    wait_and_report(directory, [process for process in runtimes if not is_paused(process)], GRACE_S_MAX, report)
     killed += stop_processes(wait_for_exit(components, grace_s), min(1.0, grace_s))
     # Normally there are none: the runtime stops its containers, and the supervisor those of a killed runtime.
     killed += stop_processes(find_container_processes(directory), min(1.0, grace_s))
     _release_mounts(directory)
+    forget_notes(directory)
     for file in (STATE_FILE, SUCCESSOR_FILE):
         (directory / file).unlink(missing_ok=True)
     return killed
+
+
+def _stop_supervisors(directory: Path, supervisors: list[Process], report: Callable[[str], None]) -> list[Process]:
+    """Stop supervisors, which stop their components. Returns those that had to be killed."""
+    for supervisor in supervisors:
+        supervisor.terminate()
+    return stop_processes(wait_and_report(directory, supervisors, _SUPERVISOR_GRACE_S, report), grace_s=0)
 
 
 def _release_mounts(directory: Path) -> None:

@@ -19,6 +19,7 @@ from minik8s.cluster.directory.requested_settings import RequestedSettings, reso
 from minik8s.cluster.launch import ClusterLauncher, start_cluster
 from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.processes.crashes import find_crashes
+from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.kit.data import ids
@@ -144,6 +145,7 @@ class Cluster(FaultInjection):
                 directory, msgspec.structs.replace(settings, extra_config=self._extra_config), is_temporary=True
             )
             entered.callback(supervisor_pool.release_supervisor, supervisor, directory, threading.current_thread())
+            entered.callback(skip_grace_periods, directory)
             self.attach(launch.cluster, directory, str(directory / "kubeconfig"))
             self._wait_until_copy_is_at_rest()
             self._entered, self._is_started = entered.pop_all(), True

@@ -10,6 +10,7 @@ from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.requested_settings import lock_data_directory
 from minik8s.cluster.processes.component_locks import hold_shared_lock, is_locked
+from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.teardown import stop_cluster
 from minik8s.testing.exit_guard import delete_at_exit
 
@@ -68,5 +69,6 @@ def _delete_owner_file(owner: Path) -> None:
 
 
 def _delete_cluster(directory: Path) -> None:
+    skip_grace_periods(directory)
     stop_cluster(directory, grace_s=1.0)
     deletion.delete_files(directory)  # The layers of images are kept, so that the next run need not pull them.

@@ -5,8 +5,8 @@ import subprocess
 from pathlib import Path
 
 from minik8s.cluster.processes.process_identity import find_process
-from minik8s.node.runtime.engines.namespace import is_affected_by_signal
 from minik8s.node.runtime.engines.shim import read_process_identity
+from minik8s.node.runtime.engines.stop_signals import is_affected_by_signal
 
 
 def test_process_whose_name_is_cut_within_a_character_is_found():

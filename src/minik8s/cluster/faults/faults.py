@@ -44,6 +44,7 @@ from minik8s.kit.process.network_fault_files import (
     read_injected_faults,
 )
 from minik8s.kit.time.clock import SystemClock
+from minik8s.node.runtime.shutdown_files import ShutdownFiles
 
 LEADER, FOLLOWER = "leader", "follower"
 
@@ -149,6 +150,8 @@ class ClusterFaultInjector:
         names = self._resolve_target(target).names
         for name in names:
             victims = self._resolve_target(name)
+            if name.startswith("runtime-"):  # Its restart must not take as long as the grace periods of pods.
+                ShutdownFiles(self.directory / name).hurry()
             victims.send_signal(signal.SIGTERM)
             self._wait_until_healthy(victims, is_new=True)
         return names

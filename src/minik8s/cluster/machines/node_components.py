@@ -7,6 +7,7 @@ machine's rules.
 """
 
 import json
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
@@ -190,9 +191,9 @@ def start(joined: NodeRecord, directory: Path, wait_s: float) -> None:
         raise
 
 
-def stop(joined: NodeRecord, directory: Path) -> list[Process]:
+def stop(joined: NodeRecord, directory: Path, report: Callable[[str], None] = lambda note: None) -> list[Process]:
     """Stop the components, and remove their routes and rules from this machine. Returns processes that had to be
     killed."""
-    killed = stop_cluster(directory)
+    killed = stop_cluster(directory, report=report)
     remove_routes_and_rules(joined.terms.network)
     return killed

@@ -49,9 +49,9 @@ def runtime_task(node: PlannedNode) -> SupervisedTask:
     if node.engine == "oci":
         # Use our own CNI plugins, so that pods have the same network on every machine.
         flags |= {"cni-conf-dir": node.pod_network, "cni-bin-dir": node.pod_network / "bin"}
-    return _node_component_task(
-        node, "runtime", flags, stage=STAGE_RUNTIME, imports=["minik8s.node.runtime", "minik8s.wire.cri"]
-    )
+    imports = ["minik8s.node.runtime", "minik8s.wire.cri"]
+    task = _node_component_task(node, "runtime", flags, stage=STAGE_RUNTIME, imports=imports)
+    return msgspec.structs.replace(task, stops_containers=True)
 
 
 def kubelet_task(node: PlannedNode) -> SupervisedTask:

@@ -88,6 +88,9 @@ def run_component_in_child(
         os.dup2(output, 1)
         os.dup2(output, 2)
         os.close(output)
+        if task.stops_containers:
+            # At the end of a login, SIGHUP follows SIGTERM. Unlike SIG_IGN, a handler is not inherited by programs.
+            signal.signal(signal.SIGHUP, lambda *_: None)
         signal.pthread_sigmask(signal.SIG_SETMASK, ())
         gc.enable()
         if task.is_first_member:

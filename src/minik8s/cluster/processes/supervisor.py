@@ -57,12 +57,14 @@ from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import configure, get_logger
 from minik8s.kit.rootless import id_mappings, rootless_namespaces
 from minik8s.kit.time.clock import Clock, SystemClock
+from minik8s.node.runtime.shutdown_files import GRACE_S_MAX
 
 log = get_logger("minik8s.supervisor")
 
 SIGNALS = {signal.SIGCHLD, signal.SIGUSR1, signal.SIGTERM, signal.SIGINT, signal.SIGHUP}
 
 GRACE_S = 10.0  # between SIGTERM and SIGKILL, for each stage
+RUNTIME_GRACE_S = GRACE_S_MAX + GRACE_S  # for the stage that stops containers
 LOG_CHECK_S = 10.0
 DIRECTORY_CHECK_S = 1.0
 HELD_CHECK_S = 0.05
@@ -352,23 +354,38 @@ class Supervisor:
         for slot in self._slots:
             slot.due_s = None
         for stage in sorted({slot.task.stage for slot in self._slots}, reverse=True):
-            self._stop_processes([s.process for s in self._slots if s.process and s.task.stage == stage])
+            slots = [slot for slot in self._slots if slot.task.stage == stage]
+            grace_s = RUNTIME_GRACE_S if any(slot.task.stops_containers for slot in slots) else GRACE_S
+            self._stop_processes([slot.process for slot in slots if slot.process], grace_s)
         # The remaining children were adopted from components that were killed.
         own = {self.fork_server.pid} if self.fork_server else set()
         while adopted := [process for pid in {*child_pids(os.getpid())} - own if (process := find_process(pid))]:
-            self._stop_processes(adopted)  # Their own children are adopted next.
+            for process in filter(self._outlives_sigterm, adopted):
+                process.kill(signal.SIGKILL)
+            self._stop_processes(adopted, GRACE_S)  # Their own children are adopted next.
 
-    def _stop_processes(self, processes: list[Process]) -> None:
-        """Send SIGTERM, wait, and then send SIGKILL. A second signal to the supervisor ends the wait."""
+    def _outlives_sigterm(self, process: Process) -> bool:
+        """Whether a process is the first of the cluster's PID namespace, or the shim of a container."""
+        if self._confinement and process.pid == self._confinement.keeper:
+            return True
+        with contextlib.suppress(OSError):
+            return b"\0minik8s-shim\0" in Path(f"/proc/{process.pid}/cmdline").read_bytes()
+        return False
+
+    def _stop_processes(self, processes: list[Process], grace_s: float) -> None:
+        """Send SIGTERM, wait, and then send SIGKILL. SIGINT to the supervisor ends the wait.
+
+        Another SIGTERM or SIGHUP does not: systemd, `up --foreground` and `down` may each send one for the same stop.
+        """
         for process in processes:
             process.terminate()
-        deadline_s = self.clock.monotonic_s() + GRACE_S
+        deadline_s = self.clock.monotonic_s() + grace_s
         while alive := [process for process in processes if process.is_alive()]:
             left_s = deadline_s - self.clock.monotonic_s()
             # Limit the wait: a child that has exited raises one SIGCHLD, which may have been received already.
             received = next_signal(SIGNALS, min(0.2, left_s))
             self._discard_zombies()
-            if left_s <= 0 or received not in (None, signal.SIGCHLD, signal.SIGUSR1):
+            if left_s <= 0 or received == signal.SIGINT:
                 for process in alive:
                     if process.kill(signal.SIGKILL):
                         log.warning("killed after its grace period", pid=process.pid)

@@ -32,6 +32,7 @@ class SupervisedTask(msgspec.Struct, frozen=True, kw_only=True):
     args: list[str]
     imports: list[str] = []  # packages whose modules are all imported before the fork
     stage: int = 0  # higher stages are stopped first
+    stops_containers: bool = False  # It waits for their grace periods when it stops.
     network: str = ""  # the namespace it runs in; "": the supervisor's
     knows_pids: bool = False  # runs outside of the pid namespace, so that it knows the pids in the state file
     parts: list[str] = []  # the components in this process, if there are several

@@ -123,13 +123,16 @@ def _run_socket_broker(
 
 
 def _run_init_process(writer: int, outside: int, held: Iterable[int]) -> NoReturn:
-    """Runs the first process of the PID namespace, which reaps orphaned processes."""
+    """Runs the first process of the PID namespace, which reaps orphaned processes.
+
+    It outlives the SIGTERM that all processes get when the machine shuts down, because its end kills all pods.
+    """
     try:
         kernel.die_with_parent(signal.SIGKILL)
         kernel.enter_namespace(Path(f"/proc/self/fd/{outside}"))
         for fd in held:
             os.close(fd)
-        signals = {signal.SIGCHLD, signal.SIGTERM}
+        signals = {signal.SIGCHLD}
         signal.pthread_sigmask(signal.SIG_BLOCK, signals)
         try:
             kernel.unshare(kernel.CLONE_NEWNS)
@@ -141,7 +144,8 @@ def _run_init_process(writer: int, outside: int, held: Iterable[int]) -> NoRetur
             os._exit(1)
         os.write(writer, b"ready")
         os.close(writer)
-        while signal.sigwait(signals) == signal.SIGCHLD:
+        while True:
+            signal.sigwait(signals)
             _reap_children()
     finally:
         os._exit(1)

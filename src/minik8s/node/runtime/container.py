@@ -243,15 +243,23 @@ class Container:
             if self.record.state != "running":
                 return
         if timeout_s > 0 and (self._engine.terminate(self.bundle) or waits_for_deaf):
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(timeout_s):
-                    await self.exited.wait()
+            await self.exits_within(timeout_s)
         # The program may start new processes while it is being killed, so repeat this until it has ended.
         while not self.exited.is_set():
             await self._state.run_blocking(self._engine.kill, self.bundle)
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(1):
-                    await self.exited.wait()
+            await self.exits_within(1)
+
+    async def send_stop_signal(self) -> bool:
+        """Sends the stop signal if the program runs. Returns whether it may end because of that."""
+        async with self._starting:
+            return self.record.state == "running" and self._engine.terminate(self.bundle)
+
+    async def exits_within(self, timeout_s: float) -> bool:
+        """Waits until the program's end is recorded. Returns False if the time is over first."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await self.exited.wait()
+        return self.exited.is_set()
 
     async def exec_sync(self, argv: Sequence[str], timeout_s: float) -> CommandResult:
         """Runs a command in the container to its end. Raises CriCallError."""

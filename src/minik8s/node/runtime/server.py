@@ -9,7 +9,7 @@ import fcntl
 import os
 import random
 import socket
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
@@ -39,6 +39,7 @@ from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.errors import CriCallError, unimplemented
 from minik8s.node.runtime.journal import RuntimeJournal
 from minik8s.node.runtime.service import RuntimeService
+from minik8s.node.runtime.shutdown_files import GRACE_S_MAX, ShutdownFiles
 from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
@@ -60,8 +61,8 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     root: Path  # directory for the state of sandboxes and containers
     engine: str = "process"
     options: EngineOptions = msgspec.field(default_factory=EngineOptions)
-    stop_grace_s: float | None = 2.0
-    """The time between SIGTERM and SIGKILL for containers when the runtime stops; None: they continue to run."""
+    stop_grace_s: float | None = GRACE_S_MAX
+    """The limit for the grace periods of containers when the runtime stops; None: they continue to run."""
     message_bytes_max: int = 32 * 1024 * 1024  # two ExecSync outputs of the maximum size
     stream_idle_s: float = 4 * 3600.0  # after this time without data, exec, attach and port-forward end; as upstream
 
@@ -131,15 +132,18 @@ class RuntimeServer:
                     await asyncio.Event().wait()
                 finally:
                     self.connection.set_handlers({})
-                    await server.stop(0)
                     # The tasks of containers belong to the same group, so they are cancelled after all containers have
                     # ended.
-                    if self._config.stop_grace_s is not None:
-                        await service.stop_all(self._config.stop_grace_s)
-                    await streams.stop()
+                    await _finish_despite_cancellation(self._shut_down(server, service))
         finally:
             self._is_listening = False
             os.close(lock)
+
+    async def _shut_down(self, server: RpcServer, service: RuntimeService) -> None:
+        await server.stop(0)
+        if self._config.stop_grace_s is not None:
+            await service.stop_all(self._config.stop_grace_s)
+        await self._streams.stop()
 
     def _grpc_method(self, services: Mapping[str, object], method: MethodDescriptor) -> Method:
         serve = self._streaming_method if method.server_streaming else self._unary_method
@@ -204,6 +208,15 @@ class RuntimeServer:
         return RpcError(StatusCode.INTERNAL, _printable(f"{operation}: {type(error).__name__}: {error}"))
 
 
+async def _finish_despite_cancellation(work: Coroutine[Any, Any, None]) -> None:
+    """Runs `work` to its end. When the machine shuts down, both systemd and the supervisor send SIGTERM."""
+    task = asyncio.create_task(work)
+    while not task.done():
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.wait([task])
+    task.result()
+
+
 def _printable(message: str) -> str:
     """Returns a message that can be sent: it may quote a file name that is not UTF-8, or a huge value."""
     return message[:_MESSAGE_LENGTH_MAX].encode(errors="backslashreplace").decode()
@@ -227,6 +240,7 @@ def _lock_root_directory(config: Config) -> int:
             os.close(lock)
             raise StartError(f"another process is listening on {config.listen}; set another --listen")
     config.listen.unlink(missing_ok=True)
+    ShutdownFiles(config.root).reset()
     return lock
 
 

@@ -26,6 +26,8 @@ from minik8s.node.runtime.errors import CriCallError, failed_precondition, inval
 from minik8s.node.runtime.events import ContainerEventBroadcaster
 from minik8s.node.runtime.inventory import SandboxAndContainerIndex
 from minik8s.node.runtime.sandbox import Sandbox
+from minik8s.node.runtime.shutdown import shut_down_container
+from minik8s.node.runtime.shutdown_files import ShutdownFiles
 from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore, SandboxRecord
 from minik8s.node.runtime.stats import RuntimeStatsCollector
 from minik8s.node.runtime.streaming.attach import AttachSession
@@ -86,10 +88,10 @@ class RuntimeService:
         self._engine.remove_orphans(self._all.containers)
 
     async def stop_all(self, grace_s: float) -> None:
-        """Stops all containers in parallel, then their sandboxes. Called when the server stops."""
+        """Stops all containers in parallel, then their sandboxes. `grace_s` limits the grace periods of pods."""
         async with asyncio.TaskGroup() as group:
             for container in self._all.containers.values():
-                group.create_task(_try_stop_container(container, grace_s))
+                group.create_task(self._try_shut_down_container(container, grace_s))
         async with asyncio.TaskGroup() as group:
             for sandbox in self._all.sandboxes.values():
                 group.create_task(self._try_stop_sandbox(sandbox))
@@ -388,6 +390,11 @@ class RuntimeService:
                 await asyncio.wait([sandbox.starting])
             await self._engine.stop_sandbox(sandbox.record, sandbox.config)
 
+    async def _try_shut_down_container(self, container: Container, grace_s_max: float) -> None:
+        """Stops one container. A failure is only logged, so that the other containers are stopped, too."""
+        with _logging_failure("failed to stop container", container=container.record.id):
+            await shut_down_container(container, grace_s_max, ShutdownFiles(self._state.root), self._clock)
+
     async def _try_stop_sandbox(self, sandbox: Sandbox) -> bool:
         """Stops a sandbox and returns whether all its resources are removed. If not, the next stop tries again."""
         with _logging_failure("failed to stop sandbox", sandbox=sandbox.record.id):
@@ -444,12 +451,6 @@ class RuntimeService:
 def _minik8s_version() -> str:
     """Returns the version of minik8s. Reading it takes milliseconds, and a process may have many runtimes."""
     return metadata.version("minik8s")
-
-
-async def _try_stop_container(container: Container, grace_s: float) -> None:
-    """Stops one container. A failure is only logged, so that the other containers are stopped, too."""
-    with _logging_failure("failed to stop container", container=container.record.id):
-        await container.stop(grace_s, waits_for_deaf=False)
 
 
 @contextlib.contextmanager

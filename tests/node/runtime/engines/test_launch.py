@@ -104,3 +104,36 @@ def test_program_that_cannot_enter_its_directory_is_a_start_error(tmp_path):
             await launch(tmp_path, ExecSpec(["/bin/true"], tmp_path / "missing", {}), has_terminal=False)
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("has_terminal", [False, True])
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+def test_signalled_shim_records_the_end_of_its_program_and_then_ends(tmp_path, number, has_terminal):
+    async def main() -> None:
+        shim.make_pipes(tmp_path, has_stdin=False, has_terminal=has_terminal)
+        os.mkfifo(tmp_path / "gate")
+        task = ExecSpec(["/bin/sh", "-c", "read -r _ <gate; exit 3"], tmp_path, {})
+        running = await launch(tmp_path, task, has_terminal=has_terminal)
+        os.kill(running.owner.pid, number)
+        (tmp_path / "gate").write_text("\n")
+        await until(lambda: not running.owner.is_alive())
+        await running.wait()
+        running.close()
+        assert (tmp_path / "exit").read_text() == "3\n"
+
+    asyncio.run(main())
+
+
+def test_processes_of_an_earlier_boot_are_not_mistaken_for_running_ones(tmp_path):
+    async def main() -> None:
+        shim.make_pipes(tmp_path, has_stdin=False, has_terminal=False)
+        running = await launch(tmp_path, ExecSpec(["/bin/true"], tmp_path, {}), has_terminal=False)
+        await running.wait()
+        running.close()
+
+    asyncio.run(main())
+    boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+    for record in (tmp_path / "shim", tmp_path / "pid"):
+        assert shim.read_process_identity(record)
+        record.write_text(record.read_text().replace(boot_id, "earlier"))
+        assert shim.read_process_identity(record) is None

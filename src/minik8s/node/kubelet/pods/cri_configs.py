@@ -5,6 +5,7 @@ from pathlib import Path
 
 from minik8s.api.core_v1 import Container, Pod
 from minik8s.node.kubelet.lifecycle.restarts import container_hash, restart_policy
+from minik8s.node.kubelet.pods.termination import GRACE_S
 from minik8s.node.kubelet.runtime.cri import CONTAINER_NAME, DEFINITION, POD_NAME, POD_NAMESPACE, POD_UID
 from minik8s.node.kubelet.spec import resources, security
 from minik8s.node.kubelet.spec.hosts import FQDN_MAX
@@ -85,6 +86,7 @@ def container_config(
     if target_id:
         context.namespace_options.pid = cri.NamespaceMode.TARGET
         context.namespace_options.target_id = target_id
+    grace_s = pod.spec.terminationGracePeriodSeconds
     return cri.ContainerConfig(
         metadata=cri.ContainerMetadata(name=container.name, attempt=attempt),
         image=cri.ImageSpec(image=container.image or "", user_specified_image=container.image or ""),
@@ -101,6 +103,7 @@ def container_config(
         labels={**_pod_identity_labels(pod), CONTAINER_NAME: container.name},
         annotations={
             "io.kubernetes.container.restartCount": str(attempt),
+            "io.kubernetes.pod.terminationGracePeriod": str(GRACE_S if grace_s is None else grace_s),
             "minik8s.io/restart-policy": restart_policy(pod, container),
             DEFINITION: container_hash(container),
         },

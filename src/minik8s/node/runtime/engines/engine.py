@@ -213,7 +213,7 @@ class Engine(Protocol):
         """Returns the specification for an additional command in the running container. Raises CriCallError."""
 
     def terminate(self, bundle: EngineContainerSpec) -> bool:
-        """Sends the stop signal to the program. Returns False if the program is known to ignore it."""
+        """Sends the stop signal to the program. Returns False if the program cannot notice it."""
 
     def kill(self, bundle: EngineContainerSpec) -> None:
         """Sends SIGKILL to all processes of the container."""

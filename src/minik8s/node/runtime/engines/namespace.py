@@ -8,7 +8,6 @@ systems; this right is dropped before the container's program starts. The namesp
 import itertools
 import shlex
 import shutil
-import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -112,17 +111,6 @@ def shares_namespace(pid: int, kind: str) -> bool:
     Raises OSError if it has ended.
     """
     return Path(f"/proc/{pid}/ns/{kind}").readlink() == Path(f"/proc/self/ns/{kind}").readlink()
-
-
-def is_affected_by_signal(pid: int, number: signal.Signals) -> bool:
-    """Returns whether a signal affects a process. Process 1 of a namespace only receives signals that it handles."""
-    try:
-        text = Path(f"/proc/{pid}/status").read_text(errors="replace")  # The name may contain any bytes.
-        lines = (line.partition(":") for line in text.splitlines())
-        status = {name: value.split() for name, _, value in lines}
-        return status["NSpid"][-1] != "1" or bool(int(status["SigCgt"][0], 16) >> (number - 1) & 1)
-    except (OSError, KeyError):  # the process has ended, or the kernel does not provide these fields
-        return True
 
 
 def _tool_path(name: str) -> str:

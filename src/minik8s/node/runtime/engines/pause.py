@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.node.runtime.engines.container_processes import MARK
-from minik8s.node.runtime.engines.shim import TOOLS, ProcessIdentity, read_process_identity
+from minik8s.node.runtime.engines.shim import TOOLS, ProcessIdentity, read_process_identity, write_process_identity
 from minik8s.node.runtime.errors import operation_failed
 
 _HOLD = """\
@@ -46,7 +46,7 @@ def start(home: Path, enter: Sequence[str], drop: Sequence[str]) -> None:
         if not (stat := process.stdout.readline()):
             why = process.stderr.read().decode(errors="replace").strip()
             raise operation_failed(f"cannot create a PID namespace for the pod: {why}")
-    (home / "pause").write_bytes(stat)
+    write_process_identity(home / "pause", stat)
 
 
 @functools.cache

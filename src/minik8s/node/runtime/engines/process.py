@@ -45,6 +45,7 @@ from minik8s.node.runtime.engines.kill import kill_processes
 from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
 from minik8s.node.runtime.engines.loopback import LoopbackAddressAllocator
 from minik8s.node.runtime.engines.program_privileges import RuntimeUser, decide_privileges
+from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.engines.writable_layer import DiskUsage, disk_usage_of_changed_files
 from minik8s.node.runtime.errors import failed_precondition, invalid_argument, operation_failed, unimplemented
 from minik8s.node.runtime.images.host_programs import SYSTEM_PATH, with_system_directories
@@ -201,9 +202,7 @@ class ProcessEngine:
         program = _main_process(bundle)
         if program is None or not program.is_alive():
             return True
-        with contextlib.suppress(ProcessLookupError, PermissionError):
-            os.kill(program.pid, signal.SIGTERM)
-        return namespace.is_affected_by_signal(program.pid, signal.SIGTERM)
+        return send_stop_signal(program.pid, signal.SIGTERM)
 
     def kill(self, bundle: EngineContainerSpec) -> None:
         kill_processes(member.pid for member in list_container_processes({str(bundle.home): _main_process(bundle)}))

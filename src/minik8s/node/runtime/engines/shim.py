@@ -9,7 +9,7 @@ private directory:
                 each) while no server reads it.
     done        FIFO to which the shim writes the exit code at the end, which works on a full disk, too. This blocks
                 until a server has read `out` and `err` and opens it, so that the data in them is not lost.
-    shim, pid   the shim's and the program's process, each with its start time, which detects reused PIDs
+    shim, pid   the shim's and the program's process, each with its start time and boot ID, which detect reused PIDs
     exit        the program's exit code, 128+n for signal n
     fault       the error message of the tool that failed to start the program
     in          FIFO for the program's input, if it has any. A subshell keeps it open until a line is written to
@@ -22,6 +22,7 @@ host's.
 """
 
 import contextlib
+import functools
 import os
 import shlex
 import shutil
@@ -44,7 +45,7 @@ TOOLS = "/usr/sbin:/usr/bin:/sbin:/bin"
 _SHIM = """\
 dir=$1
 read -r stat </proc/self/stat
-echo "$stat" >"$dir/shim"
+echo "$stat boot=$BOOT_ID" >"$dir/shim"
 exec 4>&2 2>/dev/null
 if [ -p "$dir/size" ]; then
     "$PYTHON" -IS "$TERMINAL" <&5 >&6 3>&- 4>&- 5>&- 6>&- &
@@ -58,14 +59,18 @@ eval "exec $ENTER" '/bin/sh -c "$WATCH" minik8s-shim "$@" 2>"$dir/fault"'
 
 # It cannot start another child: a PID namespace accepts no new processes after its first one has ended. The word on
 # descriptor 3 tells a server that still waits for the start that there will be none.
+# When the machine shuts down, all processes get SIGTERM, and those of a login also SIGHUP. The shim then ends after its
+# program, whose container would otherwise count as ended, and does not wait for a server.
 _WATCH = """dir=$1
 exec 2>/dev/null
+trap is_stopping=1 TERM HUP
 "$SETSID" $set_terminal /bin/sh -c "$CHILD" container "$@" 2>"$dir/fault"
 code=$?
 trap '' PIPE
 echo "$code" >"$dir/exit"
 echo ended >&3
-echo "$code" >"$dir/done"
+trap - TERM HUP
+[ "$is_stopping" ] || echo "$code" >"$dir/done"
 """
 
 # Arguments: the container's directory, the working directory, the program and its arguments. An empty line on
@@ -75,7 +80,7 @@ dir=$1 cwd=$2
 shift 2
 [ -p "$dir/eof" ] && exec <"$dir/in"
 read -r stat </proc/self/stat
-echo "$stat" >"$dir/pid"
+echo "$stat boot=$BOOT_ID" >"$dir/pid"
 eval "$ARRANGE"
 cd -- "$cwd" || exit 126
 exec 2>&4 4>&-
@@ -96,7 +101,10 @@ class ProcessIdentity(msgspec.Struct, frozen=True):
 
 
 def read_process_identity(path: Path) -> ProcessIdentity | None:
-    """Reads a process from a file with a line of /proc/PID/stat; None if the file does not exist or it is a zombie."""
+    """Reads a process from a file with a line of /proc/PID/stat, which "boot=ID" may follow.
+
+    Returns None if the file does not exist, or if the process is a zombie or ran before the machine restarted.
+    """
     try:
         text = path.read_text(errors="replace")
     except OSError:
@@ -106,7 +114,19 @@ def read_process_identity(path: Path) -> ProcessIdentity | None:
     fields = tail.split()
     if len(fields) < 20 or fields[0] in ("Z", "X"):
         return None
+    if fields[-1].startswith("boot=") and fields[-1] != f"boot={_boot_id()}":
+        return None
     return ProcessIdentity(int(head.split(" ", 1)[0]), int(fields[19]))
+
+
+def write_process_identity(path: Path, stat: bytes) -> None:
+    """Records the process with this line of /proc/PID/stat. Raises OSError."""
+    path.write_bytes(stat + f"boot={_boot_id()}\n".encode())
+
+
+@functools.cache
+def _boot_id() -> str:
+    return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
 def make_pipes(home: Path, *, has_stdin: bool, has_terminal: bool) -> None:
@@ -143,6 +163,7 @@ def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) ->
     own_environment = {name: path for name, path in tools.items() if path}
     own_environment |= {"PATH": TOOLS, "ENTER": shlex.join(task.enter), "ARRANGE": task.arrange}
     own_environment |= {"WATCH": _WATCH, "CHILD": _CHILD, "PYTHON": sys.executable, "TERMINAL": terminal.__file__}
+    own_environment["BOOT_ID"] = _boot_id()
     own_environment["UNPACK"] = shlex.join(exact_environment.unpacking_prefix(own_environment["ENV"], len(task.env)))
     own_environment |= exact_environment.carrier_variables(task.env)
     master, slave = os.openpty() if has_terminal else (-1, -1)

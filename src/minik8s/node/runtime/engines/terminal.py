@@ -10,6 +10,7 @@ import contextlib
 import fcntl
 import os
 import select
+import signal
 import struct
 import termios
 
@@ -50,5 +51,7 @@ def relay_terminal(terminal: int, output: int, inputs: int = INPUTS, sizes: int 
 
 
 if __name__ == "__main__":
+    for number in (signal.SIGTERM, signal.SIGHUP):  # A program needs its terminal while the machine shuts down.
+        signal.signal(number, signal.SIG_IGN)
     os.set_blocking(0, False)
     relay_terminal(0, 1)

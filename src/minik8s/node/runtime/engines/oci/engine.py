@@ -55,6 +55,7 @@ from minik8s.node.runtime.engines.oci.resources import render_resources
 from minik8s.node.runtime.engines.oci.runc import PATH, Runc, check_program, find_program, last_logged_error
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
 from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
+from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import CriCallError, failed_precondition, operation_failed
 from minik8s.node.runtime.images.image import Image
@@ -225,7 +226,7 @@ class OciEngine:
     def terminate(self, bundle: EngineContainerSpec) -> bool:
         if program := _init_pid(bundle.home):
             with suppress(OSError):
-                os.kill(program, stop_signal(bundle.home))
+                return send_stop_signal(program, stop_signal(bundle.home))
         return True
 
     def kill(self, bundle: EngineContainerSpec) -> None:

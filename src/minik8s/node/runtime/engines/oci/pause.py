@@ -49,7 +49,8 @@ def start(runc: Runc, container_id: str, home: Path, cgroup: str) -> None:
     }
     (home / "config.json").write_text(json.dumps(document))
     runc.run_detached(container_id, home)
-    (home / "pid").write_text(Path(f"/proc/{(home / 'init').read_text()}/stat").read_text())
+    pid = (home / "init").read_text()
+    shim.write_process_identity(home / "pid", Path(f"/proc/{pid}/stat").read_bytes())
 
 
 def stop(runc: Runc, container_id: str, home: Path) -> None:

@@ -36,6 +36,7 @@ from minik8s.node.runtime.engines.oci import image_copies, overlay, processes
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images import start
 from minik8s.node.runtime.engines.rootless_images.pod_network import PORT, PodNetworkRelay, PodNetworkSettings
+from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import failed_precondition
 from minik8s.node.runtime.images.store import ImageStore
@@ -157,7 +158,7 @@ class RootlessImageEngine:
     def terminate(self, bundle: EngineContainerSpec) -> bool:
         if program := _main_process(bundle.home):
             with suppress(OSError):  # it has ended, or its files are being deleted
-                os.kill(program.pid, bundles.stop_signal(bundle.home))
+                return send_stop_signal(program.pid, bundles.stop_signal(bundle.home))
         return True
 
     def kill(self, bundle: EngineContainerSpec) -> None:
@@ -257,7 +258,7 @@ def _start_first_process(home: Path, ip: str) -> shim.ProcessIdentity:
         )
     # Recorded first, so that the next runtime finds the process if this one is killed.
     try:
-        (home / _FIRST).write_text(Path(f"/proc/{process.pid}/stat").read_text())
+        shim.write_process_identity(home / _FIRST, Path(f"/proc/{process.pid}/stat").read_bytes())
     except OSError:  # for example if the disk is full
         process.kill()
         process.wait()

@@ -79,8 +79,9 @@ def start(home: Path, first: int) -> NoReturn:
         _enter_rootfs(home / "rootfs", about)
         _exec_program(about)
 
+    boot_id = Path("/proc/sys/kernel/random/boot_id").read_bytes()
     pid, failures = _fork(become_program)
-    (home / "init.new").write_bytes(Path(f"/proc/{pid}/stat").read_bytes())
+    (home / "init.new").write_bytes(Path(f"/proc/{pid}/stat").read_bytes() + b"boot=" + boot_id)
     (home / "init.new").rename(home / "init")
     os.write(writer, b"\n")
     _wait_until_executed(pid, failures)
