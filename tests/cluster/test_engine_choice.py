@@ -65,3 +65,10 @@ def test_process_is_chosen_if_the_cluster_must_reach_the_machines_loopback() -> 
 def test_root_in_a_container_is_told_that_the_options_help_only_other_users() -> None:
     choice = choose_engine(MachineFacts(namespaces_error="mount: Operation not permitted", is_container=True))
     assert choice.notes[2].endswith("systempaths=unconfined, and run the cluster as an ordinary user")
+
+
+def test_process_is_chosen_behind_a_firewall_with_the_command_that_opens_it() -> None:
+    choice = choose_engine(MachineFacts(firewall_command="sudo ufw allow in on m8s-+"))
+    assert choice.engine == "process"
+    assert "a firewall blocks" in choice.notes[0]
+    assert choice.notes[2] == "to get oci for new clusters: sudo ufw allow in on m8s-+"

@@ -429,7 +429,7 @@ def _check_engine_reaches(program: tuple[str, ...], engine: str | None) -> None:
 
 
 def _other_engine_note(directory: Path) -> str:
-    """Names the way out if `auto` has chosen an engine that did not start, as behind a firewall."""
+    """Names the way out if `auto` has chosen an engine that did not start."""
     if load_cluster(directory) is None:
         return ""
     return f"\nThe cluster keeps the engine oci. To try --engine process, first run {advised_deletion(directory)}."

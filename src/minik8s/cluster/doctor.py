@@ -8,6 +8,7 @@ from collections.abc import Sequence
 import msgspec
 
 from minik8s.kit.machine.facts import NAMESPACE_SETTINGS, PACKAGES, MachineFacts, collect_user_facts
+from minik8s.kit.machine.firewall import BLOCKED_BY_FIREWALL
 from minik8s.kit.rootless import userspace_network
 
 _HAND_DOWN = (
@@ -39,6 +40,8 @@ def find_missing_requirements(machine: MachineFacts) -> dict[str, list[MissingRe
     oci = list(namespaces)
     if needed := [program for program in machine.missing if program != "conntrack"]:
         oci.append(_missing_programs_entry("", needed))
+    if machine.firewall_command:
+        oci.append(MissingRequirement(BLOCKED_BY_FIREWALL, machine.firewall_command))
     if "conntrack" in machine.missing:
         why = "clients of UDP Services may be sent to deleted pods for some minutes"
         oci.append(_missing_programs_entry(why, ["conntrack"], is_needed=False))
@@ -89,6 +92,8 @@ def oci_setup_command(machine: MachineFacts) -> str:
         steps.append(f"{'sudo ' if machine.user else ''}apt-get install {' '.join(packages)}")
     if machine.namespaces_error:
         steps.append(_suggest_remedy(machine))
+    if machine.firewall_command:
+        steps.append(machine.firewall_command)
     return "; ".join(steps)
 
 

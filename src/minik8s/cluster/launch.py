@@ -39,7 +39,7 @@ from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.processes.supervisor_state import is_running, read_state
-from minik8s.cluster.startup import degraded_components, service_network
+from minik8s.cluster.startup import degraded_components, machine_network, service_network
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, StartupTimeoutError, StartupWaiter, wait_for
 from minik8s.cluster.teardown import ClusterTeardown, stop_cluster
@@ -198,6 +198,8 @@ class ClusterLauncher:
         size += f", {cluster.apiservers} API servers, {'copied' if cluster.is_copy else cluster.nodes} nodes"
         self._progress.print_line(f"starting cluster {cluster.name} ({size}) in {directory}")
         stop_cluster(directory)  # processes that a killed supervisor may have left
+        if error := machine_network.overlap_error(machine_network.routed_ranges(cluster)):
+            raise StartupError(error)
         if error := full_disk_message(directory):
             raise StartupError(error)
         claim_custom_root_directory(directory)
@@ -217,7 +219,7 @@ class ClusterLauncher:
                 supervisor.stdin.flush()
             else:
                 supervisor.stdin.close()
-            self._wait_until_ready(certificates, lambda: supervisor.poll() is None, wait_s)
+            self._wait_until_ready(certificates, lambda: supervisor.poll() is None, wait_s, is_starting=True)
             self._check_membership()  # The other machines may have started meanwhile.
             self._write_kubeconfig_and_report(certificates)
         except StartupTimeoutError as timeout:
@@ -304,14 +306,19 @@ class ClusterLauncher:
                 self.cluster = replicas.cluster
 
     def _wait_until_ready(
-        self, certificates: ClusterCertificates, is_supervised: Callable[[], bool], wait_s: float
+        self,
+        certificates: ClusterCertificates,
+        is_supervised: Callable[[], bool],
+        wait_s: float,
+        *,
+        is_starting: bool = False,
     ) -> None:
         authority = certificates.ca_certificate_and_key()[0].read_bytes()
         deadline_s = SystemClock().monotonic_s() + wait_s
         with closing(ApiClient(self.cluster.api_url, certificates.admin_identity(), keep_alive=True)) as api:
             waiter = StartupWaiter(self.cluster, self._directory, api, self._progress, is_supervised, wait_s, authority)
             try:
-                waiter.wait()
+                waiter.wait(checks_firewall=is_starting)  # A running cluster may have a node that a fault cuts off.
             except StartupError as error:
                 # When another component fails early, the members may simply not have started yet.
                 may_be_the_store = isinstance(error, StartupTimeoutError) or self._has_failing_member()

@@ -19,7 +19,7 @@ from minik8s.cluster.backups import contents, keys_dropped_on_restore, volumes
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.keys_dropped_on_restore import Selector
 from minik8s.cluster.directory import deletion, node_record, ownership
-from minik8s.cluster.directory.addresses import host_route_destinations, is_local_address, network_lock_names
+from minik8s.cluster.directory.addresses import is_local_address, network_lock_names, occupied_networks
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, new_store_token, save_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.requested_settings import (
@@ -148,7 +148,7 @@ def _check_can_run_here(cluster: Cluster) -> None:
     except OSError:
         why = f"the backup's Services have addresses in {cluster.cidr}, which a running cluster uses"
         raise ClusterError(f"{why}: stop that one first (minik8s clusters lists them)") from None
-    for route in host_route_destinations() if cluster.has_networks and not cluster.is_rootless else ():
+    for route in occupied_networks() if cluster.has_networks and not cluster.is_rootless else ():
         if route.overlaps(IPv4Network(cluster.cidr)):
             raise ClusterError(
                 f"the cluster needs the addresses {cluster.cidr}, but this machine has a route to {route}"

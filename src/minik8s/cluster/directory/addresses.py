@@ -9,6 +9,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 from minik8s.cluster.processes.supervisor_state import reserve_host_wide_name
+from minik8s.kit.machine.routes import read_used_ranges
 
 # Below Linux's ephemeral ports (from 32768) and Kubernetes' node ports (from 30000), so that no program uses them by
 # chance.
@@ -71,7 +72,14 @@ def find_free_network_number(
             if promises:
                 promises.push(ours.pop_all())
             return network
+    if routed:
+        raise NoFreeAddressError("clusters and this machine's routes leave no /15 of 10/8 free: delete one of them")
     raise NoFreeAddressError(f"all {len(NETWORKS)} pairs of networks in 127/8 are taken: delete a cluster")
+
+
+def occupied_networks() -> list[IPv4Network]:
+    """Return the networks that a new cluster must avoid: those of running clusters, and all that the machine uses."""
+    return [*host_route_destinations(), *(used.network for used in read_used_ranges())]
 
 
 def host_route_destinations(table: Path = Path("/proc/net/route")) -> list[IPv4Network]:

@@ -18,10 +18,10 @@ from minik8s.cluster.directory.addresses import (
     find_free_network_number,
     find_free_port,
     has_ipv6,
-    host_route_destinations,
     is_port_free,
     network_lock_names,
     occupied_network_numbers,
+    occupied_networks,
     preferred_or_free_port,
 )
 from minik8s.cluster.directory.cluster import (
@@ -242,7 +242,7 @@ def _assign_addresses(
 ) -> Cluster:
     try:
         if previous is None:
-            routed = host_route_destinations() if settings.engine == "oci" else []
+            routed = occupied_networks() if settings.engine == "oci" else []
             taken_pairs = {
                 pair
                 for cluster in neighbours

@@ -26,7 +26,8 @@ from minik8s.cluster.processes.namespaces import HOST, NetworkNamespace
 from minik8s.cluster.processes.pod_cgroups import cgroup_root
 from minik8s.cluster.processes.process_identity import Process
 from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan, read_state, spawn_supervisor
-from minik8s.cluster.startup.wait_until_ready import wait_for
+from minik8s.cluster.startup.machine_network import overlap_error
+from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.cluster.teardown import remove_routes_and_rules, stop_cluster
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.time.clock import SystemClock
@@ -176,6 +177,8 @@ def start(joined: NodeRecord, directory: Path, wait_s: float) -> None:
         wait_for(ready, READY, directory, state.supervisor.is_alive, wait_s, clock=SystemClock())
         return
     stop_cluster(directory)
+    if error := overlap_error([joined.terms.network]):
+        raise StartupError(error)
     claim_custom_root_directory(directory)
     write_cni_config(joined, directory)
     supervisor = spawn_supervisor(directory, imports=())

@@ -32,7 +32,7 @@ from minik8s.client.client import Client
 from minik8s.client.transport_rest import RestTransport
 from minik8s.cluster.addons.join_objects import TERMS_NAME
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.addresses import host_route_destinations
+from minik8s.cluster.directory.addresses import occupied_networks
 from minik8s.cluster.directory.node_record import JoinConfig
 from minik8s.cluster.loadbalancer.apiservers import SELECTOR, addresses_from_slices, format_backend
 from minik8s.cluster.machines.control_plane_bundle import ControlPlaneBundle, decrypt_bundle
@@ -206,7 +206,7 @@ def _parse_join_config(data: dict[str, str]) -> JoinConfig:
 
 
 def _check_route_conflicts(network: str) -> None:
-    for route in host_route_destinations():
+    for route in occupied_networks():
         if route.overlaps(IPv4Network(network)):
             raise DiscoveryError(
                 f"the cluster's network {network} overlaps with {route}, to which this machine has a route"

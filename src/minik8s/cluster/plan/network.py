@@ -16,6 +16,7 @@ from typing import Any
 
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.namespaces import HOST, OUTSIDE, NetworkNamespace
+from minik8s.kit.machine.routes import LINK_PREFIX
 from minik8s.kit.rootless.userspace_network import LINK
 
 SWITCH = "switch"
@@ -25,7 +26,7 @@ PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 def host_interface_name(cluster: Cluster) -> str:
     """Return the name of the host's network interface to the nodes."""
-    return f"m8s-{cluster.network}"
+    return f"{LINK_PREFIX}{cluster.network}"
 
 
 def ingress_source_ipv4(cluster_cidr: str) -> str:

@@ -31,6 +31,7 @@ from minik8s.cluster.processes.failure_diagnosis import append_remedy, full_disk
 from minik8s.cluster.processes.host_components import pod_name
 from minik8s.cluster.processes.process_identity import uptime_s
 from minik8s.cluster.processes.supervisor_state import TaskState, log_path, read_state
+from minik8s.cluster.startup import machine_network
 from minik8s.cluster.startup.former_nodes import report_former_nodes_lost
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.kit.time.clock import Clock, SystemClock
@@ -71,7 +72,7 @@ class StartupWaiter:
     clock: Clock = field(default_factory=SystemClock)
     _nodes_revision: str = ""  # the resourceVersion up to which nodes have been seen
 
-    def wait(self) -> None:
+    def wait(self, *, checks_firewall: bool = False) -> None:
         """Return when the cluster is ready. Raises StartupError."""
         deadline_s = self.clock.monotonic_s() + self.wait_s
         self._wait_until(lambda: read_state(self.directory) is not None, deadline_s, "the supervisor")
@@ -95,6 +96,8 @@ class StartupWaiter:
         are_metrics_served = delete_obsolete_metrics_objects(self.api, self.cluster) and is_metrics_api_provided(
             self.api
         )
+        if checks_firewall and self.cluster.node_names and machine_network.routed_ranges(self.cluster):
+            self._wait_until(self._do_nodes_reach_api, deadline_s, "the first process of a node")
         ready: set[str] = set()
         if self.cluster.is_realistic:  # Clients may have added, lost and deleted nodes.
             self._wait_until(lambda: self._have_pool_nodes_started(ready), deadline_s, "the simulated nodes")
@@ -124,6 +127,13 @@ class StartupWaiter:
         if 0 < self.cluster.nodes <= _STARTED_AT_ONCE_MAX:
             late_s = min(deadline_s, self.clock.monotonic_s() + _TAINTS_S)
             self._wait_until(lambda: self._are_nodes_untainted(late_s), math.inf, "the removal of the nodes' taints")
+
+    def _do_nodes_reach_api(self) -> bool:
+        """Whether a node has been seen to reach the API. Raises StartupError if a firewall prevents that."""
+        error = machine_network.firewall_error(self.cluster, self.directory)
+        if error:
+            raise StartupError(error)
+        return error is not None
 
     def _disks_unavailable_reason(self) -> str:
         """Return why volumes are directories; "" if they can be disks. Called once, for a new cluster."""

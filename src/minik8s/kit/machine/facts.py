@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.machine import firewall
 from minik8s.kit.machine.cgroups import read_cgroup_facts
 from minik8s.kit.machine.container_trial import SYSTEM_PATH, container_error
 from minik8s.kit.rootless import cgroup_delegation, id_mappings, probe_user_namespaces, userspace_network
@@ -55,20 +56,23 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     has_subordinate_ids: bool = False  # /etc/subuid and /etc/subgid have ranges for this user, which uidmap would use
     first_free_id: int = id_mappings.SUBORDINATE_ID_MIN  # above the ranges of all users
     containers_error: str = ""  # why a trial container did not run; "": it ran, or it was not tried
+    firewall_command: str = ""  # lets nodes pass a firewall; "": none is in their way, or it was not tried
 
 
 def collect_machine_facts(*, tries_container: bool = False) -> MachineFacts:
-    """Collect the facts about this machine. Takes a moment, and another one to run a container."""
+    """Collect the facts about this machine. Takes a moment, and another one to try a container and the firewall."""
     files = {name: Path("/proc/sys", name) for name in NAMESPACE_SETTINGS}
     absent_controllers = read_cgroup_facts().unlimited
     unlimited = _find_unlimited_resources(absent_controllers)
     mounts = Path("/proc/mounts").read_bytes().splitlines()
     namespaces_error = _namespaces_error()
+    is_blocked = tries_container and os.getuid() == 0 and firewall.would_block_nodes()
     return replace(
         collect_user_facts(),
         missing=[program for program in PACKAGES if not _is_installed(program)],
         namespaces_error=namespaces_error,
         containers_error=container_error() if tries_container and not namespaces_error else "",
+        firewall_command=firewall.find_allow_command() if is_blocked else "",
         settings={name: path.read_text().strip() for name, path in files.items() if path.exists()},
         is_container=any(map(os.path.exists, ("/.dockerenv", "/run/.containerenv"))),
         hides_processes=any(line.split()[1] == b"/proc" and b"hidepid=" in line for line in mounts),

@@ -1,0 +1,52 @@
+"""Checks at each start that root's cluster fits into the machine's network, which may have changed since the last."""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.kit.machine import firewall, routes
+from minik8s.kit.machine.firewall import BLOCKED_BY_FIREWALL
+
+
+def routed_ranges(cluster: Cluster) -> list[str]:
+    """Return the IPv4 ranges for which the cluster adds routes to this machine. Pure."""
+    if not cluster.has_networks or cluster.is_rootless:
+        return []
+    if cluster.machine:
+        return [cluster.cidr]
+    nodes = f"{cluster.edge_ip.rpartition('.')[0]}.0/24"
+    return [*map(cluster.node_pod_cidr, cluster.node_names), cluster.service_cidr, cluster.load_balancer_cidr, nodes]
+
+
+def overlap_error(cidrs: Sequence[str]) -> str:
+    """Return the error if routes to `cidrs` would hide addresses that the machine uses; otherwise ""."""
+    used = routes.read_used_ranges() if cidrs else []
+    for cidr in cidrs:
+        if overlap := routes.find_overlap(cidr, used):
+            return (
+                f"the cluster needs the addresses {cidr}, but this machine now uses {overlap.network} on "
+                f"{overlap.link}, and would be cut off from that network. A cluster's addresses cannot change: "
+                "disconnect from that network first, or create a cluster with another --name"
+            )
+    return ""
+
+
+def firewall_error(cluster: Cluster, directory: Path) -> str | None:
+    """Return the error if a node cannot reach the API; "" if it can, and None if no node has a process yet."""
+    state = read_state(directory)
+    tasks = state.tasks if state else []
+    process = next((task.process for task in tasks if task.name in cluster.node_agents and task.process), None)
+    if process is None:
+        return None
+    node = Path(f"/proc/{process.pid}/ns/net")
+    try:
+        if node.samefile("/proc/self/ns/net"):  # It has just been forked.
+            return None
+        for server in cluster.api_servers.split(","):
+            host, _, port = server.rpartition(":")
+            if firewall.is_blocked((host, int(port)), node):
+                return f"{BLOCKED_BY_FIREWALL}. Run this, and start the cluster again: {firewall.find_allow_command()}"
+    except (FileNotFoundError, ProcessLookupError):  # The process has ended.
+        return None
+    return ""

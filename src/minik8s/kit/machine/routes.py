@@ -1,0 +1,63 @@
+"""Finds out which IPv4 addresses this machine uses apart from minik8s, so that no cluster takes them."""
+
+import re
+import subprocess
+from collections.abc import Iterable
+from ipaddress import IPv4Network
+
+import msgspec
+
+from minik8s.kit.linux.kernel import ROUTES_MADE_BY
+from minik8s.kit.linux.search_paths import SYSTEM_PATH
+
+LINK_PREFIX = "m8s-"
+"""All network interfaces between this machine and nodes have names that begin with it."""
+
+_OWN_LINK = re.compile(rf"{LINK_PREFIX}.*|veth[0-9a-f]{{8}}")  # Those of pods can outlast them for a moment.
+_CATCH_ALL_BITS = 8  # A route to all of 10/8, as VPNs have, does not say which addresses are in use.
+
+
+class UsedRange(msgspec.Struct, frozen=True):
+    """Addresses that this machine has or reaches, and the network interface for them."""
+
+    network: IPv4Network
+    link: str
+
+
+class _ListedRoute(msgspec.Struct, frozen=True):
+    """A route as `ip -json` prints it. A route with several paths has them in `nexthops`."""
+
+    dst: str = "default"
+    dev: str = ""
+    gateway: str = ""
+    protocol: str = ""
+    nexthops: list["_ListedRoute"] = []
+
+
+def read_used_ranges() -> list[UsedRange]:
+    """Returns the ranges in all routing tables, as VPNs have their own; none if the program ip is missing."""
+    line = ["ip", "-4", "-json", "route", "show", "table", "all"]
+    try:
+        return parse_used_ranges(subprocess.run(line, capture_output=True, env={"PATH": SYSTEM_PATH}).stdout)
+    except (OSError, msgspec.DecodeError):
+        return []
+
+
+def parse_used_ranges(listing: bytes) -> list[UsedRange]:
+    """Returns the destinations and routers of the routes that lead somewhere, and are not those of a cluster. Pure."""
+    ranges = []
+    for route in msgspec.json.decode(listing, type=list[_ListedRoute]):
+        for hop in route.nexthops or [route]:
+            if not hop.dev or _OWN_LINK.fullmatch(hop.dev) or route.protocol == ROUTES_MADE_BY:
+                continue
+            if route.dst != "default":
+                ranges.append(UsedRange(IPv4Network(route.dst), hop.dev))
+            if hop.gateway:
+                ranges.append(UsedRange(IPv4Network(hop.gateway), hop.dev))
+    return [used for used in ranges if used.network.prefixlen > _CATCH_ALL_BITS]
+
+
+def find_overlap(cidr: str, ranges: Iterable[UsedRange]) -> UsedRange | None:
+    """Returns the widest of the ranges that overlap with `cidr`. Pure."""
+    overlapping = [used for used in ranges if used.network.overlaps(IPv4Network(cidr))]
+    return min(overlapping, key=lambda used: used.network.prefixlen, default=None)
