@@ -34,12 +34,12 @@ def test_backup_command_errors_state_the_cause_or_remedy(tmp_path: Path) -> None
 
 
 def test_regular_backups_stay_with_the_cluster_of_the_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def create_default_or_end(duration_s: float) -> None:
+    def create_default_or_end(deadline: object) -> None:
         if (tmp_path / "default").exists():
             raise KeyboardInterrupt
         resolve_settings(tmp_path / "default", wanted("default"))
 
     resolve_settings(tmp_path / "a", wanted())
-    monkeypatch.setattr("time.sleep", create_default_or_end)
+    monkeypatch.setattr("minik8s.kit.time.clock_jumps.WallClockDeadline.wait", create_default_or_end)
     done = CliRunner().invoke(command, [str(tmp_path), "--data-dir", str(tmp_path), "--every", "1h"])
     assert done.output.count("cluster a is not running") == 2

@@ -3,9 +3,8 @@
 import functools
 import signal
 import sys
-import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 
 import click
@@ -25,6 +24,7 @@ from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.time.clock_jumps import WallClockDeadline
 
 BACKUP_ERRORS = (ArchiveError, StoreCallError, ClusterError, VolumesError)
 
@@ -139,14 +139,13 @@ def command(
 
     click.get_current_context().with_resource(exiting_on_signals())
     while every_s is not None:
-        begun_s = SystemClock().monotonic_s()
+        next_backup = WallClockDeadline(SystemClock(), every_s)
         try:
             with exit_with_message_on_error(*BACKUP_ERRORS):
                 job().save()
         except click.ClickException as error:
             error.show()  # Continue: the next backup may succeed.
-        with suppress(ValueError):
-            time.sleep(every_s - (SystemClock().monotonic_s() - begun_s))
+        next_backup.wait()
     with exit_with_message_on_error(*BACKUP_ERRORS):
         job().save()
 

@@ -52,7 +52,7 @@ class WorkQueue:
                 planned.is_routine &= isinstance(delay_s, cluster_timers.RoutineDelay)
                 return
             planned.cancel()
-        self._later[key] = cluster_timers.call_later(delay_s, self._add_delayed_key, key)
+        self._later[key] = cluster_timers.recheck_later(delay_s, self._add_delayed_key, key)
 
     def retry(self, key: str) -> float:
         """Add a key after its exponential back-off. Returns the delay in seconds."""

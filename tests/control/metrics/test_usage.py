@@ -28,6 +28,9 @@ def scrape(at_s: float, **containers: tuple[float, float]) -> KubeletScrapeResul
         # Started again since, or counting from less than before: not the same processes.
         ([scrape(10, c=(9, 0)), scrape(20, c=(10, 15))], None),
         ([scrape(10, c=(9, 0)), scrape(20, c=(1, 0))], None),
+        # The clock was set back, to a time before the container's start.
+        ([scrape(910, c=(1, 900)), scrape(10, c=(2, 900))], None),
+        ([scrape(910, c=(1, 900)), scrape(10, c=(2, 900)), scrape(20, c=(7, 900))], {"c": 0.5}),
         # A pod is known when all of its containers are.
         ([scrape(10, c=(1, 0)), scrape(20, c=(2, 0), d=(1, 12))], None),
         # A kubelet that was silent must be seen twice again.

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.kit.linux import system_calls
-from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.time.clock import SystemClock, seconds_since_boot
 
 # Positions in /proc/PID/stat after the name, which may contain spaces and parentheses.
 _STATE, _PARENT, _START_TICKS, _RSS_PAGES = 0, 1, 19, 21
@@ -78,7 +78,7 @@ def is_working(process: Process) -> bool:
 def uptime_s(process: Process) -> float:
     """Return the seconds since a running process started."""
     ticks = int(process.started.rpartition("/")[2])
-    return SystemClock().monotonic_s() - ticks / os.sysconf("SC_CLK_TCK")
+    return seconds_since_boot() - ticks / os.sysconf("SC_CLK_TCK")
 
 
 def memory_kib(pid: int) -> tuple[int, int]:

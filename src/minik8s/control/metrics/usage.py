@@ -39,8 +39,8 @@ class ResourceUsageStore:
     def store_scrape(self, node_name: str, scrape: KubeletScrapeResult) -> None:
         """Stores a scrape of a node. Ignores it if the samples have not changed."""
         usages = self._nodes.setdefault(node_name, _NodeScrapes())
-        is_older = usages.latest.node and scrape.node and scrape.node.at_s <= usages.latest.node.at_s
-        if not is_older:
+        is_repeated = usages.latest.node and scrape.node and scrape.node.at_s == usages.latest.node.at_s
+        if not is_repeated:
             usages.before, usages.latest = usages.latest, scrape
             self._pods = None
 
@@ -79,7 +79,11 @@ def _previous_sample(
 ) -> MetricPoint | None:
     """Returns the earlier sample of a container; None if the container was restarted since."""
     earlier = before.get(key)
-    return earlier if earlier and latest.started_at_s <= earlier.at_s else None
+    if earlier is None:
+        return None
+    # After the clock was set back, a container's start can be later than its samples.
+    is_same_run = latest.started_at_s == earlier.started_at_s or latest.started_at_s <= earlier.at_s
+    return earlier if is_same_run else None
 
 
 def _usage_between(before: MetricPoint | None, latest: MetricPoint | None) -> MeasuredUsage | None:

@@ -18,7 +18,9 @@ from minik8s.kit.process.errors import StartError as StartError
 from minik8s.kit.process.injected_faults import ProcessFaults
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time import timeout_backport
+from minik8s.kit.time.clock import MachineClock
 from minik8s.kit.time.clock_follower import ClockFollower
+from minik8s.kit.time.clock_jumps import follow_clock_jumps
 
 log = get_logger(__name__)
 
@@ -109,7 +111,11 @@ def run_until_signalled(
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, task.cancel)
-        await task
+        following = asyncio.create_task(follow_clock_jumps(MachineClock()))
+        try:
+            await task
+        finally:
+            following.cancel()
 
     timeout_backport.fix_asyncio_timeout()
     try:

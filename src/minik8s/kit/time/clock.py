@@ -45,6 +45,11 @@ class SystemClock:
         return time.monotonic() - MachineClock.suspended_s + SystemClock.moved_s
 
 
+def seconds_since_boot() -> float:
+    """Returns the uptime of the machine. Unlike monotonic time, it includes sleep, as the times in /proc do."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
 def thread_cpu_s() -> float:
     """Returns the CPU time of the current thread."""
     return time.thread_time()

@@ -2,6 +2,8 @@
 
 Use them for points in time, such as the next run of a CronJob or the end of a toleration. `asyncio.sleep` waits for
 real seconds; use it for timeouts.
+
+Only the timers of `recheck_later` also count the time in which the machine sleeps (clock_jumps.py).
 """
 
 import asyncio
@@ -16,7 +18,7 @@ from minik8s.kit.time.timer import Timer
 Preparation = Callable[[float], Awaitable[None]]
 """Called with the seconds that are about to be skipped."""
 
-_set: set["ClusterTimer"] = set()
+_timers: dict["ClusterTimer", None] = {}  # Unlike a set, it has the same order in each run of a simulation.
 _preparations: list[Preparation] = []
 _heartbeats: set[Preparation] = set()
 
@@ -32,8 +34,9 @@ class ClusterTimer:
         self._loop = asyncio.get_running_loop()
         self._callback, self._args = callback, args
         self.is_routine = isinstance(delay_s, RoutineDelay)
+        self.follows_wall_clock = False
         self._timer = Timer(self._loop, self._loop.time() + delay_s, self._fire)
-        _set.add(self)
+        _timers[self] = None
 
     def when(self) -> float:
         """Returns the event loop time of the call."""
@@ -42,7 +45,7 @@ class ClusterTimer:
     def cancel(self) -> None:
         """Cancels the call."""
         self._timer.cancel()
-        _set.discard(self)
+        _timers.pop(self, None)
 
     def advance(self, by_s: float) -> None:
         """Moves the call forward by `by_s`, at most to the current time."""
@@ -50,13 +53,31 @@ class ClusterTimer:
         self._timer = Timer(self._loop, max(self._loop.time(), self.when() - by_s), self._fire)
 
     def _fire(self) -> None:
-        _set.discard(self)
+        _timers.pop(self, None)
         self._callback(*self._args)
 
 
 def call_later(delay_s: float, callback: Callable[..., object], *args: Any) -> ClusterTimer:
     """Calls `callback` after `delay_s` seconds of cluster time."""
     return ClusterTimer(delay_s, callback, args)
+
+
+def recheck_later(delay_s: float, callback: Callable[..., object], *args: Any) -> ClusterTimer:
+    """As `call_later`, for a delay that may end at a time of day: the call comes at that time, or on waking.
+
+    If the clock is set back, it comes at once. So `callback` must lead to code that looks what is due.
+    """
+    timer = ClusterTimer(delay_s, callback, args)
+    timer.follows_wall_clock = True
+    return timer
+
+
+def apply_clock_jump(jump_s: float) -> None:
+    """Moves the timers of `recheck_later` after the time of day has jumped forward, or back if `jump_s` is negative."""
+    loop = asyncio.get_running_loop()
+    for timer in _timers:
+        if timer.follows_wall_clock and timer._loop is loop:
+            timer.advance(jump_s if jump_s > 0 else math.inf)
 
 
 async def sleep(delay_s: float) -> None:
@@ -84,7 +105,7 @@ async def timeout(delay_s: float | None) -> AsyncIterator[None]:
 def seconds_until_next_timer() -> float:
     """Returns when the next timer of this process is due, apart from routine work; infinity if there is none."""
     loop = asyncio.get_running_loop()
-    due = (alarm.when() for alarm in _set if not alarm.is_routine and alarm._loop is loop)
+    due = (alarm.when() for alarm in _timers if not alarm.is_routine and alarm._loop is loop)
     return max(0.0, min(due, default=math.inf) - loop.time())
 
 
@@ -120,5 +141,5 @@ async def skip_to_offset(moved_s: float) -> None:
 def set_clock_offset(moved_s: float) -> None:
     """Sets the offset of the cluster time, and moves all timers accordingly."""
     by_s, SystemClock.moved_s = moved_s - SystemClock.moved_s, moved_s
-    for alarm in list(_set):
+    for alarm in list(_timers):
         alarm.advance(by_s)

@@ -16,7 +16,6 @@ from minik8s.client.informer import Informer
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.linux import mount_propagation
 from minik8s.kit.machine.cgroups import can_limit_swap
-from minik8s.kit.time.clock_jumps import watch_clock_jumps
 from minik8s.node.kubelet.devices import device_plugins
 from minik8s.node.kubelet.devices import dra_drivers as dra
 from minik8s.node.kubelet.devices.claim_preparation import ResourceClaimPreparer
@@ -148,11 +147,6 @@ class HostSubsystems:
             for other in (self._slice_removal, self._health_monitor, self._plugins, self._eviction, rotation):
                 group.create_task(other.run())
             group.create_task(self._drivers.run(Backoff(context.rng, first_s=0.5, max_s=122.0)))
-            group.create_task(watch_clock_jumps(context.clock, self._on_clock_jump))
-
-    def _on_clock_jump(self) -> None:
-        for worker in self._context.workers.values():
-            worker.on_clock_jump()
 
     def _make_launcher(self, tokens: TokenManager) -> PodLauncher:
         context, config, machine = self._context, self._context.config, self._context.machine

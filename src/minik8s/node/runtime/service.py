@@ -442,8 +442,10 @@ class RuntimeService:
         return f"{self._rng.getrandbits(256):064x}"
 
     def _now_ns(self) -> int:
-        """Returns the time, which never goes back: clients compare the times of events and statuses."""
-        self._last_ns = max(self._last_ns, round(self._clock.now_s() * 1e9))
+        """Returns the time. It ignores small steps back, because clients compare the times of events and statuses."""
+        now_ns = round(self._clock.now_s() * 1e9)
+        if not 0 < self._last_ns - now_ns < 1e9:
+            self._last_ns = now_ns
         return self._last_ns
 
 

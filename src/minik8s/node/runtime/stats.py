@@ -57,11 +57,16 @@ class RuntimeStatsCollector:
     async def _update_layer_sizes(self, containers: Collection[Container]) -> None:
         """Updates the sizes of writable layers, one after the other in a thread."""
         if self._measuring is None or self._measuring.done():
-            due_ns = self._now_ns() - round(PERIOD_S * 1e9)
-            due = [container for container in containers if container.written is None or container.written[0] <= due_ns]
+            due = [container for container in containers if not self._is_measurement_recent(container)]
             self._measuring = asyncio.ensure_future(asyncio.to_thread(self._measure_layers, due)) if due else None
         if self._measuring:
             await asyncio.wait([self._measuring], timeout=PATIENCE_S)
+
+    def _is_measurement_recent(self, container: Container) -> bool:
+        if container.written is None:
+            return False
+        measured_at_ns, _ = container.written
+        return 0 <= self._now_ns() - measured_at_ns < PERIOD_S * 1e9
 
     def _measure_layers(self, containers: Iterable[Container]) -> None:
         for container in containers:

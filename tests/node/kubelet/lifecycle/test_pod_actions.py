@@ -393,3 +393,10 @@ def test_back_off_ends_when_the_clock_is_set_back():
         return next_container_start_at_s("c", None, facts)
 
     assert (start_at_s(NOW_S), start_at_s(NOW_S + 3600)) == (NOW_S + 10, NOW_S)
+
+
+@pytest.mark.parametrize("set_back_s", [30, 300, 7200])
+def test_container_that_ended_before_the_clock_was_set_back_restarts_at_once(set_back_s):
+    attempt = ended(at_s=NOW_S + set_back_s)
+    plan = compute_pod_actions(api_pod(), view(attempt), PodSyncInputs(NOW_S))
+    assert plan.actions == (StartContainer("c", 1, attempt),)

@@ -45,6 +45,7 @@ from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView, Sa
 from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers
 
 KEPT_ATTEMPTS = 2  # of each container: the newest, and the one before it for `kubectl logs --previous`
+_CLOCK_SKEW_S = 1.0  # between the times of the runtime and of the kubelet
 
 
 class _ContainerActionOrWait:
@@ -133,14 +134,23 @@ def failed_init_container(pod: Pod, view: PodView) -> ContainerView | None:
 
 
 def next_container_start_at_s(name: str, ended: ContainerView | None, facts: PodSyncInputs) -> float:
-    """Returns the earliest time to start or restart the container `name`."""
-    loop, at_s = facts.crash_loops.get(name), 0.0
+    """Returns the earliest time to start or restart the container `name`.
+
+    A back-off that begins in the future is void: the clock was set back, and nobody knows how much of it is over.
+    """
+    crash_loop = facts.crash_loops.get(name)
+    failure = facts.failures.get(name)
+    began_at_s = max(ended.finished_at_s if ended else 0.0, failure.at_s if failure else 0.0)
+    if began_at_s > facts.now_s + _CLOCK_SKEW_S:
+        return facts.now_s
+    at_s = 0.0
     if ended:
-        at_s = restart_allowed_at_s(loop, ended.finished_at_s, facts.policy, is_replaced=ended.id in facts.replaced)
-    if failure := facts.failures.get(name):
-        at_s = max(at_s, failure.at_s + (loop.delay_s if loop else facts.policy.first_s))
-    # No delay is this long, unless the clock was set back.
-    return facts.now_s if at_s > facts.now_s + 2 * max(facts.policy.first_s, facts.policy.max_s) else at_s
+        is_replaced = ended.id in facts.replaced
+        at_s = restart_allowed_at_s(crash_loop, ended.finished_at_s, facts.policy, is_replaced=is_replaced)
+    if failure:
+        delay_s = crash_loop.delay_s if crash_loop else facts.policy.first_s
+        at_s = max(at_s, failure.at_s + delay_s)
+    return at_s
 
 
 def _apply_active_deadline(pod: Pod | None, plan: PodActionPlan, facts: PodSyncInputs) -> PodActionPlan:

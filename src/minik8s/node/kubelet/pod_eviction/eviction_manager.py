@@ -114,7 +114,7 @@ class EvictionManager:
                 worker.report_unexpected_error("check the storage limits", error)
                 continue
             if worker.uses_node_resources and verdict:
-                self._last, self._last_at_s = worker, self._clock.now_s()  # Its end may relieve the node, too.
+                self._last, self._last_at_s = worker, self._clock.monotonic_s()  # Its end may relieve the node, too.
                 worker.evict(verdict, HARD_GRACE_S)
 
     def _pod_storage_use(self, pod: Pod, written: Mapping[str, int]) -> PodStorageUsage:
@@ -145,7 +145,7 @@ class EvictionManager:
         await self._evict_one_pod(due)
 
     async def _update_pressure(self) -> Threshold | None:
-        now_s = self._clock.now_s()
+        now_s = self._clock.monotonic_s()
         due = self._pressure.observe(await asyncio.to_thread(observe_signals, self._root), now_s)
         before, self.conditions = self.conditions, self._pressure.active_pressure_conditions(now_s)
         for name in sorted({*before} ^ {*self.conditions}):
@@ -157,7 +157,7 @@ class EvictionManager:
     async def _evict_one_pod(self, due: Threshold) -> None:
         """Evicts one pod. The next check shows whether that was enough."""
         resource = SIGNALS[due.signal].resource
-        now_s = self._clock.now_s()
+        now_s = self._clock.monotonic_s()
         if self._last and self._last.is_kubelet_terminating_pod and now_s - self._last_at_s < CLEANUP_S:
             return
         workers = {worker.uid: worker for worker in self._workers() if worker.uses_node_resources}

@@ -113,6 +113,7 @@ class PodWorker:
         )
         self._attempts = ContainerStartHistory(policy, clock)
         self._refresh_at_s = 0.0
+        self._refreshed_at_s = 0.0
         self._first_seen_at_s = clock.now_s()
         self._verdict: PodRejection | None = None
         self._ending = PodTerminator(self._cri, handlers, self._health, clock, self._emit_event)
@@ -231,12 +232,6 @@ class PodWorker:
         """
         if not 0 < self._seen_at_s - at_s < SEEN_S:
             self._wake.set()
-
-    def on_clock_jump(self) -> None:
-        """Refreshes the volumes at once, as their tokens may have expired, or not be valid yet."""
-        if self._refresh_at_s:
-            self._refresh_at_s = self._clock.now_s()
-        self._wake.set()
 
     async def run(self) -> None:
         """Works until nothing of the pod is left. If it is cancelled, the containers keep running."""
@@ -375,7 +370,7 @@ class PodWorker:
         """Waits for a change, or until the first of these times."""
         times = [at_s for at_s in until_s if at_s and at_s < math.inf]
         delay_s = max(0.0, min(times) - self._clock.now_s()) if times else None
-        alarm = cluster_timers.call_later(delay_s, self._wake.set) if delay_s is not None else None
+        alarm = cluster_timers.recheck_later(delay_s, self._wake.set) if delay_s is not None else None
         try:
             await self._wake.wait()
         finally:
@@ -539,12 +534,14 @@ class PodWorker:
         """Schedules the next refresh, if any volume can change: those made of API objects, and those that can grow."""
         volumes = pod.spec.volumes or ()
         if any(not (volume.emptyDir or volume.hostPath or volume.image) for volume in volumes):
-            self._refresh_at_s = self._clock.now_s() + delay_s
+            self._refreshed_at_s = self._clock.now_s()
+            self._refresh_at_s = self._refreshed_at_s + delay_s
 
     async def _refresh_volumes(self, plan: PodActionPlan, view: PodView) -> None:
-        if not self._refresh_at_s or self._refresh_at_s > self._clock.now_s():
+        if not self._refresh_at_s or self._refreshed_at_s <= self._clock.now_s() < self._refresh_at_s:
             return
-        self._refresh_at_s = self._clock.now_s() + self._launcher.refresh_s
+        self._refreshed_at_s = self._clock.now_s()
+        self._refresh_at_s = self._refreshed_at_s + self._launcher.refresh_s
         if self.pod and plan.stage in (PodLifecycleStage.INITIALIZING, PodLifecycleStage.RUNNING) and view.sandbox:
             try:
                 await self._launcher.set_up_volumes(self.pod, view.sandbox.ips, is_refresh=True)

@@ -130,6 +130,7 @@ class PodResizer:
         Raises the limits of the pod's cgroup if not, and lowers them if so. Raises CriError.
         """
         running = {attempt.id: attempt for attempt in view.containers if attempt.state == "running"}
+        self.retry_at_s = min(self.retry_at_s, self._clock.now_s() + RETRY_S)  # The clock may have been set back.
         self.having = {
             name: self.having.get(name) or _resources_from_status(pod, attempt)
             for name, attempt in running.items()

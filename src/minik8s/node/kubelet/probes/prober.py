@@ -50,7 +50,7 @@ class Prober:
             probes.set_initial_results(
                 container, container_id, self._health, was_started=was_started, was_ready=was_ready
             )
-            running_s = self._clock.now_s() - attempt.started_at_s
+            running_s = max(0.0, self._clock.now_s() - attempt.started_at_s)
             self._tasks[container_id] = group.create_task(
                 self._probe_container(HandlerTargetContainer(container, container_id, pod_ip), running_s)
             )
