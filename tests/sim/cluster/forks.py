@@ -24,6 +24,7 @@ from pathlib import Path
 
 from tests.sim.cluster import seams, story
 from tests.sim.cluster.api.traffic import TRAFFIC, add_traffic
+from tests.sim.cluster.clock_faults import add_clock_faults
 from tests.sim.cluster.orders import Order, Outcome
 from tests.sim.cluster.plan import Plan, draw_plan
 from tests.sim.cluster.report import story_of
@@ -50,7 +51,7 @@ def serve(client: Connection) -> None:
     with contextlib.suppress(EOFError):
         while True:
             order: Order = client.recv()
-            plan = add_traffic(draw_plan(order.seed, order.theme))
+            plan = add_clock_faults(add_traffic(draw_plan(order.seed, order.theme)))
             if order.kept is not None:
                 plan = plan._replace(steps=tuple(plan.steps[place] for place in order.kept))
             if plan.theme not in themes:

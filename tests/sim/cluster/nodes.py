@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 from google.protobuf.message import Message
 
 from minik8s.kit.crypto.tls import Identity
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.kubelet.config import Config
 from minik8s.node.kubelet.kubelet import Kubelet
 from minik8s.node.kubelet.node.node_object import StaticNodeInfo
@@ -20,6 +19,7 @@ from tests.sim.cluster.connections import connect
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.hosts import Host, Process, current_process, run_in
 from tests.sim.cluster.objects import CPUS, Object, State, cpus, host_ports, is_active, is_finished
+from tests.sim.cluster.wall_clock import WallClock
 
 if TYPE_CHECKING:
     from tests.sim.cluster.world import World
@@ -123,7 +123,7 @@ class Node:
     async def _run_runtime(self, process: Process) -> None:
         home = _HOME / self.name
         config = runtime.Config(listen=home / "cri.sock", root=home / "runtime", engine="fake", stop_grace_s=None)
-        self._runtime = runtime.RuntimeServer(config, clock=LoopClock(), rng=process.rng, has_metrics=False)
+        self._runtime = runtime.RuntimeServer(config, clock=WallClock(), rng=process.rng, has_metrics=False)
         await self._runtime.run()
 
     async def _run_kubelet(self, process: Process) -> None:
@@ -139,7 +139,7 @@ class Node:
             status_report_s=30,
         )
         client = connect(process, f"system:node:{self.name}", "system:nodes")
-        await Kubelet(config, client, clock=LoopClock(), rng=process.rng, connection=self).run()
+        await Kubelet(config, client, clock=WallClock(), rng=process.rng, connection=self).run()
 
 
 def check_removal(world: "World", change: Change) -> None:

@@ -29,7 +29,6 @@ from minik8s.control.controllers.shared.context import Config as ControllersConf
 from minik8s.control.scheduler.scheduler import Config as SchedulerConfig
 from minik8s.control.scheduler.scheduler import Scheduler
 from minik8s.control.storage.manager import StorageControllers
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.authn import tokens
 from tests.sim.cluster.api import library
 from tests.sim.cluster.api.calls import NUMBER, Call
@@ -38,6 +37,7 @@ from tests.sim.cluster.driver import DRIVER
 from tests.sim.cluster.history import WRITER, Writer
 from tests.sim.cluster.hosts import Process, current_process
 from tests.sim.cluster.stores import StoreLink
+from tests.sim.cluster.wall_clock import WallClock
 
 LEASES = {
     "controllers": "kube-controller-manager",
@@ -50,7 +50,7 @@ _CONTROLLERS_OF_ALL_KINDS = ("garbage", "namespace", "resourcequota")
 
 
 async def run_api_server(process: Process) -> None:
-    clock, rng = LoopClock(), process.rng
+    clock, rng = WallClock(), process.rng
     config = CoreConfig(
         service_cidr="10.96.0.0/29,fd00::/125",  # Addresses collide, and run out.
         admission=AdmissionConfig(disabled=["ServiceAccount"], allow_loopback_endpoints=True),
@@ -128,7 +128,7 @@ async def run_controllers(process: Process) -> None:
     config = ControllersConfig(cluster_cidr="127.77.0.0/16", account_key=tokens.signing_key(), workers=theme.workers)
     client, identity = connect(process, _CONTROLLERS_USER), _stand_for_election(process)
     await controllers.make_manager(
-        config, client, clock=LoopClock(), rng=process.rng, identity=identity, controllers=makers
+        config, client, clock=WallClock(), rng=process.rng, identity=identity, controllers=makers
     ).run()
 
 
@@ -137,7 +137,7 @@ async def run_scheduler(process: Process) -> None:
     scheduler = process.world.schedulers[process.name] = Scheduler(
         SchedulerConfig(bindings_max=process.world.theme.bindings_max),
         client,
-        clock=LoopClock(),
+        clock=WallClock(),
         rng=process.rng,
         identity=identity,
         compile_selector=compile_selector,
@@ -147,7 +147,7 @@ async def run_scheduler(process: Process) -> None:
 
 async def run_storage(process: Process) -> None:
     client, identity = connect(process, _CONTROLLERS_USER), _stand_for_election(process)
-    await StorageControllers("csi.sock", client, LoopClock(), process.rng, identity).run()
+    await StorageControllers("csi.sock", client, WallClock(), process.rng, identity).run()
 
 
 async def run_operator(process: Process) -> None:

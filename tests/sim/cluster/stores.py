@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from minik8s.control.apiserver.storage.fenced_writes import FENCE_KEY
 from minik8s.control.apiserver.storage.store import EtcdConfig, EtcdStore, InProcessStore, Store, StoreError, StoreWatch
 from minik8s.kit.rpc.server import RpcServer
-from minik8s.kit.time.clock import LoopClock
 from minik8s.store.backups import backup
 from minik8s.store.backups.restore_member_data import LEAP
 from minik8s.store.errors import STOPPED, EtcdError
@@ -23,6 +22,7 @@ from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.cluster.history import SERVERS, WRITER, Writer
 from tests.sim.cluster.hosts import Process, listen
+from tests.sim.cluster.wall_clock import WallClock
 from tests.sim.store import world as store_world
 from tests.sim.store.machines import MemberProcess
 from tests.waiting import until
@@ -66,7 +66,7 @@ class SingleStore:
     def __init__(self, world: "World") -> None:
         self._world = world
         self._tasks: list[asyncio.Task[None]] = []
-        self._start(LocalStore(clock=LoopClock(), rng=random.Random(0)))
+        self._start(LocalStore(clock=WallClock(), rng=random.Random(0)))
 
     def connect(self) -> Store:
         return self.current
@@ -84,7 +84,7 @@ class SingleStore:
         def restore() -> None:
             skipped = LEAP + self._world.history.revision
             backup.clear_old_cluster_identity(machine, skipped_revisions=skipped)
-            local = LocalStore(clock=LoopClock(), rng=random.Random(0))
+            local = LocalStore(clock=WallClock(), rng=random.Random(0))
             local.restore(machine)
             self._world.history.restore(*recorded, machine.space.mvcc.revision)
             for stream in list(self._local.service.streams):

@@ -12,6 +12,7 @@ from tests.sim.cluster.api.lifecycle import check_lifecycle
 from tests.sim.cluster.api.traffic import traffic_of
 from tests.sim.cluster.broken_parts import BROKEN_PARTS, check_term
 from tests.sim.cluster.caches import damaged_informers, stale_informers, stale_servers
+from tests.sim.cluster.clock_faults import CLOCK_FAULTS, jump_clocks
 from tests.sim.cluster.connections import HeldWrite
 from tests.sim.cluster.destructions import check_reasons
 from tests.sim.cluster.driver_faults import DRIVER_FAULTS
@@ -54,12 +55,15 @@ async def tell(world: World, plan: Plan) -> None:
         check_term,
         *([check_reasons, check_limits] if world.theme.controllers else ()),
     ]
-    world.history.observers += [partial(rule, world) for rule in rules]
+    observers = [partial(rule, world) for rule in rules]
+    world.history.observers += observers
     watch_driver(world)
     world.start_nodes(plan.seed)
     users, clients = Users(world), Clients(world, traffic_of(plan.theme))
     tasks, at_s = [], 0.0
     for step in plan.steps:
+        if step.action in CLOCK_FAULTS:
+            continue
         await asyncio.sleep(step.at_s - at_s)
         at_s = step.at_s
         world.weather.last_step_s = world.scheduler.now_s
@@ -83,6 +87,10 @@ async def tell(world: World, plan: Plan) -> None:
     await _cancel([task for step, task in tasks if step.is_lasting])
     world.scheduler.tell("all faults have ended")
     await _expect_rest(world, users, clients)
+    if jumps := [step for step in plan.steps if step.action in CLOCK_FAULTS]:
+        for observer in observers:
+            world.history.observers.remove(observer)
+        await jump_clocks(world, users, jumps)
 
 
 def _bound_s(theme: Theme, plan: Plan) -> int:
