@@ -114,7 +114,7 @@ def test_simulated_pod_neither_needs_nor_creates_paths_of_this_machine(tmp_path)
     cri, client = AsyncMock(), Mock(get=AsyncMock(side_effect=answers))
     launcher = launcher_in(tmp_path, SimulatedLauncher, cri=cri, client=client, hosts=Mock(cluster=ClusterDns()))
     asyncio.run(launcher.run_sandbox(pod, 0))
-    asyncio.run(launcher._volume_mounts_and_devices(pod, pod.spec.containers[0], {}, {}))
+    asyncio.run(launcher._run_options(pod, pod.spec.containers[0], 0, (), {}))
     assert (cri.run_sandbox.await_count, list(tmp_path.iterdir())) == (1, [])
 
 

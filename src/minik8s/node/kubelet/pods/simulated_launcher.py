@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from minik8s.api.core_v1 import Container, Pod
-from minik8s.client.events import WARNING
 from minik8s.node.kubelet.devices.claim_preparation import reserved_claims
 from minik8s.node.kubelet.images.puller import ImagePuller
-from minik8s.node.kubelet.pods import cri_configs
+from minik8s.node.kubelet.pods import cri_configs, volume_setup
+from minik8s.node.kubelet.pods.container_setup import ContainerRunOptions, container_environment
 from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.simulated_annotations import IGNORED_ANNOTATION, describe_ignored_pod_annotations
 from minik8s.node.kubelet.pods.simulated_attachments import SimulatedAttachments
@@ -22,8 +22,9 @@ from minik8s.node.kubelet.pods.simulated_pods import (
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 from minik8s.node.kubelet.spec import env
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
-from minik8s.node.kubelet.spec.pod_containers import all_containers, event_reference
+from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.node.kubelet.volumes import volumes
+from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume
 from minik8s.node.kubelet.volumes.used_volumes import without_unused_volumes
 from minik8s.wire.cri.api_pb2 import ContainerConfig, PodSandboxConfig
 
@@ -37,17 +38,17 @@ class SimulatedLauncher(PodLauncher, frozen=True):
         """Checks all that `PodLauncher` needs for the volumes. A ServiceAccount's token is only needed at the start."""
         pod = without_unused_volumes(without_api_access_volumes(pod) if is_refresh else pod)
         objects = await self.read_referenced_objects(pod, volumes.referenced_objects(pod))
-        tokens = await self._request_volume_tokens(pod)
+        tokens = await volume_setup.request_volume_tokens(self, pod)
         claimed = await self._read_claimed_volumes(pod)
         if self.attachments and not is_refresh:
             await self.attachments.use(pod.metadata.uid, [claim.volume for claim in claimed.values()])
         for volume in pod.spec.volumes or ():
             try:
                 if volume.configMap or volume.secret or volume.downwardAPI or volume.projected:
-                    volumes.volume_files(pod, volume, objects, tokens, self._field_ref_addresses(pod_ips))
+                    volumes.volume_files(pod, volume, objects, tokens, self.field_ref_addresses(pod_ips))
             except ContainerConfigError as error:
                 message = f'MountVolume.SetUp failed for volume "{volume.name}": {error}'
-                raise self._report_mount_failure(pod, volumes.VolumeError(message)) from error
+                raise self.report_mount_failure(pod, message) from error
 
     async def ensure_mounted(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> None:
         """Does nothing, as nothing is mounted."""
@@ -66,7 +67,7 @@ class SimulatedLauncher(PodLauncher, frozen=True):
         """As `PodLauncher`. Events name ignored annotations, and the missing objects that the pod starts without."""
         containers = [container.name for container in all_containers(pod)]
         for message in describe_ignored_pod_annotations(pod.metadata.annotations or {}, containers):
-            self.events.event(event_reference(pod), WARNING, IGNORED_ANNOTATION, message)
+            self.warn(pod, IGNORED_ANNOTATION, message)
         if ignores_missing_references(pod):
             await self._report_missing_objects(without_api_access_volumes(pod))
         await super().run_sandbox(pod, attempt)
@@ -98,7 +99,7 @@ class SimulatedLauncher(PodLauncher, frozen=True):
         )
         if missing := sorted(map(str, references - (await self.read_referenced_objects(pod, references)).keys())):
             message = f"starting without {', '.join(missing)}, because of {describe_ignore_missing_setting(pod)}"
-            self.events.event(event_reference(pod), WARNING, "MissingIgnored", message)
+            self.warn(pod, "MissingIgnored", message)
 
     async def _create_container(
         self, pod: Pod, container: Container, sandbox_id: str, config: ContainerConfig, sandbox: PodSandboxConfig
@@ -109,28 +110,23 @@ class SimulatedLauncher(PodLauncher, frozen=True):
     async def _prepare_devices(self, pod: Pod) -> None:
         await reserved_claims(self.client, pod)
 
-    async def _container_environment(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> dict[str, str]:
-        return (
-            await super()._container_environment(pod, container, pod_ips) if container.env or container.envFrom else {}
-        )
-
-    async def _volume_mounts_and_devices(
-        self, pod: Pod, container: Container, variables: Mapping[str, str], images: Mapping[str, str]
-    ) -> tuple[list[volumes.DirectoryMount], list[volumes.BlockDevice]]:
+    async def _run_options(
+        self, pod: Pod, container: Container, attempt: int, pod_ips: Sequence[str], images: Mapping[str, str]
+    ) -> ContainerRunOptions:
+        """Returns the container's variables. Its mounts are only checked."""
+        variables = {}
+        if container.env or container.envFrom:
+            variables = await container_environment(self, pod, container, pod_ips)
         if volumes.has_mounts_that_can_fail(container):
-            is_possible = await self._has_recursive_readonly(pod, container)
+            is_possible = await self.has_recursive_readonly(pod, container)
             for mount in container.volumeMounts or ():
                 volumes.sub_path_of(mount, variables)
                 volumes.is_recursive_readonly(mount, is_possible)
-        return [], []
+        return ContainerRunOptions(variables)
 
-    async def _hosts_and_termination_mounts(
-        self, pod: Pod, container: Container, attempt: int, pod_ips: Sequence[str]
-    ) -> list[volumes.DirectoryMount]:
-        return []
-
-    def _was_volume_mounted(self, pod: Pod, name: str) -> bool:
-        return bool(pod.status and pod.status.podIP)
+    async def _read_claimed_volumes(self, pod: Pod) -> dict[str, ClaimWithVolume]:
+        """Raises LaunchError. The volumes of a pod that has an address count as mounted."""
+        return await volume_setup.read_claims(self, pod, was_mounted=lambda: bool(pod.status and pod.status.podIP))
 
     @property
     def _image_puller(self) -> ImagePuller:

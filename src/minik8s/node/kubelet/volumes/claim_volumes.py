@@ -1,6 +1,6 @@
 """Mounts the PersistentVolumes behind a pod's claims.
 
-A link among the pod's volumes leads to the directory or device behind each claim. launcher.py reads claims and volumes.
+A link among the pod's volumes leads to the directory or device behind each claim. volume_setup.py reads the claims.
 Mounts of containers later use only the link, so a container restarts without the API server. Deleting the pod's
 directory deletes the link, never the data behind it.
 """

@@ -1,6 +1,6 @@
 """Requests ServiceAccount tokens for the volumes of pods, caches them, and renews them before they expire.
 
-launcher.py calls it whenever it sets up or refreshes volumes. A token is bound to its pod, so it becomes invalid with
+volume_setup.py calls it when it sets up or refreshes volumes. A token is bound to its pod, so it becomes invalid with
 it.
 """
 

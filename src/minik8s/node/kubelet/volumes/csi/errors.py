@@ -1,4 +1,4 @@
-"""The error that volumes.py raises, and launcher.py reports in an event."""
+"""The error that volumes.py raises, and volume_setup.py reports in an event."""
 
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 

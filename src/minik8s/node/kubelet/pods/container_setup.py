@@ -1,0 +1,196 @@
+"""Collects what a container gets on its node, and creates it: variables, mounts, devices and its user.
+
+launcher.py calls these steps in order. The pure functions in `spec` and cri_configs.py decide about the values.
+"""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+
+import msgspec
+
+from minik8s.api.core_v1 import (
+    Container,
+    Pod,
+)
+from minik8s.node.kubelet.devices.device_plugins import ContainerDevices, DevicesUnavailable
+from minik8s.node.kubelet.images.puller import ImagePuller
+from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
+from minik8s.node.kubelet.pods import cri_configs, termination_message
+from minik8s.node.kubelet.pods.launch_context import LaunchContext
+from minik8s.node.kubelet.runtime.cri import ContainerCommand, image_spec
+from minik8s.node.kubelet.spec import env, security
+from minik8s.node.kubelet.volumes import volumes
+from minik8s.wire.cri.api_pb2 import (
+    ContainerConfig,
+    LinuxContainerSecurityContext,
+    PodSandboxConfig,
+)
+
+
+class ContainerRunOptions(msgspec.Struct, frozen=True):
+    """What a container gets from its pod and its volumes."""
+
+    variables: dict[str, str]
+    mounts: Sequence[volumes.DirectoryMount] = ()
+    block_devices: Sequence[volumes.BlockDevice] = ()
+
+
+async def run_options(
+    node: LaunchContext, pod: Pod, container: Container, attempt: int, pod_ips: Sequence[str], images: Mapping[str, str]
+) -> ContainerRunOptions:
+    """Prepares a container's variables and files. Raises LaunchError, ContainerConfigError, VolumeError and OSError.
+
+    `images` are those of `pull_image_volumes`.
+    """
+    home = node.pod_directory(pod.metadata.uid)
+    variables = await container_environment(node, pod, container, pod_ips)
+    mounts = await _volume_mounts(node, pod, container, variables, images)
+    block_devices = []
+    if container.volumeDevices:
+        block_devices = await asyncio.to_thread(volumes.container_block_devices, home, pod, container)
+    mounts += await node.hosts.write_file_and_get_mounts(pod, container, pod_ips)
+    mounts += await asyncio.to_thread(termination_message.create_message_mounts, home, container, attempt)
+    return ContainerRunOptions(variables, mounts, block_devices)
+
+
+async def container_config(
+    node: LaunchContext, pod: Pod, container: Container, attempt: int, options: ContainerRunOptions, target_id: str
+) -> ContainerConfig:
+    """Allocates the container's devices, and returns its configuration for the runtime. Raises LaunchError."""
+    allocation = await _allocate_devices(node, pod, container)
+    mounts = list(options.mounts)
+    for mount in allocation.mounts:
+        mounts.append(volumes.DirectoryMount(mount.container_path, mount.host_path, mount.read_only))
+    devices = list(options.block_devices)
+    for device in allocation.devices:
+        devices.append(volumes.BlockDevice(device.container_path, device.host_path, device.permissions))
+    claimed_cdi_ids = node.devices.cdi_devices(pod, container) if node.devices else []
+    config = cri_configs.container_config(
+        pod,
+        container,
+        attempt,
+        options.variables | allocation.environment,
+        mounts,
+        profiles=node.root / "seccomp",
+        host=node.host,
+        target_id=target_id,
+        devices=devices,
+        cdi_devices=[*claimed_cdi_ids, *allocation.cdi_ids],
+    )
+    image = image_spec(container.image or "", container_command(container))
+    config.image.annotations.update(image.annotations)
+    config.annotations.update(allocation.annotations | dict(config.annotations))  # Those of the kubelet win.
+    return config
+
+
+async def create_container(
+    node: LaunchContext,
+    pod: Pod,
+    container: Container,
+    sandbox_id: str,
+    config: ContainerConfig,
+    sandbox: PodSandboxConfig,
+) -> str:
+    """Creates a container, and warns of security settings that have no effect. Returns its id. Raises CriError."""
+    if security.must_not_be_root(pod, container):
+        config.annotations["minik8s.io/run-as-non-root"] = "true"
+    if node.log_bytes_max:  # Our runtime slows a container whose log is overdue for rotation.
+        config.annotations["minik8s.io/log-bytes-max"] = str(node.log_bytes_max)
+    await _add_image_user(node, container, config.linux.security_context)
+    container_id = await node.cri.create_container(sandbox_id, config, sandbox)
+    specified = security.specified_fields(pod, container)
+    unenforced = await node.cri.unenforced_security_fields(container_id) if specified else []
+    if fields := [field for field in unenforced if field.partition(".")[0] in specified]:
+        message = f"This node's engine does not enforce these fields of securityContext: {', '.join(fields)}"
+        node.warn(pod, "SecurityContextNotEnforced", message, container)
+    return container_id
+
+
+async def pull_image_volumes(
+    puller: ImagePuller, pod: Pod, container: Container, sandbox: PodSandboxConfig
+) -> dict[str, str]:
+    """Returns the images that the container mounts as volumes, by the volume's name. Raises LaunchError."""
+    mounted = {mount.name for mount in container.volumeMounts or ()}
+    images = {}
+    for volume in pod.spec.volumes or ():
+        if volume.image and volume.name in mounted:
+            reference = volume.image.reference or ""
+            image_ref = await puller.ensure_image(pod, reference, volume.image.pullPolicy or "", sandbox)
+            images[volume.name] = image_ref or reference
+    return images
+
+
+async def container_environment(
+    node: LaunchContext, pod: Pod, container: Container, pod_ips: Sequence[str]
+) -> dict[str, str]:
+    """Returns a container's environment. Raises LaunchError, ContainerConfigError and VolumeError."""
+    home = node.pod_directory(pod.metadata.uid)
+    has_files = any(variable.valueFrom and variable.valueFrom.fileKeyRef for variable in container.env or ())
+    return env.container_environment(
+        pod,
+        container,
+        objects=await node.read_referenced_objects(pod, env.referenced_objects(container)),
+        services=node.services(),
+        addresses=node.field_ref_addresses(pod_ips),
+        files=await asyncio.to_thread(volumes.read_env_files, home, pod, container) if has_files else {},
+    )
+
+
+def container_command(container: Container) -> ContainerCommand:
+    """Returns how a container's command line begins."""
+    words = container.command or container.args or [""]
+    program = words[0]
+    mount_paths = [mount.mountPath or "" for mount in container.volumeMounts or ()]
+    is_in_volume = any(program == path or program.startswith(path.rstrip("/") + "/") for path in mount_paths)
+    is_variable = program.startswith("$(")
+    return ContainerCommand(program, is_argument=not container.command, is_in_pod=is_variable or is_in_volume)
+
+
+async def _volume_mounts(
+    node: LaunchContext, pod: Pod, container: Container, variables: Mapping[str, str], images: Mapping[str, str]
+) -> list[volumes.DirectoryMount]:
+    """Returns a container's mounts of volumes. Raises LaunchError, VolumeError and OSError."""
+    home = node.pod_directory(pod.metadata.uid)
+    has_recursive_readonly = await node.has_recursive_readonly(pod, container)
+    try:
+        await asyncio.to_thread(volumes.check_sources, home, pod, container)
+    except volumes.VolumeError as error:
+        raise node.report_mount_failure(pod, str(error)) from error
+    return await asyncio.to_thread(
+        volumes.container_mounts,
+        home,
+        pod,
+        container,
+        variables,
+        images=images,
+        has_recursive_readonly=has_recursive_readonly,
+        may_mount=node.has_memory_volumes,
+    )
+
+
+async def _allocate_devices(node: LaunchContext, pod: Pod, container: Container) -> ContainerDevices:
+    """Returns what a container needs for its devices of device plugins. Raises LaunchError."""
+    if node.plugins is None:
+        return ContainerDevices()
+    try:
+        return await node.plugins.allocate(pod, container)
+    except (DevicesUnavailable, OSError) as error:
+        message = f"Allocate failed due to {error}, which is unexpected"
+        node.warn(pod, "Failed", f"Error: {message}", container)
+        raise LaunchError("CreateContainerConfigError", message) from error
+
+
+async def _add_image_user(node: LaunchContext, container: Container, context: LinuxContainerSecurityContext) -> None:
+    """Sets the image's user if there is no runAsUser. Raises CriError.
+
+    As upstream, the group in `USER 77:88` is not sent, so the runtime takes that of the user in /etc/passwd, or 0.
+    """
+    if context.HasField("run_as_user"):
+        return
+    image = await node.cri.image_status(container.image or "", container_command(container))
+    if image.program or image.is_stub:
+        return
+    if image.username:
+        context.run_as_username = image.username
+    elif image.uid is not None or context.HasField("run_as_group"):  # Runtimes refuse a group without a user.
+        context.run_as_user.value = image.uid or 0
