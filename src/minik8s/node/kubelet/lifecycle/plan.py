@@ -83,6 +83,11 @@ class PodLifecycleStage(Enum):
     INITIALIZING = "initializing"
     RUNNING = "running"
 
+    @property
+    def is_final(self) -> bool:
+        """Whether no container of the pod will start again."""
+        return self in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED)
+
 
 class StartFailure(msgspec.Struct, frozen=True):
     """Why a container (or, under the name "", the sandbox) could not be started."""

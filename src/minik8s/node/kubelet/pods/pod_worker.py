@@ -1,4 +1,4 @@
-"""The worker of one pod: observes it, decides (pod_actions.py), acts and reports, each time something changes.
+"""The worker of one pod: observes it, decides (pod_actions.py), reports, and acts (plan_executor.py).
 
 The kubelet notifies it of changes in the API (`update`) and in the runtime (`wake`); both only wake it. There is one
 worker for each pod uid, and it carries out actions one after another, so a pod is never changed by two tasks at a time.
@@ -7,17 +7,15 @@ An exception that no step expects stays with its pod: it becomes an event, and t
 """
 
 import asyncio
-import contextlib
 import math
 from asyncio import sleep
-from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
-from pathlib import Path
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 
 from minik8s.api.core_v1 import Pod
-from minik8s.api.documents import Document
+from minik8s.api.documents import FINAL_PHASES, Document
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
-from minik8s.kit.process.error_text import describe_error
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock
@@ -27,40 +25,27 @@ from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.lifecycle.lost_containers import with_lost_containers
 from minik8s.node.kubelet.lifecycle.plan import (
-    FAILED_HOOK,
-    Action,
-    KillContainer,
     PodActionPlan,
     PodLifecycleStage,
     PodSyncInputs,
-    RemoveContainer,
-    RemoveSandbox,
-    ResizeContainer,
-    RunSandbox,
-    StartContainer,
-    StopSandbox,
 )
 from minik8s.node.kubelet.lifecycle.rejections import DEADLINE_EXCEEDED, PodRejection
 from minik8s.node.kubelet.lifecycle.resizing import DeferredResize
-from minik8s.node.kubelet.logs import log_rotation
 from minik8s.node.kubelet.pods.launcher import PodLauncher
+from minik8s.node.kubelet.pods.plan_executor import PlanExecutor, PlanOutcome
 from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
 from minik8s.node.kubelet.pods.resizer import PodResizer
 from minik8s.node.kubelet.pods.status import is_unchanged_for_kubelet
 from minik8s.node.kubelet.pods.status_manager import StatusReporter
 from minik8s.node.kubelet.pods.status_updater import StatusUpdater
 from minik8s.node.kubelet.pods.termination import PodTerminator
-from minik8s.node.kubelet.probes.handlers import HandlerRunner, HandlerTargetContainer, HookError, hook_failure_message
+from minik8s.node.kubelet.pods.tracked_pod import TrackedPod
+from minik8s.node.kubelet.pods.volume_refresh import VolumeRefresher
+from minik8s.node.kubelet.probes.handlers import HandlerRunner
 from minik8s.node.kubelet.probes.prober import Prober
 from minik8s.node.kubelet.probes.probes import ContainerHealth
 from minik8s.node.kubelet.runtime.cri import CriError
 from minik8s.node.kubelet.runtime.runtime_view import PodView, RuntimeHandlerView
-from minik8s.node.kubelet.spec.pod_containers import (
-    container_field_path,
-    event_reference,
-    find_container,
-    target_container_name,
-)
 
 log = get_logger(__name__)
 
@@ -88,99 +73,164 @@ class PodWorker:
         room: Callable[[Pod], Awaitable[str]],
     ) -> None:
         self.uid = uid
-        self.pod: Pod | None = None  # as the node has granted it; None: the API does not have it, or has deleted it
-        self._last_pod: Pod | None = None
-        self._launcher = launcher
-        self._cri = launcher.cri
-        self._handlers = handlers
-        self._policy = policy
-        self._report_policy = reports
-        self._clock = clock
-        self._network_is_ready = network_is_ready
-        self._admit = admit
-        self._is_admitted = False
         self.stopped = LightweightAsyncEvent()
         """Set when all containers of a pod that was ended for good have stopped."""
-        self._wake = LightweightAsyncEvent()
+        self.has_left_something = False
+        """Whether the worker has ended although the runtime may still have a part of the pod."""
+        self._launcher = launcher
+        self._crash_loop_policy = policy
+        self._report_policy = reports
+        self._clock = clock
+        self._admit = admit
+
+        self._first_seen_at_s = clock.now_s()
+        self._observed_at_s = 0.0  # the time of the newest view of the runtime, by its clock; 0: not known
+        self._last_ips: tuple[str, ...] = ()  # of the last sandbox that was ready
+        self._is_admitted = False
+        self._has_awaited_volumes = False
+        self._is_done = False
+
+        self._tracked = TrackedPod(uid, launcher.events)
+        emit_event = self._tracked.emit_event
         self._health = ContainerHealth()
+        self._attempts = ContainerStartHistory(policy, clock)
+        self._refresher = VolumeRefresher(self._tracked, launcher, clock)
+        self._terminator = PodTerminator(launcher.cri, handlers, self._health, clock, emit_event)
+        set_cgroup = launcher.set_up_cgroup if launcher.cgroups else None
+        self._resizer = PodResizer(
+            launcher.cri, launcher.host, clock=clock, room=room, event=emit_event, set_cgroup=set_cgroup
+        )
         self._prober = Prober(
             handlers,
             self._health,
             clock,
             on_change=self._on_health_changed,
-            event=lambda *details: self._emit_event(WARNING, *details),
-            is_ending=lambda: self._is_deleted_or_ending,
-        )
-        self._attempts = ContainerStartHistory(policy, clock)
-        self._refresh_at_s = 0.0
-        self._refreshed_at_s = 0.0
-        self._first_seen_at_s = clock.now_s()
-        self._verdict: PodRejection | None = None
-        self._ending = PodTerminator(self._cri, handlers, self._health, clock, self._emit_event)
-        self._resizer = PodResizer(
-            self._cri,
-            launcher.host,
-            clock=clock,
-            room=room,
-            event=self._emit_event,
-            set_cgroup=launcher.set_up_cgroup if launcher.cgroups else None,
+            event=partial(emit_event, WARNING),
+            is_ending=lambda: self._tracked.is_ending,
         )
         self._status = StatusUpdater(
-            launcher,
-            self._health,
-            clock,
-            runtime_name=runtime_name,
-            make_reporter=make_reporter,
-            event=self._emit_event,
+            launcher, self._health, clock, runtime_name=runtime_name, make_reporter=make_reporter, event=emit_event
         )
-        self._seen_at_s = 0.0  # the time of the newest view of the runtime, by its clock; 0: not known
-        self._last_ips: tuple[str, ...] = ()  # of the last sandbox that was ready
-        self._stopped_sandboxes: tuple[str, ...] = ()
-        self._has_killed = False  # whether containers were stopped for good since the last decision
-        self._is_start_blocked = False  # whether the pod has had to wait for its volumes
-        self._is_done = False
-        self.has_left_something = False
-        """Whether the worker has ended although the runtime may still have a part of the pod."""
+        self._executor = PlanExecutor(
+            tracked=self._tracked,
+            launcher=launcher,
+            terminator=self._terminator,
+            resizer=self._resizer,
+            refresher=self._refresher,
+            handlers=handlers,
+            health=self._health,
+            attempts=self._attempts,
+            network_is_ready=network_is_ready,
+        )
+
+    async def run(self) -> None:
+        """Works until nothing of the pod is left. If it is cancelled, the containers keep running."""
+        async with asyncio.TaskGroup() as group:
+            await self._run_sync_loop(group)
+            self._prober.stop()
+            self._is_done = True
+            if self.pod is not None and not self.pod_restored_in_api:
+                self._status.delete_pod()
+            else:
+                self._status.cancel()
+        with self._tracked.continuing_after_errors("remove what is left of the pod"):
+            await self._clean_up_pod()
+
+    async def _run_sync_loop(self, group: asyncio.TaskGroup) -> None:
+        while True:
+            self._tracked.changed.clear()
+            try:
+                view = await self._observe_pod(group)
+                inputs = self._pod_sync_inputs()
+                plan = pod_actions.compute_pod_actions(self.pod, view, inputs)
+                if plan.is_overdue:
+                    self._fail_overdue_pod()
+                    continue
+                report_at_s = self._try_to_report_status(view, plan, inputs, group)
+                await self._release_volumes_if_stopped(plan)
+                if plan.is_finished:
+                    return
+                if plan.actions and await self._execute_plan(plan, view):
+                    continue
+            except Exception as error:
+                await self._pause_after_error(error)
+                continue
+            await self._refresher.refresh_if_due(plan.stage, view)
+            resize_at_s = None if plan.stage.is_final else self._resizer.retry_at_s
+            await self._wait_for_change(plan.wake_at_s, report_at_s, resize_at_s, self._refresher.due_at_s)
 
     def update(self, pod: Pod | None) -> None:
         """Takes the API's newest state of the pod; None when it was deleted."""
-        before, self._last_pod = self._last_pod, pod or self._last_pod
-        self.pod = pod
+        before = self._tracked.last_seen
+        self._tracked.pod = pod
         if pod:
-            try:
-                self.pod = self._resizer.update_pod(pod)
-            except Exception as error:
-                self.report_unexpected_error("read the pod's resources", error)
-        self._ending.update_pod(pod)
+            self._tracked.last_seen = pod
+            with self._tracked.continuing_after_errors("read the pod's resources"):
+                self._tracked.pod = self._resizer.update_pod(pod)
+        self._terminator.update_pod(pod)
+        is_own_status = False
         if before and pod:
             self._status.resend_if_restored(before, pod)
-        if not (before and pod and is_unchanged_for_kubelet(before, pod) and self._status.is_last_status_in_pod(pod)):
-            self._wake.set()
+            is_own_status = is_unchanged_for_kubelet(before, pod) and self._status.is_last_status_in_pod(pod)
+        if not is_own_status:
+            self._tracked.changed.set()
         if self._is_done and self.pod_restored_in_api:
             self._status.cancel()  # It would delete the pod that was created again.
+
+    def wake(self, at_s: float = math.inf) -> None:
+        """Wakes the worker after a change in the runtime or on the node.
+
+        `at_s` is its time by the clock of the runtime: changes that the worker has just seen do not wake it.
+        """
+        if not 0 < self._observed_at_s - at_s < SEEN_S:
+            self._tracked.changed.set()
+
+    def evict(self, verdict: PodRejection, grace_s_max: int) -> None:
+        """Ends the pod for good, within a limited grace period."""
+        self._tracked.emit_event(WARNING, verdict.reason, verdict.message)
+        self._tracked.rejection = verdict
+        self._terminator.limit_grace_period(grace_s_max)
+        self._tracked.changed.set()
 
     def resend_missing_status(self) -> None:
         """Sends the last status again if the pod lacks it in a new list, as after a restore of the store."""
         if self.pod:
             self._status.resend_if_missing(self.pod)
 
+    def report_unexpected_error(self, step: str, error: Exception, container: str = "") -> str:
+        """Logs the traceback of the exception that is being handled, and emits an event. Returns its message."""
+        return self._tracked.report_unexpected_error(step, error, container)
+
+    async def check_admission(self, view: PodView) -> None:
+        """Checks once whether the node admits the pod. One that has a sandbox already stays."""
+        pod = self.pod
+        if self._is_admitted or pod is None:
+            return
+        if view.sandboxes:  # The sandbox is from an earlier kubelet, so the age of the pod's tokens is unknown.
+            self._refresher.start(pod, delay_s=0.0)
+        elif self._should_run(view) and (rejection := await self._request_admission(pod)):
+            self._tracked.reject(rejection)
+        self._is_admitted = True
+
+    @property
+    def pod(self) -> Pod | None:
+        """The pod with the resources that the node has granted it; None if the API does not have it."""
+        return self._tracked.pod
+
     @property
     def uses_node_resources(self) -> bool:
         """Whether the pod uses resources of the node."""
-        pod = self.pod  # Read once, as threads call this.
-        phase = pod.status.phase if pod and pod.status else None
-        return pod is not None and self._is_admitted and not self._verdict and phase not in pod_actions.FINAL_PHASES
+        return self._is_admitted and self._tracked.rejection is None and _is_active(self._tracked.pod)
+
+    @property
+    def is_kubelet_terminating_pod(self) -> bool:
+        """Whether the kubelet is ending the pod, and has not finished."""
+        return self._tracked.rejection is not None and _is_active(self._tracked.pod)
 
     @property
     def deferred_resize(self) -> DeferredResize | None:
         """The pod's resize that waits for resources of the node."""
         return self._resizer.deferred_resize if self.uses_node_resources else None
-
-    @property
-    def is_kubelet_terminating_pod(self) -> bool:
-        """Whether the kubelet is ending the pod, and has not finished."""
-        phase = self.pod.status.phase if self.pod and self.pod.status else None
-        return self.pod is not None and self._verdict is not None and phase not in pod_actions.FINAL_PHASES
 
     @property
     def running_containers(self) -> int:
@@ -200,364 +250,59 @@ class PodWorker:
     @property
     def pod_restored_in_api(self) -> Pod | None:
         """The pod of a finished worker, if it is in the API again, as after a cluster was restored from a backup."""
-        is_deleted = self.pod is None or self.pod.metadata.deletionTimestamp is not None
-        return None if is_deleted else self._last_pod
+        return None if self._tracked.is_deleted else self._tracked.last_seen
 
-    def evict(self, verdict: PodRejection, grace_s_max: int) -> None:
-        """Ends the pod for good, within a limited grace period."""
-        self._emit_event(WARNING, verdict.reason, verdict.message)
-        self._verdict = verdict
-        self._ending.limit_grace_period(grace_s_max)
-        self._wake.set()
-
-    def report_unexpected_error(self, step: str, error: Exception, container: str = "") -> str:
-        """Logs the traceback of the exception that is being handled, and emits an event. Returns its message."""
-        log.error("unexpected error of a pod", pod=self._pod_key, step=step, exc_info=True)
-        message = f"failed to {step}: {describe_error(error)}"
-        self._emit_event(WARNING, "FailedSync", message, container)
-        return message
-
-    @contextlib.contextmanager
-    def _continuing_after_errors(self, step: str) -> Iterator[None]:
-        """Surrounds a step without which the pod can still run, and be deleted."""
-        try:
-            yield
-        except Exception as error:
-            self.report_unexpected_error(step, error)
-
-    def wake(self, at_s: float = math.inf) -> None:
-        """Wakes the worker after a change in the runtime or on the node.
-
-        `at_s` is its time by the clock of the runtime: changes that the worker has just seen do not wake it.
-        """
-        if not 0 < self._seen_at_s - at_s < SEEN_S:
-            self._wake.set()
-
-    async def run(self) -> None:
-        """Works until nothing of the pod is left. If it is cancelled, the containers keep running."""
-        async with asyncio.TaskGroup() as group:
-            await self._run_sync_loop(group)
-            self._prober.stop()
-            self._is_done = True
-            if self.pod is not None and not self.pod_restored_in_api:
-                self._status.delete_pod()
-            else:
-                self._status.cancel()
-        with self._continuing_after_errors("remove what is left of the pod"):
-            await self._clean_up_pod()
-
-    async def _run_sync_loop(self, group: asyncio.TaskGroup) -> None:
-        while True:
-            self._wake.clear()
-            try:
-                view = await self._read_pod_view()
-                self._prober.sync_probe_tasks(self.pod, view, self._pod_ip(view), group)
-                await self.check_admission(view)
-                facts = self._pod_sync_inputs()
-                if (
-                    self.pod
-                    and not self._is_deleted_or_ending
-                    and not pod_actions.has_pod_finished(self.pod, view, facts)
-                ):
-                    if (
-                        granted := await self._resizer.grant_pending_resize()
-                    ) and self.pod:  # Otherwise it was deleted meanwhile.
-                        self.pod = granted
-                    if self.pod:
-                        await self._resizer.update_progress(self.pod, view)
-                    facts = self._pod_sync_inputs()
-                plan = pod_actions.compute_pod_actions(self.pod, view, facts)
-                if plan.is_overdue:
-                    self._emit_event(NORMAL, DEADLINE_EXCEEDED.reason, DEADLINE_EXCEEDED.message)
-                    self._verdict = DEADLINE_EXCEEDED
-                    continue
-                settled_at_s = None
-                with self._continuing_after_errors("report the status"):
-                    settled_at_s = self._report_status(self.pod, view, plan, facts, group) if self.pod else None
-                if plan.stage in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED) and not plan.actions:
-                    # As upstream, a pod exists until its volumes are unmounted.
-                    await self._launcher.release_volumes(self.uid)
-                    self.stopped.set()
-                if plan.is_finished:
-                    return
-                if plan.actions and await self._execute_plan(plan, view):
-                    continue
-            except CriError as error:
-                # A restart of the runtime is not worth a warning; the node's status reports a longer outage.
-                write_log = log.debug if error.code == "UNAVAILABLE" else log.warning
-                write_log("runtime call failed", pod=self._pod_key, code=error.code, error=error.message)
-                if error.code not in ("UNAVAILABLE", "NOT_FOUND"):
-                    self._emit_event(WARNING, "FailedSync", f"runtime call failed: {error.message}")
-                await sleep(RUNTIME_RETRY_S)
-                continue
-            except LaunchError as error:
-                self._emit_event(WARNING, error.reason, error.message)
-                await sleep(RUNTIME_RETRY_S)
-                continue
-            except Exception as error:
-                self.report_unexpected_error("sync the pod", error)
-                await sleep(RUNTIME_RETRY_S)
-                await self._wait_for_change(self._clock.now_s() + UNEXPECTED_RETRY_S)
-                continue
-            await self._refresh_volumes(plan, view)
-            is_over = plan.stage in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED)
-            resize_at_s = None if is_over else self._resizer.retry_at_s
-            await self._wait_for_change(plan.wake_at_s, settled_at_s, resize_at_s, self._refresh_at_s)
-
-    def _report_status(
-        self, pod: Pod, view: PodView, plan: PodActionPlan, facts: PodSyncInputs, group: asyncio.TaskGroup
-    ) -> float | None:
-        """Reports the state before this plan, if clients should see it. Returns when to ask again if it is too new."""
-        self._status.start_reporter(pod, group)
-        is_replacing, has_killed, self._has_killed = (
-            self._attempts.plan_replaces_killed_container(plan),
-            self._has_killed,
-            False,
-        )
-        if plan.stage is PodLifecycleStage.RUNNING and (
-            settled_at_s := restarts.quick_exit_window_end_s(pod, view, facts.now_s, self._report_policy.settling_s)
-        ):
-            return settled_at_s
-        is_blocked = plan.stage is PodLifecycleStage.STARTING and (
-            self._is_start_blocked or not self._is_network_ready_for_pod()
-        )
-        if is_blocked or not (
-            is_replacing or self._report_policy.skips_report(pod, view, plan, facts, has_killed=has_killed)
-        ):
-            failures = self._attempts.failures
-            self._status.report(
-                pod, view, facts, failures=failures, pod_text=self._pod_name_for_messages, is_final=plan.is_finished
-            )
-        return None
+    async def _observe_pod(self, group: asyncio.TaskGroup) -> PodView:
+        """Reads the runtime's view of the pod, and brings its probes, admission and resize up to date."""
+        view = await self._read_pod_view()
+        self._prober.sync_probe_tasks(self.pod, view, self._executor.pod_ips(view)[0], group)
+        await self.check_admission(view)
+        if self._should_run(view):
+            await self._advance_resize(view)
+        return view
 
     async def _read_pod_view(self) -> PodView:
         """Returns the runtime's view of the pod. Raises CriError."""
-        view = await self._cri.pod_view(self.uid)
-        self._seen_at_s = view.at_s
+        view = await self._launcher.cri.pod_view(self.uid)
+        self._observed_at_s = view.at_s
         if view.ready_sandbox:
-            self._last_ips = self._pod_ips(view)
-        if (pod := self.pod) is None:
+            self._last_ips = self._executor.pod_ips(view)
+        pod = self.pod
+        if pod is None:
             return view
         if any(container.state == "exited" for container in view.containers):
-            with self._continuing_after_errors("read the termination messages"):
+            with self._tracked.continuing_after_errors("read the termination messages"):
                 view = await self._launcher.with_termination_messages(pod, view)
         return with_lost_containers(pod, view, removed=self._attempts.removed)
 
-    async def check_admission(self, view: PodView) -> None:
-        """Checks once whether the node admits the pod. One that has a sandbox already stays."""
-        if self._is_admitted or (pod := self.pod) is None:
-            return
-        facts = self._pod_sync_inputs()
-        is_new = not view.sandboxes and not pod_actions.is_stopping(pod, view, facts)
-        if is_new and not pod_actions.has_pod_finished(pod, view, facts):
-            try:
-                verdict = await self._admit(pod)
-            except (CriError, LaunchError):
-                raise
-            except Exception as error:
-                verdict = PodRejection("UnexpectedAdmissionError", self.report_unexpected_error("admit the pod", error))
-            if verdict:
-                self._reject_pod(verdict)
-        if view.sandboxes:  # The sandbox is from an earlier kubelet, so the age of the pod's tokens is unknown.
-            self._schedule_volume_refresh(pod, 0.0)
-        self._is_admitted = True
+    def _should_run(self, view: PodView) -> bool:
+        return not self._tracked.is_ending and not pod_actions.has_pod_finished(self.pod, view, self._pod_sync_inputs())
 
-    def _reject_pod(self, verdict: PodRejection) -> None:
-        self._emit_event(WARNING, verdict.reason, verdict.message)
-        self._verdict = PodRejection(verdict.reason, f"Pod was rejected: {verdict.message}")
-
-    async def _wait_for_change(self, *until_s: float | None) -> None:
-        """Waits for a change, or until the first of these times."""
-        times = [at_s for at_s in until_s if at_s and at_s < math.inf]
-        delay_s = max(0.0, min(times) - self._clock.now_s()) if times else None
-        alarm = cluster_timers.recheck_later(delay_s, self._wake.set) if delay_s is not None else None
+    async def _request_admission(self, pod: Pod) -> PodRejection | None:
         try:
-            await self._wake.wait()
-        finally:
-            if alarm:
-                alarm.cancel()
-
-    async def _execute_plan(self, plan: PodActionPlan, view: PodView) -> bool:
-        """Carries out the plan. Returns False if there is nothing to do but wait. Raises CriError."""
-        if kills := [action for action in plan.actions if isinstance(action, KillContainer)]:
-            is_last = plan.stage in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED)
-            self._attempts.record_kills(kills)
-            await self._ending.kill_containers(kills, self._pod_ip(view), is_last=is_last)
-            self._has_killed = is_last
-        for action in plan.actions:
-            pod = self.pod
-            try:
-                match action:
-                    case KillContainer():
-                        pass
-                    case StopSandbox():
-                        await self._stop_sandbox(action, view)
-                    case RemoveSandbox():
-                        await self._cri.remove_sandbox(action.id)
-                    case RemoveContainer():
-                        await self._remove_container(action, view)
-                    # The pod has changed since the plan was made, so a new plan follows.
-                    case _ if pod is None or self._is_deleted_or_ending:
-                        return True
-                    case RunSandbox():
-                        if not self._is_network_ready_for_pod():
-                            return False
-                        with self._failing_only_this_start(action):
-                            await self._run_sandbox(pod, action, view)
-                    case StartContainer():
-                        with self._failing_only_this_start(action):
-                            await self._start_container(pod, action, view)
-                    case ResizeContainer():
-                        if container := find_container(pod, action.name):
-                            await self._resizer.resize(pod, container, action.id)
-            except LaunchError as error:
-                if error.verdict:
-                    self._reject_pod(error.verdict)
-                    return True
-                if error.awaits_wake:
-                    # The short lifecycle has not reported the pod yet: the next plan does.
-                    is_new, self._is_start_blocked = not self._is_start_blocked, True
-                    return is_new and self._report_policy.is_short
-                if error.is_passing:
-                    await sleep(RUNTIME_RETRY_S)
-                    return True
-                self._attempts.record_failure(action, error)
-            except CriError:
-                # Something old that the runtime can never remove must not let the pod's tokens expire.
-                await self._refresh_volumes(plan, view)
-                raise
-        return True
-
-    @contextlib.contextmanager
-    def _failing_only_this_start(self, action: Action) -> Iterator[None]:
-        """Turns an unexpected exception into a LaunchError, which the status shows and which has a back-off."""
-        try:
-            yield
+            return await self._admit(pod)
         except (CriError, LaunchError):
             raise
         except Exception as error:
-            if isinstance(action, StartContainer):
-                message = self.report_unexpected_error("create the container", error, action.name)
-                raise LaunchError("CreateContainerError", message) from error
-            raise LaunchError("ContainerCreating", self.report_unexpected_error("create the sandbox", error)) from error
+            return PodRejection("UnexpectedAdmissionError", self.report_unexpected_error("admit the pod", error))
 
-    async def _stop_sandbox(self, action: StopSandbox, view: PodView) -> None:
-        await self._cri.stop_sandbox(action.id)
-        stopped = {action.id, *self._stopped_sandboxes}
-        self._stopped_sandboxes = tuple(sandbox.id for sandbox in view.sandboxes if sandbox.id in stopped)
-
-    async def _remove_container(self, action: RemoveContainer, view: PodView) -> None:
-        await self._cri.remove_container(action.id)
-        self._attempts.record_removal(action.id, view)
-        for container in view.containers:
-            if container.id == action.id and container.log_path:
-                with self._continuing_after_errors("delete the log of a container"):
-                    await asyncio.to_thread(log_rotation.remove_log_files, Path(container.log_path))
-
-    async def _run_sandbox(self, pod: Pod, action: RunSandbox, view: PodView) -> None:
-        if view.containers:
-            self._emit_event(NORMAL, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
-        await self._launcher.run_sandbox(pod, action.attempt)
-        self._attempts.record_success()
-        self._schedule_volume_refresh(pod, self._launcher.refresh_s)
-
-    async def _start_container(self, pod: Pod, action: StartContainer, view: PodView) -> None:
-        assert view.sandbox is not None
-        container = find_container(pod, action.name)
-        assert container is not None, f"decide named a container the pod does not have: {action.name}"
-        if action.replaces and (container.volumeMounts or container.volumeDevices):
-            # Waiting for a driver is no restart, so it must not lengthen the back-off.
-            await self._launcher.ensure_mounted(pod, container, self._pod_ips(view))
-        self._attempts.record_start(action)
-        target_id = ""
-        if target_name := target_container_name(pod, action.name):
-            target_container = view.latest_attempt(target_name)
-            if target_container is None:
-                raise LaunchError("CreateContainerConfigError", f"unable to find target container {target_name}")
-            target_id = target_container.id
-        container_id = await self._launcher.start_container(
-            pod, container, action.attempt, view.sandbox.id, self._pod_ips(view), target_id=target_id
-        )
-        self._attempts.record_success(action.name)
-        if container.lifecycle and (hook := container.lifecycle.postStart):
-            try:
-                await self._await_unless_pod_terminates(
-                    self._handlers.run_hook(hook, HandlerTargetContainer(container, container_id, self._pod_ip(view)))
-                )
-            except HookError as error:
-                # The reason is left out: responses of servers may contain secrets.
-                self._emit_event(WARNING, "FailedPostStartHook", "PostStartHook failed", container.name)
-                self._health.unhealthy[container_id] = FAILED_HOOK
-                self._attempts.failed_hooks[container_id] = hook_failure_message(
-                    hook, container.name, self._pod_name_for_messages, error
-                )
-                log.info("hook failed", pod=self._pod_key, container=container.name, error=str(error))
-
-    async def _await_unless_pod_terminates(self, work: Coroutine[None, None, None]) -> None:
-        """Waits until the work is done, or until the pod is ending."""
-        work_task = asyncio.ensure_future(work)
-        try:
-            while not work_task.done() and not self._is_deleted_or_ending:
-                self._wake.clear()
-                wake_task = asyncio.ensure_future(self._wake.wait())
-                await asyncio.wait({work_task, wake_task}, return_when=asyncio.FIRST_COMPLETED)
-                wake_task.cancel()
-            if work_task.done():
-                work_task.result()
-        finally:
-            work_task.cancel()
-
-    @property
-    def _is_deleted_or_ending(self) -> bool:
-        """Whether the pod is deleted, or ended by the kubelet."""
-        is_deleted = self.pod is None or self.pod.metadata.deletionTimestamp is not None
-        return is_deleted or self._verdict is not None
-
-    async def _clean_up_pod(self) -> None:
-        """Removes what is left in the runtime and on disk."""
-        self.has_left_something = True
-        try:
-            view = await self._cri.pod_view(self.uid)
-            for container in view.containers:
-                await self._cri.remove_container(container.id)
-            for sandbox in view.sandboxes:
-                await self._cri.remove_sandbox(sandbox.id)
-            self.has_left_something = False
-        except CriError as error:
-            log.warning("pod not removed from the runtime", pod=self._pod_key, error=error.message)
-        if self._last_pod:
-            await self._launcher.clean_up(self._last_pod)
-        else:
-            await self._launcher.clean_up_orphan(self.uid)
-
-    def _schedule_volume_refresh(self, pod: Pod, delay_s: float) -> None:
-        """Schedules the next refresh, if any volume can change: those made of API objects, and those that can grow."""
-        volumes = pod.spec.volumes or ()
-        if any(not (volume.emptyDir or volume.hostPath or volume.image) for volume in volumes):
-            self._refreshed_at_s = self._clock.now_s()
-            self._refresh_at_s = self._refreshed_at_s + delay_s
-
-    async def _refresh_volumes(self, plan: PodActionPlan, view: PodView) -> None:
-        if not self._refresh_at_s or self._refreshed_at_s <= self._clock.now_s() < self._refresh_at_s:
+    async def _advance_resize(self, view: PodView) -> None:
+        resized_pod = await self._resizer.grant_pending_resize()
+        if self._tracked.pod is None:  # It was deleted meanwhile.
             return
-        self._refreshed_at_s = self._clock.now_s()
-        self._refresh_at_s = self._refreshed_at_s + self._launcher.refresh_s
-        if self.pod and plan.stage in (PodLifecycleStage.INITIALIZING, PodLifecycleStage.RUNNING) and view.sandbox:
-            try:
-                await self._launcher.set_up_volumes(self.pod, view.sandbox.ips, is_refresh=True)
-            except LaunchError as error:
-                log.warning("volumes not refreshed", pod=self._pod_key, error=error.message)
-            except Exception as error:
-                self.report_unexpected_error("refresh the volumes", error)
+        if resized_pod:
+            self._tracked.pod = resized_pod
+        await self._resizer.update_progress(self._tracked.pod, view)
 
     def _pod_sync_inputs(self) -> PodSyncInputs:
         started_at = self.pod.status.startTime if self.pod and self.pod.status else None
+        default_handler = self._launcher.runtime().handlers.get("", RuntimeHandlerView())
         return PodSyncInputs(
             now_s=self._clock.now_s(),
             began_at_s=started_at.timestamp() if started_at else self._first_seen_at_s,
-            verdict=self._verdict,
+            verdict=self._tracked.rejection,
             pod_ips=self._last_ips,
-            policy=self._policy,
+            policy=self._crash_loop_policy,
             crash_loops=dict(self._attempts.crash_loops),
             failures=dict(self._attempts.failures),
             unhealthy=self._health.unhealthy,
@@ -565,48 +310,125 @@ class PodWorker:
             ready=dict(self._health.ready),
             failed_hooks=dict(self._attempts.failed_hooks),
             replaced=frozenset(self._attempts.replaced),
-            stopped_sandboxes=self._stopped_sandboxes,
+            stopped_sandboxes=self._executor.stopped_sandboxes,
             removed=dict(self._attempts.removed),
             having=self._resizer.having,
             resizes=self._resizer.resize_conditions,
             whole=self._resizer.whole,
             devices=self._launcher.device_statuses(self.pod) if self.pod else {},
             resize_at_s=self._resizer.retry_at_s,
-            has_recursive_readonly=self._launcher.runtime()
-            .handlers.get("", RuntimeHandlerView())
-            .has_recursive_readonly,
+            has_recursive_readonly=default_handler.has_recursive_readonly,
         )
+
+    def _fail_overdue_pod(self) -> None:
+        self._tracked.emit_event(NORMAL, DEADLINE_EXCEEDED.reason, DEADLINE_EXCEEDED.message)
+        self._tracked.rejection = DEADLINE_EXCEEDED
+
+    def _try_to_report_status(
+        self, view: PodView, plan: PodActionPlan, inputs: PodSyncInputs, group: asyncio.TaskGroup
+    ) -> float | None:
+        if self.pod:
+            with self._tracked.continuing_after_errors("report the status"):
+                self._status.start_reporter(self.pod, group)
+                return self._report_status(self.pod, view, plan, inputs)
+        return None
+
+    def _report_status(self, pod: Pod, view: PodView, plan: PodActionPlan, inputs: PodSyncInputs) -> float | None:
+        """Reports the state before this plan, if clients should see it. Returns when to ask again if it is too new."""
+        # Both facts hold only for the first plan after containers were stopped.
+        is_replacing = self._attempts.plan_replaces_killed_container(plan)
+        has_killed = self._executor.has_killed
+        self._executor.has_killed = False
+
+        if plan.stage is PodLifecycleStage.RUNNING:
+            settled_at_s = restarts.quick_exit_window_end_s(pod, view, inputs.now_s, self._report_policy.settling_s)
+            if settled_at_s:
+                return settled_at_s
+        is_transient = is_replacing or self._report_policy.skips_report(pod, view, plan, inputs, has_killed=has_killed)
+        if not is_transient or self._is_start_blocked(pod, plan):
+            failures = self._attempts.failures
+            name = self._tracked.name_for_messages
+            self._status.report(pod, view, inputs, failures=failures, pod_text=name, is_final=plan.is_finished)
+        return None
+
+    def _is_start_blocked(self, pod: Pod, plan: PodActionPlan) -> bool:
+        if plan.stage is not PodLifecycleStage.STARTING:
+            return False
+        return self._has_awaited_volumes or self._executor.awaits_network(pod)
 
     def _on_health_changed(self) -> None:
         """Reports the result of a probe at once: the worker may be busy for long, for example while containers stop."""
-        self._wake.set()
+        self._tracked.changed.set()
         if self.pod:
-            with self._continuing_after_errors("report the status"):
+            with self._tracked.continuing_after_errors("report the status"):
                 self._status.report_health_change(self.pod)
 
-    def _pod_ip(self, view: PodView) -> str:
-        return self._pod_ips(view)[0]
+    async def _release_volumes_if_stopped(self, plan: PodActionPlan) -> None:
+        """As upstream, a pod exists until its volumes are unmounted. Raises LaunchError."""
+        if plan.stage.is_final and not plan.actions:
+            await self._launcher.release_volumes(self.uid)
+            self.stopped.set()
 
-    def _pod_ips(self, view: PodView) -> tuple[str, ...]:
-        return (view.sandbox.ips if view.sandbox else ()) or self._launcher.node_ips
+    async def _execute_plan(self, plan: PodActionPlan, view: PodView) -> bool:
+        """Carries out the plan. Returns False if there is nothing to do but wait. Raises CriError."""
+        match await self._executor.execute(plan, view):
+            case PlanOutcome.RETRY:
+                await sleep(RUNTIME_RETRY_S)
+            case PlanOutcome.AWAITS_NETWORK:
+                return False
+            case PlanOutcome.AWAITS_VOLUMES:
+                # The short lifecycle has not reported the pod yet: one more round does.
+                needs_report = self._report_policy.is_short and not self._has_awaited_volumes
+                self._has_awaited_volumes = True
+                return needs_report
+        return True
 
-    def _is_network_ready_for_pod(self) -> bool:
-        uses_node = bool(self.pod and self.pod.spec.hostNetwork)
-        return uses_node or self._network_is_ready()
+    async def _pause_after_error(self, error: Exception) -> None:
+        """Reports the exception that is being handled, and waits until it is time to retry."""
+        match error:
+            case CriError(code="UNAVAILABLE"):
+                # A restart of the runtime is not worth a warning; the node's status reports a longer outage.
+                log.debug("runtime call failed", pod=self._tracked.key, code=error.code, error=error.message)
+            case CriError():
+                log.warning("runtime call failed", pod=self._tracked.key, code=error.code, error=error.message)
+                if error.code != "NOT_FOUND":
+                    self._tracked.emit_event(WARNING, "FailedSync", f"runtime call failed: {error.message}")
+            case LaunchError():
+                self._tracked.emit_event(WARNING, error.reason, error.message)
+            case _:
+                self.report_unexpected_error("sync the pod", error)
+                await self._wait_for_change(self._clock.now_s() + UNEXPECTED_RETRY_S)
+        await sleep(RUNTIME_RETRY_S)
 
-    def _emit_event(self, type_: str, reason: str, message: str, container: str = "") -> None:
-        """Emits an event about the pod, or one of its containers."""
-        if pod := self._last_pod:
-            path = container_field_path(pod, container) if container else ""
-            self._launcher.events.event(event_reference(pod), type_, reason, message, field_path=path)
+    async def _wait_for_change(self, *until_s: float | None) -> None:
+        """Waits for a change, or until the first of these times. None and 0 stand for no time."""
+        first_s = min(filter(None, until_s), default=math.inf)
+        timer = None
+        if first_s < math.inf:
+            delay_s = max(0.0, first_s - self._clock.now_s())
+            timer = cluster_timers.recheck_later(delay_s, self._tracked.changed.set)
+        try:
+            await self._tracked.changed.wait()
+        finally:
+            if timer:
+                timer.cancel()
 
-    @property
-    def _pod_name_for_messages(self) -> str:
-        """The pod's name as upstream's messages show it."""
-        meta = self._last_pod.metadata if self._last_pod else None
-        return f"{meta.name}_{meta.namespace}({meta.uid})" if meta else self.uid
+    async def _clean_up_pod(self) -> None:
+        """Removes what is left in the runtime and on disk."""
+        self.has_left_something = True
+        try:
+            await self._executor.remove_pod()
+            self.has_left_something = False
+        except CriError as error:
+            log.warning("pod not removed from the runtime", pod=self._tracked.key, error=error.message)
+        if self._tracked.last_seen:
+            await self._launcher.clean_up(self._tracked.last_seen)
+        else:
+            await self._launcher.clean_up_orphan(self.uid)
 
-    @property
-    def _pod_key(self) -> str:
-        meta = self._last_pod.metadata if self._last_pod else None
-        return f"{meta.namespace}/{meta.name}" if meta else self.uid
+
+def _is_active(pod: Pod | None) -> bool:
+    """Returns whether the API has the pod, and it has neither succeeded nor failed."""
+    if pod is None:
+        return False
+    return pod.status is None or pod.status.phase not in FINAL_PHASES
