@@ -2,6 +2,9 @@
 
 Methods have the names of CRI's calls in snake case, take its requests, return its responses and raise CriCallError. As
 CRI requires, stopping or removing a missing sandbox or container succeeds.
+
+A call is checked (request_checks.py), recorded on disk (state.py), and only then given to the engine. So the next
+server finds whatever a killed one has begun.
 """
 
 import asyncio
@@ -10,16 +13,14 @@ import errno
 import json
 import random
 import socket
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from functools import cache
-from importlib import metadata
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.kit.time.shielded_wait import await_shielded
-from minik8s.node.runtime import cdi
+from minik8s.node.runtime import cdi, request_checks, runtime_status
 from minik8s.node.runtime.container import Container
 from minik8s.node.runtime.engines.engine import Engine, PortSharingEngine
 from minik8s.node.runtime.errors import CriCallError, failed_precondition, invalid_argument, operation_failed
@@ -57,7 +58,7 @@ class RuntimeService:
         self._streams = streams
         self._clock = clock
         self._rng = rng
-        self._all = SandboxAndContainerIndex()
+        self._index = SandboxAndContainerIndex()
         self._events = ContainerEventBroadcaster()
         self._last_ns = 0
         self._spawn: Spawn | None = None
@@ -69,68 +70,31 @@ class RuntimeService:
     async def restore_state(self, spawn: Spawn) -> None:
         """Restores the sandboxes and containers of an earlier server. `spawn` runs the tasks of containers."""
         self._spawn = spawn
-        for stored in self._state.load_sandboxes():
-            self._all.add_sandbox(Sandbox(stored))
+        for sandbox_record in self._state.load_sandboxes():
+            self._index.add_sandbox(Sandbox(sandbox_record))
         async with asyncio.TaskGroup() as group:
-            for sandbox in self._all.sandboxes.values():
+            for sandbox in self._index.sandboxes.values():
                 group.create_task(self._adopt_sandbox(sandbox))
         for record in self._state.load_containers():
-            home = self._all.sandboxes.get(record.sandbox_id)
-            if home is None:
-                self._state.drop_container(record.id)
-                continue
             with _logging_failure("failed to adopt container", container=record.id):
-                container = self._new_container(record, home)
-                self._all.add_container(container)
-                if container.adopt():
-                    spawn(container.run())
-                    log.info("container adopted", container=record.id, name=container.config.metadata.name)
-        self._engine.remove_orphans(self._all.containers)
+                self._adopt_container(record, spawn)
+        self._engine.remove_orphans(self._index.containers)
 
     async def stop_all(self, grace_s: float) -> None:
         """Stops all containers in parallel, then their sandboxes. `grace_s` limits the grace periods of pods."""
         async with asyncio.TaskGroup() as group:
-            for container in self._all.containers.values():
+            for container in self._index.containers.values():
                 group.create_task(self._try_shut_down_container(container, grace_s))
         async with asyncio.TaskGroup() as group:
-            for sandbox in self._all.sandboxes.values():
+            for sandbox in self._index.sandboxes.values():
                 group.create_task(self._try_stop_sandbox(sandbox))
         self._engine.close()
 
     def version(self, request: cri.VersionRequest) -> cri.VersionResponse:
-        return cri.VersionResponse(
-            version="0.1.0",
-            runtime_name="minik8s",
-            runtime_version=f"{_minik8s_version()}+{self._engine.runs}",
-            runtime_api_version="v1",
-        )
+        return runtime_status.version_response(self._engine)
 
     def status(self, request: cri.StatusRequest) -> cri.StatusResponse:
-        network_fault = self._engine.network_error()
-        conditions = [
-            cri.RuntimeCondition(type="RuntimeReady", status=True),
-            cri.RuntimeCondition(
-                type="NetworkReady",
-                status=not network_fault,
-                reason="NetworkPluginNotReady" if network_fault else "",
-                message=network_fault,
-            ),
-        ]
-        # Like containerd's condition for deprecations: only present, and then false, if there are warnings.
-        conditions += [
-            cri.RuntimeCondition(type="RuntimeHasNoWarnings", reason=reason, message=message)
-            for reason, message in self._engine.warnings.items()
-        ]
-        info = {"engine": self._engine.name, **self._engine.info} if request.verbose else {}
-        handlers = [cri.RuntimeHandler(name=name) for name in ("", *self._engine.handlers)]
-        for handler in handlers:
-            handler.features.recursive_read_only_mounts = self._engine.has_recursive_readonly(handler.name)
-        return cri.StatusResponse(
-            status=cri.RuntimeStatus(conditions=conditions),
-            info=info,
-            runtime_handlers=handlers,
-            features=cri.RuntimeFeatures(supplemental_groups_policy=True),
-        )
+        return runtime_status.status_response(self._engine, is_verbose=request.verbose)
 
     def update_runtime_config(self, request: cri.UpdateRuntimeConfigRequest) -> cri.UpdateRuntimeConfigResponse:
         if pod_cidr := request.runtime_config.network_config.pod_cidr:
@@ -141,17 +105,9 @@ class RuntimeService:
         return cri.RuntimeConfigResponse(linux=cri.LinuxRuntimeConfiguration(cgroup_driver=cri.CgroupDriver.CGROUPFS))
 
     async def run_pod_sandbox(self, request: cri.RunPodSandboxRequest) -> cri.RunPodSandboxResponse:
+        request_checks.check_new_sandbox(request, self._index.sandboxes.values(), self._engine)
         config = request.config
-        if not config.metadata.name or not config.metadata.uid:
-            raise invalid_argument("sandbox metadata must have a name and a uid")
-        if request.runtime_handler not in ("", *self._engine.handlers):
-            why = f'no runtime for "{request.runtime_handler}" is configured'  # containerd's words
-            raise operation_failed(f"failed to get sandbox runtime: {why}")
         config.hostname = config.hostname or config.annotations.get(NODE_NAME, "")
-        uid = config.metadata.uid
-        for sandbox in self._all.sandboxes.values():
-            if sandbox.uid == uid and sandbox.config.metadata == config.metadata:
-                raise CriCallError("ALREADY_EXISTS", f'sandbox of pod "{config.metadata.name}" exists already')
         record = SandboxRecord(
             id=self._new_id(),
             config=config.SerializeToString(),
@@ -159,33 +115,23 @@ class RuntimeService:
             runtime_handler=request.runtime_handler,
             ready=False,
         )
-        has_own_network = config.linux.security_context.namespace_options.network != cri.NamespaceMode.NODE
-        if has_own_network and (error := self._engine.network_error()):
-            raise failed_precondition(f"the pod network is not ready: {error}")
         # Save the record first: if this server is killed now, the next one gets the request to remove the sandbox.
         self._state.save_sandbox(record)
         sandbox = Sandbox(record)
-        self._all.add_sandbox(sandbox)
-        sandbox.starting = asyncio.ensure_future(self._engine.start_sandbox(record, config))
-        try:
-            addresses = await await_shielded(sandbox.starting)
-        except Exception:
-            if await self._try_stop_sandbox(sandbox):
-                await self.remove_pod_sandbox(cri.RemovePodSandboxRequest(pod_sandbox_id=record.id))
-            raise
-        sandbox.starting = None
-        if sandbox.is_ending:
-            raise failed_precondition(f'sandbox "{record.id}" was stopped while it started')
-        record.ip, record.additional_ips = next(iter(addresses), ""), tuple(addresses[1:])
+        self._index.add_sandbox(sandbox)
+        addresses = await self._start_sandbox(sandbox, config)
+        record.ip = addresses[0] if addresses else ""
+        record.additional_ips = tuple(addresses[1:])
         record.ready = True
         self._state.save_sandbox(record)
         return cri.RunPodSandboxResponse(pod_sandbox_id=record.id)
 
     async def stop_pod_sandbox(self, request: cri.StopPodSandboxRequest) -> cri.StopPodSandboxResponse:
-        if sandbox := self._all.find_sandbox(request.pod_sandbox_id):
+        if sandbox := self._index.find_sandbox(request.pod_sandbox_id):
             sandbox.is_ending = True
+            containers = self._index.sandbox_containers(sandbox.record.id)
             # Not a TaskGroup, which would raise an exception group.
-            await asyncio.gather(*(container.stop(0) for container in self._all.sandbox_containers(sandbox.record.id)))
+            await asyncio.gather(*(container.stop(0) for container in containers))
             await self._stop_sandbox(sandbox)
             if sandbox.record.ready:
                 sandbox.record.ready = False
@@ -193,49 +139,39 @@ class RuntimeService:
         return cri.StopPodSandboxResponse()
 
     async def remove_pod_sandbox(self, request: cri.RemovePodSandboxRequest) -> cri.RemovePodSandboxResponse:
-        if sandbox := self._all.find_sandbox(request.pod_sandbox_id):
-            name = sandbox.record.id
-            await self.stop_pod_sandbox(cri.StopPodSandboxRequest(pod_sandbox_id=name))
-            for container in self._all.sandbox_containers(name):
+        if sandbox := self._index.find_sandbox(request.pod_sandbox_id):
+            sandbox_id = sandbox.record.id
+            await self.stop_pod_sandbox(cri.StopPodSandboxRequest(pod_sandbox_id=sandbox_id))
+            for container in self._index.sandbox_containers(sandbox_id):
                 await self.remove_container(cri.RemoveContainerRequest(container_id=container.record.id))
-            if self._all.remove_sandbox(sandbox):
-                await self._state.run_blocking(self._state.drop_sandbox, name)
+            if self._index.remove_sandbox(sandbox):
+                await self._state.run_blocking(self._state.drop_sandbox, sandbox_id)
         return cri.RemovePodSandboxResponse()
 
     def pod_sandbox_status(self, request: cri.PodSandboxStatusRequest) -> cri.PodSandboxStatusResponse:
-        sandbox = self._all.get_sandbox(request.pod_sandbox_id)
+        sandbox = self._index.get_sandbox(request.pod_sandbox_id)
         return cri.PodSandboxStatusResponse(
             status=sandbox.status(),
-            containers_statuses=map(self._status_of, self._all.sandbox_containers(sandbox.record.id)),
+            containers_statuses=map(self._status_of, self._index.sandbox_containers(sandbox.record.id)),
             timestamp=self._now_ns(),
         )
 
     def list_pod_sandbox(self, request: cri.ListPodSandboxRequest) -> cri.ListPodSandboxResponse:
-        filter_ = request.filter
-        sandboxes = [
-            sandbox.to_cri_pod_sandbox()
-            for sandbox in self._all.select_sandboxes(filter_)
-            if not filter_.HasField("state") or sandbox.state == filter_.state.state
-        ]
-        return cri.ListPodSandboxResponse(items=sandboxes)
+        sandboxes = self._index.select_sandboxes(request.filter)
+        if request.filter.HasField("state"):
+            sandboxes = [sandbox for sandbox in sandboxes if sandbox.state == request.filter.state.state]
+        return cri.ListPodSandboxResponse(items=[sandbox.to_cri_pod_sandbox() for sandbox in sandboxes])
 
     async def create_container(self, request: cri.CreateContainerRequest) -> cri.CreateContainerResponse:
-        config, edits = request.config, cdi.OciContainerEdits()
+        config = request.config
+        device_edits = cdi.OciContainerEdits()
         if cdi.device_names(config):
             specs = await asyncio.to_thread(cdi.read_specs)
-            config, edits = cdi.config_with_cdi_devices(config, specs), cdi.oci_edits(config, specs)
-        sandbox = self._all.get_sandbox(request.pod_sandbox_id)
-        _check_sandbox_ready(sandbox)
-        if not config.metadata.name:
-            raise invalid_argument("container metadata must have a name")
-        for mount in config.mounts:
-            if mount.recursive_read_only:
-                self._check_recursive_readonly(mount, sandbox.record.runtime_handler)
-        if any(
-            container.config.metadata == config.metadata
-            for container in self._all.sandbox_containers(sandbox.record.id)
-        ):
-            raise CriCallError("ALREADY_EXISTS", f'container "{config.metadata.name}" exists already')
+            device_edits = cdi.oci_edits(config, specs)
+            config = cdi.config_with_cdi_devices(config, specs)
+        sandbox = self._index.get_sandbox(request.pod_sandbox_id)
+        siblings = self._index.sandbox_containers(sandbox.record.id)
+        request_checks.check_new_container(config, sandbox, siblings, self._engine)
         directory = sandbox.config.log_directory
         record = ContainerRecord(
             id=self._new_id(),
@@ -246,16 +182,8 @@ class RuntimeService:
         )
         self._state.save_container(record)
         container = self._new_container(record, sandbox)
-        try:
-            container.prepare(edits)
-        except Exception as error:
-            await container.delete_files()
-            # The pod's shared resources may have been removed; then the kubelet has to create a new sandbox.
-            await self._adopt_sandbox(sandbox)
-            if not isinstance(error, OSError):
-                raise
-            raise operation_failed(f"cannot prepare the container's directory: {error}") from error
-        self._all.add_container(container)
+        await self._prepare_container(container, sandbox, device_edits)
+        self._index.add_container(container)
         self._publish_event(container, cri.ContainerEventType.CONTAINER_CREATED_EVENT)
         return cri.CreateContainerResponse(container_id=record.id)
 
@@ -264,95 +192,97 @@ class RuntimeService:
         return await await_shielded(asyncio.ensure_future(self._start_container(request)))
 
     async def _start_container(self, request: cri.StartContainerRequest) -> cri.StartContainerResponse:
-        container = self._all.get_container(request.container_id)
-        _check_sandbox_ready(self._all.get_sandbox(container.record.sandbox_id))
+        container = self._index.get_container(request.container_id)
+        request_checks.check_sandbox_ready(self._index.get_sandbox(container.record.sandbox_id))
         await container.start()
-        assert self._spawn is not None, "open comes first"
+        assert self._spawn is not None, "restore_state comes first"
         self._spawn(container.run())
         if container.exits_at_start:
             await container.exited.wait()
         return cri.StartContainerResponse()
 
     async def stop_container(self, request: cri.StopContainerRequest) -> cri.StopContainerResponse:
-        if container := self._all.find_container(request.container_id):
+        if container := self._index.find_container(request.container_id):
             await container.stop(request.timeout)
         return cri.StopContainerResponse()
 
     async def remove_container(self, request: cri.RemoveContainerRequest) -> cri.RemoveContainerResponse:
-        if container := self._all.find_container(request.container_id):
+        if container := self._index.find_container(request.container_id):
             await container.stop(0)
-            if self._all.remove_container(container):
+            if self._index.remove_container(container):
                 await container.delete_files()
                 self._publish_event(container, cri.ContainerEventType.CONTAINER_DELETED_EVENT)
         return cri.RemoveContainerResponse()
 
     def list_containers(self, request: cri.ListContainersRequest) -> cri.ListContainersResponse:
-        containers = [container.to_cri_container() for container in self._all.select_containers(request.filter)]
+        containers = [container.to_cri_container() for container in self._index.select_containers(request.filter)]
         return cri.ListContainersResponse(containers=containers)
 
     def container_status(self, request: cri.ContainerStatusRequest) -> cri.ContainerStatusResponse:
-        container = self._all.get_container(request.container_id)
+        container = self._index.get_container(request.container_id)
         response = cri.ContainerStatusResponse(status=self._status_of(container))
         if request.verbose and container.unenforced:
             response.info["unenforcedSecurityFields"] = json.dumps(container.unenforced)
         return response
 
     def reopen_container_log(self, request: cri.ReopenContainerLogRequest) -> cri.ReopenContainerLogResponse:
-        self._all.get_container(request.container_id).reopen_log()
+        self._index.get_container(request.container_id).reopen_log()
         return cri.ReopenContainerLogResponse()
 
     async def update_container_resources(
         self, request: cri.UpdateContainerResourcesRequest
     ) -> cri.UpdateContainerResourcesResponse:
-        await asyncio.to_thread(self._all.get_running_container(request.container_id).update_resources, request.linux)
+        container = self._index.get_running_container(request.container_id)
+        await asyncio.to_thread(container.update_resources, request.linux)
         return cri.UpdateContainerResourcesResponse()
 
     async def container_stats(self, request: cri.ContainerStatsRequest) -> cri.ContainerStatsResponse:
-        return cri.ContainerStatsResponse(
-            stats=await self._stats.stats_of_container(self._all.get_container(request.container_id))
-        )
+        container = self._index.get_container(request.container_id)
+        stats = await self._stats.stats_of_container(container)
+        return cri.ContainerStatsResponse(stats=stats)
 
     async def list_container_stats(self, request: cri.ListContainerStatsRequest) -> cri.ListContainerStatsResponse:
         stats_filter = request.filter
-        filter_ = cri.ContainerFilter(
+        container_filter = cri.ContainerFilter(
             id=stats_filter.id, pod_sandbox_id=stats_filter.pod_sandbox_id, label_selector=stats_filter.label_selector
         )
-        return cri.ListContainerStatsResponse(
-            stats=await self._stats.stats_of_containers(self._all.select_containers(filter_))
-        )
+        containers = self._index.select_containers(container_filter)
+        stats = await self._stats.stats_of_containers(containers)
+        return cri.ListContainerStatsResponse(stats=stats)
 
     async def pod_sandbox_stats(self, request: cri.PodSandboxStatsRequest) -> cri.PodSandboxStatsResponse:
-        sandbox = self._all.get_sandbox(request.pod_sandbox_id)
-        (stats,) = await self._stats.stats_of_sandboxes({sandbox: self._all.sandbox_containers(sandbox.record.id)})
+        sandbox = self._index.get_sandbox(request.pod_sandbox_id)
+        (stats,) = await self._stats.stats_of_sandboxes({sandbox: self._index.sandbox_containers(sandbox.record.id)})
         return cri.PodSandboxStatsResponse(stats=stats)
 
     async def list_pod_sandbox_stats(self, request: cri.ListPodSandboxStatsRequest) -> cri.ListPodSandboxStatsResponse:
-        sandboxes = {
-            sandbox: self._all.sandbox_containers(sandbox.record.id)
-            for sandbox in self._all.select_sandboxes(request.filter)
-            if sandbox.record.ready
-        }
-        return cri.ListPodSandboxStatsResponse(stats=await self._stats.stats_of_sandboxes(sandboxes))
+        ready = [sandbox for sandbox in self._index.select_sandboxes(request.filter) if sandbox.record.ready]
+        containers = {sandbox: self._index.sandbox_containers(sandbox.record.id) for sandbox in ready}
+        stats = await self._stats.stats_of_sandboxes(containers)
+        return cri.ListPodSandboxStatsResponse(stats=stats)
 
     async def exec_sync(self, request: cri.ExecSyncRequest) -> cri.ExecSyncResponse:
-        result = await self._all.get_container(request.container_id).exec_sync(list(request.cmd), request.timeout)
+        container = self._index.get_container(request.container_id)
+        result = await container.exec_sync(list(request.cmd), request.timeout)
         return cri.ExecSyncResponse(stdout=result.stdout, stderr=result.stderr, exit_code=result.exit_code)
 
     def exec(self, request: cri.ExecRequest) -> cri.ExecResponse:
-        _validate_stdio_options(request)
+        request_checks.check_stdio_options(request)
         if not request.cmd:
             raise invalid_argument("no command to execute")
-        container = self._all.get_running_container(request.container_id)
-        return cri.ExecResponse(url=self._streams.register_session("exec", ExecSession(container, request)))
+        container = self._index.get_running_container(request.container_id)
+        url = self._streams.register_session("exec", ExecSession(container, request))
+        return cri.ExecResponse(url=url)
 
     def attach(self, request: cri.AttachRequest) -> cri.AttachResponse:
-        _validate_stdio_options(request)
-        container = self._all.get_running_container(request.container_id)
-        return cri.AttachResponse(url=self._streams.register_session("attach", AttachSession(container, request)))
+        request_checks.check_stdio_options(request)
+        container = self._index.get_running_container(request.container_id)
+        url = self._streams.register_session("attach", AttachSession(container, request))
+        return cri.AttachResponse(url=url)
 
     def port_forward(self, request: cri.PortForwardRequest) -> cri.PortForwardResponse:
-        sandbox = self._all.get_sandbox(request.pod_sandbox_id)
-        _check_sandbox_ready(sandbox)
+        sandbox = self._index.get_sandbox(request.pod_sandbox_id)
+        request_checks.check_sandbox_ready(sandbox)
 
         def open_sockets() -> Iterator[tuple[socket.socket, str]]:
             if sandbox.is_ending:  # its address may belong to another pod by now, or to this machine
@@ -365,15 +295,44 @@ class RuntimeService:
     def get_container_events(self, request: cri.GetEventsRequest) -> AsyncIterator[cri.ContainerEventResponse]:
         return self._events.subscribe()
 
-    def _check_recursive_readonly(self, mount: cri.Mount, handler: str) -> None:
-        """Raises CriCallError if the mount cannot be recursively read-only."""
-        what = f'recursive read-only mount "{mount.container_path}"'
-        if not mount.readonly:
-            raise invalid_argument(f"{what} conflicts with a writable mount")
-        if mount.propagation != cri.MountPropagation.PROPAGATION_PRIVATE:
-            raise invalid_argument(f"{what} needs private propagation")
-        if not self._engine.has_recursive_readonly(handler):
-            raise failed_precondition(f"{what} is not supported on this node")
+    async def _start_sandbox(self, sandbox: Sandbox, config: cri.PodSandboxConfig) -> Sequence[str]:
+        """Has the engine create a sandbox, and returns its addresses. If that fails, the sandbox is removed."""
+        sandbox_id = sandbox.record.id
+        sandbox.starting = asyncio.ensure_future(self._engine.start_sandbox(sandbox.record, config))
+        try:
+            addresses = await await_shielded(sandbox.starting)
+        except Exception:
+            if await self._try_stop_sandbox(sandbox):
+                await self.remove_pod_sandbox(cri.RemovePodSandboxRequest(pod_sandbox_id=sandbox_id))
+            raise
+        sandbox.starting = None
+        if sandbox.is_ending:
+            raise failed_precondition(f'sandbox "{sandbox_id}" was stopped while it started')
+        return addresses
+
+    async def _prepare_container(self, container: Container, sandbox: Sandbox, edits: cdi.OciContainerEdits) -> None:
+        """Creates a container's files. It waits only after a failure, so no other call can come in between."""
+        try:
+            container.prepare(edits)
+        except Exception as error:
+            await container.delete_files()
+            # The pod's shared resources may have been removed; then the kubelet has to create a new sandbox.
+            await self._adopt_sandbox(sandbox)
+            if not isinstance(error, OSError):
+                raise
+            raise operation_failed(f"cannot prepare the container's directory: {error}") from error
+
+    def _adopt_container(self, record: ContainerRecord, spawn: Spawn) -> None:
+        """Takes over a container of an earlier server, and monitors it if it still runs."""
+        sandbox = self._index.sandboxes.get(record.sandbox_id)
+        if sandbox is None:
+            self._state.drop_container(record.id)
+            return
+        container = self._new_container(record, sandbox)
+        self._index.add_container(container)
+        if container.adopt():
+            spawn(container.run())
+            log.info("container adopted", container=record.id, name=container.config.metadata.name)
 
     async def _adopt_sandbox(self, sandbox: Sandbox) -> None:
         """Checks a ready sandbox. If that fails, it is not ready, so that the kubelet replaces it."""
@@ -412,12 +371,12 @@ class RuntimeService:
 
     def _on_port_conflict_changed(self, sandbox_id: str) -> None:
         """CRI has no event for a changed status, but a kubelet reads the status after each event."""
-        for container in self._all.sandbox_containers(sandbox_id):
+        for container in self._index.sandbox_containers(sandbox_id):
             if container.record.state == "running":
                 self._publish_event(container, cri.ContainerEventType.CONTAINER_STARTED_EVENT)
 
     def _publish_event(self, container: Container, kind: "cri.ContainerEventType") -> None:
-        sandbox = self._all.sandboxes.get(container.record.sandbox_id)
+        sandbox = self._index.sandboxes.get(container.record.sandbox_id)
         self._events.publish(
             cri.ContainerEventResponse(
                 container_id=container.record.id,
@@ -449,12 +408,6 @@ class RuntimeService:
         return self._last_ns
 
 
-@cache
-def _minik8s_version() -> str:
-    """Returns the version of minik8s. Reading it takes milliseconds, and a process may have many runtimes."""
-    return metadata.version("minik8s")
-
-
 @contextlib.contextmanager
 def _logging_failure(message: str, **facts: str) -> Iterator[None]:
     """Logs an exception in the work for one sandbox or container, and lets the work for the others continue."""
@@ -464,17 +417,3 @@ def _logging_failure(message: str, **facts: str) -> Iterator[None]:
         log.warning(message, error=str(error), **facts)
     except Exception:
         log.error(message, exc_info=True, **facts)
-
-
-def _check_sandbox_ready(sandbox: Sandbox) -> None:
-    """Raises CriCallError if no container can start in the sandbox."""
-    if sandbox.is_ending or not sandbox.record.ready:
-        raise failed_precondition(f'sandbox "{sandbox.record.id}" is not ready')
-
-
-def _validate_stdio_options(request: cri.ExecRequest | cri.AttachRequest) -> None:
-    """Validates the requested streams, as upstream's streaming server does. Raises CriCallError."""
-    if request.tty and request.stderr:
-        raise invalid_argument("tty and stderr cannot both be true")
-    if not (request.stdin or request.stdout or request.stderr):
-        raise invalid_argument("one of stdin, stdout, or stderr must be set")
