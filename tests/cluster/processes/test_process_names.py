@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 from minik8s.cluster.processes.process_identity import find_process
-from minik8s.node.runtime.engines.shim import read_process_identity
+from minik8s.node.runtime.engines.process_records import read_process_identity
 from minik8s.node.runtime.engines.stop_signals import is_affected_by_signal
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from minik8s.node.kubelet.lifecycle.container_actions import next_container_start_at_s
 from minik8s.node.kubelet.lifecycle.container_attempts import ContainerStartHistory
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
@@ -13,7 +14,6 @@ from minik8s.node.kubelet.lifecycle.plan import (
     RunSandbox,
     StartContainer,
 )
-from minik8s.node.kubelet.lifecycle.pod_actions import next_container_start_at_s
 from tests.clocks import HandClock
 from tests.node.kubelet.factories import ended
 

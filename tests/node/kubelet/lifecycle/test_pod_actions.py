@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.node.kubelet.lifecycle import resizing
+from minik8s.node.kubelet.lifecycle.container_actions import next_container_start_at_s
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopBackOffState
 from minik8s.node.kubelet.lifecycle.plan import (
     FAILED_HOOK,
@@ -19,7 +20,7 @@ from minik8s.node.kubelet.lifecycle.plan import (
     StartFailure,
     StopSandbox,
 )
-from minik8s.node.kubelet.lifecycle.pod_actions import compute_pod_actions, next_container_start_at_s
+from minik8s.node.kubelet.lifecycle.pod_actions import compute_pod_actions
 from minik8s.node.kubelet.lifecycle.rejections import DEADLINE_EXCEEDED
 from minik8s.node.kubelet.lifecycle.restarts import container_hash
 from minik8s.node.kubelet.runtime.runtime_view import PodView
@@ -329,9 +330,14 @@ def test_container_is_resized_to_its_allocated_resources(policy, expected):
 
     before, after = pod("1"), pod("2")
     having = {"c0": resizing.fully_actuated_resources(before, before.spec.containers[0])}
-    assert compute_pod_actions(before, view(running()), PodSyncInputs(now_s=NOW_S, having=having)).actions == ()
-    assert compute_pod_actions(after, view(running()), PodSyncInputs(now_s=NOW_S, having=having)).actions == (expected,)
-    failed = PodSyncInputs(now_s=NOW_S, having=having, resize_at_s=110.0)
+    assert (
+        compute_pod_actions(before, view(running()), PodSyncInputs(now_s=NOW_S, actuated_resources=having)).actions
+        == ()
+    )
+    assert compute_pod_actions(
+        after, view(running()), PodSyncInputs(now_s=NOW_S, actuated_resources=having)
+    ).actions == (expected,)
+    failed = PodSyncInputs(now_s=NOW_S, actuated_resources=having, resize_at_s=110.0)
     assert compute_pod_actions(after, view(running()), failed) == PodActionPlan(
         PodLifecycleStage.RUNNING, wake_at_s=110.0
     )
@@ -342,7 +348,7 @@ def test_running_init_container_is_resized_in_place():
         return api_pod(initContainers=[{"name": "one", "resources": {"limits": {"cpu": cpu}}}])
 
     having = {"one0": resizing.fully_actuated_resources(pod("1"), pod("1").spec.initContainers[0])}
-    plan = compute_pod_actions(pod("2"), view(running("one")), PodSyncInputs(now_s=NOW_S, having=having))
+    plan = compute_pod_actions(pod("2"), view(running("one")), PodSyncInputs(now_s=NOW_S, actuated_resources=having))
     assert plan.actions == (ResizeContainer("one0", "one"),)
 
 

@@ -117,8 +117,8 @@ def test_the_pod_s_memory_limit_is_not_lowered_below_its_usage():
             in scene.resizer.resize_conditions[0].message
         )
         assert scene.cgroup == []
-        assert scene.resizer.whole["allocatedResources"] == {"memory": "60Mi"}
-        assert scene.resizer.whole["resources"]["limits"] == {"memory": "1Gi"}
+        assert scene.resizer.pod_level_resources["allocatedResources"] == {"memory": "60Mi"}
+        assert scene.resizer.pod_level_resources["resources"]["limits"] == {"memory": "1Gi"}
         await scene.change(api_pod(containers=[container], resources=whole))
         assert (scene.conditions, scene.cgroup) == ([], [])
 
@@ -192,8 +192,11 @@ def test_restarted_kubelet_recovers_actual_container_resources_from_the_pod_stat
         )
         await scene.change(known)
         wanted = resizing.fully_actuated_resources(asked, asked.spec.containers[0])
-        assert resizing.required_resize_action(asked.spec.containers[0], scene.resizer.having["c0"], wanted) == "update"
+        assert (
+            resizing.required_resize_action(asked.spec.containers[0], scene.resizer.actuated_resources["c0"], wanted)
+            == "update"
+        )
         await scene.resizer.update_progress(known, replace(SEEN, containers=()))
-        assert scene.resizer.having == {}
+        assert scene.resizer.actuated_resources == {}
 
     asyncio.run(main())

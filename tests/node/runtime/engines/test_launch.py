@@ -12,6 +12,7 @@ from minik8s.node.runtime.engines import exact_environment, shim
 from minik8s.node.runtime.engines.engine import ProgramStartError
 from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.launch import find_running_program, launch
+from minik8s.node.runtime.engines.process_records import read_process_identity
 from tests.waiting import until
 
 
@@ -23,8 +24,8 @@ def test_cancelled_container_start_leaves_no_process(tmp_path, has_terminal):
         os.mkfifo(tmp_path / "gate")
         task = ExecSpec(["/bin/sleep", "1000"], tmp_path, {}, arrange='read -r _ <"$dir/gate"')
         starting = asyncio.create_task(launch(tmp_path, task, has_terminal=has_terminal))
-        child = await until(lambda: shim.read_process_identity(tmp_path / "pid"))
-        owner = shim.read_process_identity(tmp_path / "shim")
+        child = await until(lambda: read_process_identity(tmp_path / "pid"))
+        owner = read_process_identity(tmp_path / "shim")
         assert owner and owner.is_alive()
         starting.cancel()
         await asyncio.wait([starting])
@@ -50,7 +51,7 @@ def test_program_gets_exactly_its_variables_and_no_command_line_shows_them(tmp_p
     async def main() -> None:
         shim.make_pipes(tmp_path, has_stdin=False, has_terminal=False)
         running = await launch(tmp_path, ExecSpec(["/bin/sleep", "1000"], tmp_path, VARIABLES), has_terminal=False)
-        program = shim.read_process_identity(tmp_path / "pid")
+        program = read_process_identity(tmp_path / "pid")
         assert program and running.owner
         try:
             own = Path(f"/proc/{program.pid}")
@@ -134,6 +135,6 @@ def test_processes_of_an_earlier_boot_are_not_mistaken_for_running_ones(tmp_path
     asyncio.run(main())
     boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
     for record in (tmp_path / "shim", tmp_path / "pid"):
-        assert shim.read_process_identity(record)
+        assert read_process_identity(record)
         record.write_text(record.read_text().replace(boot_id, "earlier"))
-        assert shim.read_process_identity(record) is None
+        assert read_process_identity(record) is None

@@ -5,11 +5,17 @@ from collections.abc import Iterable
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopBackOffState, CrashLoopPolicy, back_off_after_restart
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
-from minik8s.node.kubelet.lifecycle.plan import Action, KillContainer, PodActionPlan, StartContainer, StartFailure
+from minik8s.node.kubelet.lifecycle.plan import (
+    SANDBOX,
+    Action,
+    KillContainer,
+    PodActionPlan,
+    StartContainer,
+    StartFailure,
+)
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
 
-_SANDBOX = ""  # the key of the sandbox, where containers have their names
-_SANDBOX_FIRST_S, _SANDBOX_MAX_S = 0.5, 122.0  # its retries: as upstream's of volumes, which are the usual cause
+_SANDBOX_FIRST_S, _SANDBOX_MAX_S = 0.5, 122.0  # as upstream's retries of volumes, which are the usual cause
 
 
 class ContainerStartHistory:
@@ -64,15 +70,15 @@ class ContainerStartHistory:
             ):
                 self.removed[container.name] = container
 
-    def record_success(self, name: str = _SANDBOX) -> None:
+    def record_success(self, name: str = SANDBOX) -> None:
         """Records that a container, or the sandbox, has started."""
         self.failures.pop(name, None)
-        if name == _SANDBOX:
+        if name == SANDBOX:
             self.crash_loops.pop(name, None)
 
     def record_failure(self, action: Action, error: LaunchError) -> None:
         """Records that a container, or the sandbox, could not be started. It is tried again after a delay."""
-        name, now_s = action.name if isinstance(action, StartContainer) else _SANDBOX, self._clock.now_s()
+        name, now_s = action.name if isinstance(action, StartContainer) else SANDBOX, self._clock.now_s()
         self.failures[name] = StartFailure(error.reason, error.message, now_s)
         if error.reason == "CreateContainerConfigError":
             return  # As upstream, the delay does not grow while a container waits for a ConfigMap or Secret.
@@ -82,6 +88,6 @@ class ContainerStartHistory:
     def _advance_back_off(self, name: str, ended_at_s: float) -> None:
         loop = self.crash_loops.get(name)
         policy = self._policy
-        if name == _SANDBOX:
+        if name == SANDBOX:
             policy = CrashLoopPolicy(min(policy.first_s, _SANDBOX_FIRST_S), min(policy.max_s, _SANDBOX_MAX_S))
         self.crash_loops[name] = back_off_after_restart(loop, ended_at_s, self._clock.now_s(), policy)

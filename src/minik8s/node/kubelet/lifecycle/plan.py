@@ -11,6 +11,8 @@ from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 from minik8s.node.kubelet.lifecycle.resizing import ActuatedResources, ResizeProgress
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView
 
+SANDBOX = ""
+"""The key of the sandbox, where containers have their names."""
 FAILED_HOOK = "FailedPostStartHook"
 """The message of a container whose postStart hook failed."""
 PULL_ERROR = "ErrImagePull"
@@ -123,10 +125,10 @@ class PodSyncInputs(msgspec.Struct, frozen=True):
     stopped_sandboxes: Collection[str] = ()  # their ids. One that is merely not ready may still have its address.
     # Removed containers by name: see ContainerStartHistory.removed.
     removed: Mapping[str, ContainerView] = msgspec.field(default_factory=dict)
-    having: Mapping[str, ActuatedResources] = msgspec.field(default_factory=dict)  # container id → resources it has
+    actuated_resources: Mapping[str, ActuatedResources] = msgspec.field(default_factory=dict)  # by container id
     resizes: Collection[ResizeProgress] = ()  # conditions that are true
     # fields of the pod's status about all containers together
-    whole: Mapping[str, Any] = msgspec.field(default_factory=dict)
+    pod_level_resources: Mapping[str, Any] = msgspec.field(default_factory=dict)
     devices: Mapping[str, Sequence[Mapping[str, Any]]] = msgspec.field(default_factory=dict)
     """By container name: the health of its devices, as `allocatedResourcesStatus`."""
     has_recursive_readonly: bool = False  # whether the runtime supports recursive read-only mounts

@@ -1,9 +1,9 @@
 """The life cycle of a pod on its node: decides which actions to take next. Pure.
 
-The input is the pod, the runtime's view of it, and the time. Rules of this file: every decision about starting and
-stopping is here, and nothing here carries it out. pod_worker.py calls `compute_pod_actions` after every change, carries
-out the actions in order, and calls it again. So each decision depends only on the current state, and a restarted
-kubelet simply continues.
+The input is the pod, the runtime's view of it, and the time. Every decision about starting and stopping is here, or for
+a single container in container_actions.py. pod_worker.py calls `compute_pod_actions` after every change, has the
+actions carried out, and calls it again. So each decision depends only on the current state, and a restarted kubelet
+simply continues.
 
     STOPPING      the pod is being deleted, or is gone: stop the containers, then the sandboxes
     ENDED         all containers have completed, or the kubelet ends the pod: stop the sandbox, keep the logs
@@ -17,16 +17,21 @@ In the last two stages ephemeral containers are started, too. Nothing else depen
 The stage of a pod is the first row of STAGES whose condition is true.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 from msgspec.structs import replace
 
-from minik8s.api.core_v1 import Container, ContainerStatus, Pod
+from minik8s.api.core_v1 import Container, Pod
 from minik8s.api.documents import FINAL_PHASES
-from minik8s.node.kubelet.lifecycle import resizing, restarts
-from minik8s.node.kubelet.lifecycle.crash_loop import restart_allowed_at_s
+from minik8s.node.kubelet.lifecycle import restarts
+from minik8s.node.kubelet.lifecycle.container_actions import (
+    ContainerStep,
+    attempt_in_current_sandbox,
+    compute_container_step,
+    next_container_start_at_s,
+)
 from minik8s.node.kubelet.lifecycle.plan import (
-    FAILED_HOOK,
+    SANDBOX,
     Action,
     KillContainer,
     PodActionPlan,
@@ -34,9 +39,7 @@ from minik8s.node.kubelet.lifecycle.plan import (
     PodSyncInputs,
     RemoveContainer,
     RemoveSandbox,
-    ResizeContainer,
     RunSandbox,
-    StartContainer,
     StopSandbox,
 )
 from minik8s.node.kubelet.lifecycle.rejections import active_deadline_s
@@ -45,29 +48,14 @@ from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView, Sa
 from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers
 
 KEPT_ATTEMPTS = 2  # of each container: the newest, and the one before it for `kubectl logs --previous`
-_CLOCK_SKEW_S = 1.0  # between the times of the runtime and of the kubelet
-
-
-class _ContainerActionOrWait:
-    """What one container needs: an action now, a time to wait for, or nothing (both None)."""
-
-    __slots__ = ("action", "at_s")
-
-    def __init__(self, action: Action | None = None, at_s: float | None = None) -> None:
-        self.action = action
-        self.at_s = at_s
 
 
 def compute_pod_actions(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
     """Returns what to do about a pod; `pod` is None if the API has deleted it."""
-    for stage, applies, act in STAGES:
+    for stage, applies, make_plan in STAGES:
         if applies(pod, view, facts):
-            plan = act(stage, pod, view, facts)
-            return (
-                plan
-                if stage in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED)
-                else _apply_active_deadline(pod, plan, facts)
-            )
+            plan = make_plan(stage, pod, view, facts)
+            return plan if stage.is_final else _apply_active_deadline(pod, plan, facts)
     raise AssertionError("the last stage always applies")
 
 
@@ -87,11 +75,12 @@ def has_pod_finished(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bo
 
 
 def _have_containers_ended(pod: Pod, view: PodView, facts: PodSyncInputs) -> bool:
-    latest = [view.latest_attempt(container.name) for container in pod.spec.containers]
-    return all(
-        attempt is not None and attempt.state == "exited" and not will_restart(pod, attempt, facts.replaced)
-        for attempt in latest
-    )
+    return all(_has_ended_for_good(pod, container, view, facts) for container in pod.spec.containers)
+
+
+def _has_ended_for_good(pod: Pod, container: Container, view: PodView, facts: PodSyncInputs) -> bool:
+    attempt = view.latest_attempt(container.name)
+    return attempt is not None and attempt.state == "exited" and not will_restart(pod, attempt, facts.replaced)
 
 
 def restarts_all_containers(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
@@ -116,7 +105,7 @@ def is_initialized(pod: Pod, view: PodView, facts: PodSyncInputs) -> bool:
 
     Once a container of the pod was created, this stays true.
     """
-    if any(_latest_attempt_in_sandbox(view, container.name) for container in pod.spec.containers):
+    if any(attempt_in_current_sandbox(view, container.name) for container in pod.spec.containers):
         return True
     if all(_is_init_container_satisfied(init, view, facts) for init in pod.spec.initContainers or ()):
         return True
@@ -127,30 +116,11 @@ def failed_init_container(pod: Pod, view: PodView) -> ContainerView | None:
     """Returns the init container whose failure fails the pod, because it may not be restarted."""
     for init in pod.spec.initContainers or ():
         attempt = view.latest_attempt(init.name)
-        has_failed = not is_sidecar(init) and attempt and attempt.state == "exited" and attempt.exit_code != 0
-        if attempt and has_failed and not will_restart(pod, attempt):
+        if attempt is None or is_sidecar(init):
+            continue
+        if attempt.state == "exited" and attempt.exit_code != 0 and not will_restart(pod, attempt):
             return attempt
     return None
-
-
-def next_container_start_at_s(name: str, ended: ContainerView | None, facts: PodSyncInputs) -> float:
-    """Returns the earliest time to start or restart the container `name`.
-
-    A back-off that begins in the future is void: the clock was set back, and nobody knows how much of it is over.
-    """
-    crash_loop = facts.crash_loops.get(name)
-    failure = facts.failures.get(name)
-    began_at_s = max(ended.finished_at_s if ended else 0.0, failure.at_s if failure else 0.0)
-    if began_at_s > facts.now_s + _CLOCK_SKEW_S:
-        return facts.now_s
-    at_s = 0.0
-    if ended:
-        is_replaced = ended.id in facts.replaced
-        at_s = restart_allowed_at_s(crash_loop, ended.finished_at_s, facts.policy, is_replaced=is_replaced)
-    if failure:
-        delay_s = crash_loop.delay_s if crash_loop else facts.policy.first_s
-        at_s = max(at_s, failure.at_s + delay_s)
-    return at_s
 
 
 def _apply_active_deadline(pod: Pod | None, plan: PodActionPlan, facts: PodSyncInputs) -> PodActionPlan:
@@ -164,27 +134,32 @@ def _apply_active_deadline(pod: Pod | None, plan: PodActionPlan, facts: PodSyncI
 
 
 def _plan_stop(stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
-    running = view.running_containers()
-    sidecars = [init.name for init in (pod.spec.initContainers if pod else None) or () if is_sidecar(init)]
-    # Sidecars serve the other containers: they stop last, in the reverse of the order in which they started.
-    first = [container for container in running if container.name not in sidecars]
-    if not first and running:
-        last_name = max((container.name for container in running), key=sidecars.index)
-        first = [container for container in running if container.name == last_name]
-    if first:
-        return PodActionPlan(
-            stage, tuple(_kill_action(container, f"Stopping container {container.name}") for container in first)
-        )
+    if running := view.running_containers():
+        kills = [_stop_action(container) for container in _next_to_stop(pod, running)]
+        return PodActionPlan(stage, tuple(kills))
     if stops := _sandbox_stop_actions(view.sandboxes, facts):
         return PodActionPlan(stage, tuple(stops))
-    return PodActionPlan(stage, is_finished=True)
+    # A pod that has only ended keeps its containers' logs until it is deleted.
+    return PodActionPlan(stage, is_finished=stage is PodLifecycleStage.STOPPING)
 
 
-def _plan_stop_of_finished_pod(
-    stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs
-) -> PodActionPlan:
-    plan = _plan_stop(stage, pod, view, facts)
-    return PodActionPlan(stage, plan.actions)
+def _next_to_stop(pod: Pod | None, running: Sequence[ContainerView]) -> Sequence[ContainerView]:
+    """Sidecars serve the other containers: they stop last, in the reverse of the order in which they started."""
+    if pod is None:
+        return running
+    sidecar_names = [sidecar.name for sidecar in _sidecars(pod)]
+    if others := [container for container in running if container.name not in sidecar_names]:
+        return others
+    last_name = max((container.name for container in running), key=sidecar_names.index)
+    return [container for container in running if container.name == last_name]
+
+
+def _stop_action(container: ContainerView, *, is_abrupt: bool = False) -> KillContainer:
+    return KillContainer(container.id, container.name, f"Stopping container {container.name}", is_abrupt=is_abrupt)
+
+
+def _sidecars(pod: Pod) -> list[Container]:
+    return [init for init in pod.spec.initContainers or () if is_sidecar(init)]
 
 
 def _plan_sandbox_creation(
@@ -193,10 +168,11 @@ def _plan_sandbox_creation(
     if lost := view.running_containers():
         # Their sandbox is gone; upstream restarts them in the new one as well.
         message = "Pod sandbox changed, it will be killed and re-created."
-        return PodActionPlan(stage, tuple(_kill_action(container, message) for container in lost))
+        kills = [KillContainer(container.id, container.name, message) for container in lost]
+        return PodActionPlan(stage, tuple(kills))
     if stops := _sandbox_stop_actions(view.sandboxes, facts):
         return PodActionPlan(stage, tuple(stops))  # The new sandbox needs their host ports.
-    at_s = next_container_start_at_s("", None, facts)
+    at_s = next_container_start_at_s(SANDBOX, None, facts)
     if at_s > facts.now_s:
         return PodActionPlan(stage, wake_at_s=at_s)
     attempt = view.sandboxes[0].attempt + 1 if view.sandboxes else 0
@@ -209,15 +185,13 @@ def _plan_restart_all(stage: PodLifecycleStage, pod: Pod | None, view: PodView, 
     So a kubelet that is restarted meanwhile still sees the cause, and continues.
     """
     assert pod is not None
-    members = [container for container in view.containers if not restarts.is_ephemeral(pod, container.name)]
-    if running := [container for container in members if container.state in ("running", "unknown")]:
-        why = "Stopping container"
-        return PodActionPlan(
-            stage, tuple(KillContainer(each.id, each.name, f"{why} {each.name}", is_abrupt=True) for each in running)
-        )
+    containers = [container for container in view.containers if not restarts.is_ephemeral(pod, container.name)]
+    if running := [container for container in containers if container.state in ("running", "unknown")]:
+        kills = [_stop_action(container, is_abrupt=True) for container in running]
+        return PodActionPlan(stage, tuple(kills))
     causes = {container.id for container in restarts.exits_that_restart_all(pod, view)}
-    ended = sorted(members, key=lambda container: container.id in causes)
-    return PodActionPlan(stage, tuple(RemoveContainer(container.id) for container in ended))
+    causes_last = sorted(containers, key=lambda container: container.id in causes)
+    return PodActionPlan(stage, tuple(RemoveContainer(container.id) for container in causes_last))
 
 
 def _plan_init_containers(
@@ -226,7 +200,7 @@ def _plan_init_containers(
     assert pod is not None
     steps = []
     for init in pod.spec.initContainers or ():
-        steps.append(_container_step(pod, init, view, facts, restarts=True))
+        steps.append(compute_container_step(pod, init, view, facts, should_run=True))
         if not _is_init_container_satisfied(init, view, facts):
             break
     steps += _ephemeral_container_steps(pod, view, facts)
@@ -237,112 +211,30 @@ def _plan_app_containers(
     stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs
 ) -> PodActionPlan:
     assert pod is not None
-    sidecars = [init for init in pod.spec.initContainers or () if is_sidecar(init)]
-    steps = [_container_step(pod, sidecar, view, facts, restarts=True) for sidecar in sidecars]
+    steps = [compute_container_step(pod, sidecar, view, facts, should_run=True) for sidecar in _sidecars(pod)]
     for container in pod.spec.containers:
-        attempt = view.latest_attempt(container.name)
-        is_wanted = attempt is None or attempt.state != "exited" or will_restart(pod, attempt, facts.replaced)
-        steps.append(_container_step(pod, container, view, facts, restarts=is_wanted))
+        should_run = not _has_ended_for_good(pod, container, view, facts)
+        steps.append(compute_container_step(pod, container, view, facts, should_run=should_run))
     steps += _ephemeral_container_steps(pod, view, facts)
     return _plan_from_steps(stage, steps, _garbage_collection_actions(pod, view, facts))
 
 
-def _ephemeral_container_steps(pod: Pod, view: PodView, facts: PodSyncInputs) -> list[_ContainerActionOrWait]:
+def _ephemeral_container_steps(pod: Pod, view: PodView, facts: PodSyncInputs) -> list[ContainerStep]:
     """Starts ephemeral containers, each once, even while the pod is initializing."""
-    return [
-        _container_step(pod, container, view, facts, restarts=view.latest_attempt(container.name) is None)
-        for container in ephemeral_containers(pod)
-    ]
-
-
-def _container_step(
-    pod: Pod, container: Container, view: PodView, facts: PodSyncInputs, *, restarts: bool
-) -> _ContainerActionOrWait:
-    """Returns what one container needs."""
-    latest = view.latest_attempt(container.name)
-    current = _latest_attempt_in_sandbox(view, container.name)
-    if current and current.state == "running":
-        return _running_container_step(pod, container, current, facts)
-    if current and current.state in ("created", "unknown"):
-        # An earlier kubelet exited between create and start, or the runtime lost track of the container.
-        return _ContainerActionOrWait(
-            RemoveContainer(current.id) if current.state == "created" else _kill_action(current, "state unknown")
-        )
-    if not restarts or (current and _has_init_succeeded(container, current, pod)):
-        return _ContainerActionOrWait()
-    at_s = next_container_start_at_s(container.name, latest, facts)
-    if at_s > facts.now_s:
-        failure = facts.failures.get(container.name)
-        return _ContainerActionOrWait(
-            at_s=failure.back_off_reported_at_s if failure and failure.back_off_reported_at_s > facts.now_s else at_s
-        )
-    return _ContainerActionOrWait(
-        StartContainer(
-            container.name,
-            latest.attempt + 1 if latest else _next_attempt_from_status(pod, container.name, facts),
-            latest,
-        )
-    )
-
-
-def _running_container_step(
-    pod: Pod, container: Container, running: ContainerView, facts: PodSyncInputs
-) -> _ContainerActionOrWait:
-    """Returns what a running container needs."""
-    is_init = container in (pod.spec.initContainers or ())
-    description = f"{'Init container' if is_init else 'Container'} {container.name}"
-    is_other = running.definition not in ("", restarts.container_hash(container))
-    if is_other and (is_sidecar(container) or not is_init) and not restarts.is_ephemeral(pod, container.name):
-        return _ContainerActionOrWait(
-            KillContainer(running.id, running.name, f"{description} definition changed, will be restarted", "afresh")
-        )
-    if message := facts.unhealthy.get(running.id):
-        if message == FAILED_HOOK or not restarts.restarts_when_unhealthy(pod, container):
-            return _ContainerActionOrWait(_kill_action(running, message))
-        return _ContainerActionOrWait(
-            KillContainer(running.id, running.name, f"{message}, will be restarted", "always")
-        )
-    has, due = facts.having.get(running.id), ""
-    if has and (has.resources != container.resources or pod.spec.resources):
-        due = resizing.required_resize_action(container, has, resizing.fully_actuated_resources(pod, container))
-    if due and facts.resize_at_s > facts.now_s:
-        return _ContainerActionOrWait(at_s=facts.resize_at_s)
-    if due == "restart":
-        return _ContainerActionOrWait(
-            KillContainer(running.id, running.name, f"{description} resize requires restart", "afresh")
-        )
-    return _ContainerActionOrWait(ResizeContainer(running.id, running.name) if due else None)
-
-
-def _next_attempt_from_status(pod: Pod, name: str, facts: PodSyncInputs) -> int:
-    """Returns the number of an attempt if the runtime has no earlier one; the pod's status may have its count."""
-    if removed := facts.removed.get(name):
-        return removed.attempt + 1
-    former = last_container_status(pod, name)
-    return former.restartCount + 1 if former else 0
-
-
-def last_container_status(pod: Pod, name: str) -> ContainerStatus | None:
-    """Returns the status that the API has of a container that has run; None if it never ran."""
-    pod_status = pod.status
-    for status in (
-        *((pod_status and pod_status.initContainerStatuses) or []),
-        *((pod_status and pod_status.containerStatuses) or []),
-    ):
-        if status.name == name and (status.containerID or (status.lastState and status.lastState.terminated)):
-            return status
-    return None
+    steps = []
+    for container in ephemeral_containers(pod):
+        is_new = view.latest_attempt(container.name) is None
+        steps.append(compute_container_step(pod, container, view, facts, should_run=is_new))
+    return steps
 
 
 def old_container_removal_actions(pod: Pod, view: PodView) -> list[Action]:
     """Returns the removal of old attempts whose logs cannot be requested any more."""
-    names = [container.name for container in [*(pod.spec.initContainers or ()), *pod.spec.containers]]
-    return [
-        RemoveContainer(old.id)
-        for name in names
-        for old in view.container_attempts(name)[KEPT_ATTEMPTS:]
-        if old.state == "exited"
-    ]
+    removals: list[Action] = []
+    for container in [*(pod.spec.initContainers or []), *pod.spec.containers]:
+        old_attempts = view.container_attempts(container.name)[KEPT_ATTEMPTS:]
+        removals += [RemoveContainer(attempt.id) for attempt in old_attempts if attempt.state == "exited"]
+    return removals
 
 
 def _garbage_collection_actions(pod: Pod, view: PodView, facts: PodSyncInputs) -> list[Action]:
@@ -351,37 +243,27 @@ def _garbage_collection_actions(pod: Pod, view: PodView, facts: PodSyncInputs) -
 
 def _old_sandbox_actions(view: PodView, facts: PodSyncInputs) -> list[Action]:
     """Stops the sandboxes before the newest, and then removes those without containers, whose logs would be lost."""
-    old = view.sandboxes[1:]
+    old_sandboxes = view.sandboxes[1:]
+    if stops := _sandbox_stop_actions(old_sandboxes, facts):
+        return stops
     in_use = {container.sandbox_id for container in view.containers}
-    return _sandbox_stop_actions(old, facts) or [RemoveSandbox(each.id) for each in old if each.id not in in_use]
+    return [RemoveSandbox(sandbox.id) for sandbox in old_sandboxes if sandbox.id not in in_use]
 
 
 def _sandbox_stop_actions(sandboxes: Iterable[SandboxView], facts: PodSyncInputs) -> list[Action]:
     """As upstream, a sandbox that is not ready is stopped, too: only that releases its address and its host ports."""
-    return [StopSandbox(each.id) for each in sandboxes if each.is_ready or each.id not in facts.stopped_sandboxes]
+    stopped = facts.stopped_sandboxes
+    return [StopSandbox(sandbox.id) for sandbox in sandboxes if sandbox.is_ready or sandbox.id not in stopped]
 
 
-def _plan_from_steps(
-    stage: PodLifecycleStage, steps: Iterable[_ContainerActionOrWait], extra: Iterable[Action] = ()
-) -> PodActionPlan:
-    steps = list(steps)
+def _plan_from_steps(stage: PodLifecycleStage, steps: list[ContainerStep], removals: list[Action]) -> PodActionPlan:
     actions = [step.action for step in steps if step.action]
-    times = [step.at_s for step in steps if step.at_s is not None]
-    return PodActionPlan(stage, (*actions, *extra), wake_at_s=min(times, default=None))
-
-
-def _kill_action(container: ContainerView, message: str) -> KillContainer:
-    return KillContainer(container.id, container.name, message)
-
-
-def _latest_attempt_in_sandbox(view: PodView, name: str) -> ContainerView | None:
-    """Returns the newest attempt of a container, if it was created in the current sandbox."""
-    latest = view.latest_attempt(name)
-    return latest if latest and view.sandbox and latest.sandbox_id == view.sandbox.id else None
+    wake_times_s = [step.wake_at_s for step in steps if step.wake_at_s is not None]
+    return PodActionPlan(stage, (*actions, *removals), wake_at_s=min(wake_times_s, default=None))
 
 
 def _is_init_container_satisfied(init: Container, view: PodView, facts: PodSyncInputs) -> bool:
-    attempt = _latest_attempt_in_sandbox(view, init.name)
+    attempt = attempt_in_current_sandbox(view, init.name)
     if attempt is None:
         return False
     if is_sidecar(init):
@@ -389,18 +271,12 @@ def _is_init_container_satisfied(init: Container, view: PodView, facts: PodSyncI
     return attempt.state == "exited" and attempt.exit_code == 0
 
 
-def _has_init_succeeded(container: Container, current: ContainerView, pod: Pod) -> bool:
-    """Returns whether an init container succeeded, and so is not run again in the same sandbox."""
-    is_init = container.name in {init.name for init in pod.spec.initContainers or ()}
-    return is_init and not is_sidecar(container) and current.state == "exited" and current.exit_code == 0
+_StageCondition = Callable[[Pod | None, PodView, PodSyncInputs], bool]
+_StagePlanner = Callable[[PodLifecycleStage, Pod | None, PodView, PodSyncInputs], PodActionPlan]
 
-
-_Question = Callable[[Pod | None, PodView, PodSyncInputs], bool]
-_Answer = Callable[[PodLifecycleStage, Pod | None, PodView, PodSyncInputs], PodActionPlan]
-
-STAGES: tuple[tuple[PodLifecycleStage, _Question, _Answer], ...] = (
+STAGES: tuple[tuple[PodLifecycleStage, _StageCondition, _StagePlanner], ...] = (
     (PodLifecycleStage.STOPPING, is_stopping, _plan_stop),
-    (PodLifecycleStage.ENDED, has_pod_finished, _plan_stop_of_finished_pod),
+    (PodLifecycleStage.ENDED, has_pod_finished, _plan_stop),
     (PodLifecycleStage.RESTARTING, restarts_all_containers, _plan_restart_all),
     (PodLifecycleStage.STARTING, lacks_sandbox, _plan_sandbox_creation),
     (PodLifecycleStage.INITIALIZING, is_initializing, _plan_init_containers),

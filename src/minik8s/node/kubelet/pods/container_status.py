@@ -10,7 +10,7 @@ from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.syntax.duration import format_duration
 from minik8s.kit.time.clock import rfc3339
-from minik8s.node.kubelet.lifecycle import pod_actions, resizing, restarts
+from minik8s.node.kubelet.lifecycle import container_actions, resizing, restarts
 from minik8s.node.kubelet.lifecycle.plan import PULL_ERRORS, PodSyncInputs, StartFailure
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
 
@@ -55,7 +55,7 @@ def container_status(
         # Upstream reports this only as an event; the status is where users look first.
         state = {"waiting": {"reason": waiting, "message": failure.message}}
     removed = facts.removed.get(container.name)
-    former = pod_actions.last_container_status(pod, container.name)
+    former = container_actions.last_container_status(pod, container.name)
     if latest is None and removed:
         if "message" not in state["waiting"]:
             state = {"waiting": _RESTARTING}
@@ -90,7 +90,7 @@ def _resource_status(container: Container, latest: ContainerView | None, facts: 
     granted = container.resources
     requests = {name: str(amount) for name, amount in ((granted and granted.requests) or {}).items()}
     resources = resizing.container_status_resources(
-        granted, facts.having.get(latest.id) if latest.state == "running" else None
+        granted, facts.actuated_resources.get(latest.id) if latest.state == "running" else None
     )
     return {"resources": resources, "allocatedResources": requests or None}
 
@@ -126,7 +126,7 @@ def _container_state(
         return {"terminated": end}, None
     failure = facts.failures.get(container.name)
     loop = facts.crash_loops.get(container.name)
-    if pod_actions.next_container_start_at_s(container.name, latest, facts) > latest.finished_at_s and (
+    if container_actions.next_container_start_at_s(container.name, latest, facts) > latest.finished_at_s and (
         loop or failure
     ):
         delay_s = loop.delay_s if loop else facts.policy.first_s
@@ -169,7 +169,7 @@ def _previous_termination(pod: Pod, latest: ContainerView, facts: PodSyncInputs,
     """Returns how the attempt before `latest` ended, if the runtime has removed it; None if that is unknown."""
     if removed := facts.removed.get(latest.name):
         return _terminated_state(removed, runtime_name)
-    former = pod_actions.last_container_status(pod, latest.name)
+    former = container_actions.last_container_status(pod, latest.name)
     if former and (former.containerID or "").endswith(f"//{latest.id}"):
         return document_of(former.lastState.terminated) if former.lastState and former.lastState.terminated else None
     return _lost_container_state(former) if former else None

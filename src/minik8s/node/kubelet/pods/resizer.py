@@ -59,11 +59,11 @@ class PodResizer:
         event: Callable[[str, str, str], None],
         set_cgroup: SetCgroup | None = None,
     ) -> None:
-        self.having: dict[str, ActuatedResources] = {}
+        self.actuated_resources: dict[str, ActuatedResources] = {}
         """The actual resources of running containers, by id."""
         self.retry_at_s = 0.0
         """When to retry after a failure; 0: nothing has failed."""
-        self.whole: dict[str, Any] = {}
+        self.pod_level_resources: dict[str, Any] = {}
         """The fields of the pod's status about all containers together.
 
         `allocatedResources` are those granted, `resources` those of the last completed resize.
@@ -97,7 +97,7 @@ class PodResizer:
         if self._grant is None:
             self._grant = resizing.granted_resources_from_status(pod)
             granted = resizing.with_granted_resources(pod, self._grant)
-            self.whole = resources.pod_level_resource_status(granted)
+            self.pod_level_resources = resources.pod_level_resource_status(granted)
             if self._set_cgroup:
                 self._cgroup = resources.pod_cgroup_resources(granted)
         return resizing.with_granted_resources(pod, self._grant)
@@ -120,7 +120,8 @@ class PodResizer:
             return None
         self._grant, self._pending, self.retry_at_s = resizing.requested_resources(pod), None, 0.0
         self._going = ResizeProgress(IN_PROGRESS, generation)
-        self.whole = self.whole | {"allocatedResources": resources.pod_level_resource_status(pod)["allocatedResources"]}
+        allocated = resources.pod_level_resource_status(pod)["allocatedResources"]
+        self.pod_level_resources = self.pod_level_resources | {"allocatedResources": allocated}
         self._emit_resize_event(NORMAL, "ResizeStarted", "Pod resize started", generation)
         return pod
 
@@ -131,8 +132,8 @@ class PodResizer:
         """
         running = {attempt.id: attempt for attempt in view.containers if attempt.state == "running"}
         self.retry_at_s = min(self.retry_at_s, self._clock.now_s() + RETRY_S)  # The clock may have been set back.
-        self.having = {
-            name: self.having.get(name) or _resources_from_status(pod, attempt)
+        self.actuated_resources = {
+            name: self.actuated_resources.get(name) or _resources_from_status(pod, attempt)
             for name, attempt in running.items()
             if find_container(pod, attempt.name)
         }
@@ -144,7 +145,7 @@ class PodResizer:
         for name, attempt in running.items():
             container = find_container(pod, attempt.name)
             if container and resizing.required_resize_action(
-                container, self.having[name], resizing.fully_actuated_resources(pod, container)
+                container, self.actuated_resources[name], resizing.fully_actuated_resources(pod, container)
             ):
                 return
         if why := await self._pod_memory_limit_error(running, granted.memory_limit_in_bytes):
@@ -156,11 +157,13 @@ class PodResizer:
             self._record_resize_error(error.message)
             return
         self._emit_resize_event(NORMAL, "ResizeCompleted", "Pod resize completed", self._going.generation)
-        self._going, self.retry_at_s, self.whole = None, 0.0, resources.pod_level_resource_status(pod)
+        self._going = None
+        self.retry_at_s = 0.0
+        self.pod_level_resources = resources.pod_level_resource_status(pod)
 
     async def resize(self, pod: Pod, container: Container, container_id: str) -> None:
         """Updates a running container to the granted resources."""
-        granted, has = resizing.fully_actuated_resources(pod, container), self.having.get(container_id)
+        granted, has = resizing.fully_actuated_resources(pod, container), self.actuated_resources.get(container_id)
         try:
             if has and (why := await self._memory_limit_error(container_id, has.amounts, granted.amounts)):
                 self._record_resize_error(why)
@@ -172,7 +175,7 @@ class PodResizer:
             if error.code != "UNIMPLEMENTED":  # A runtime without limits has nothing to update.
                 self._record_resize_error(error.message)
                 return
-        self.having[container_id] = granted
+        self.actuated_resources[container_id] = granted
 
     async def _set_pod_cgroup_limits(self, pod: Pod, limits: LinuxContainerResources) -> None:
         """Changes the limits of the pod's cgroup. Raises LaunchError."""

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.node.runtime.engines.engine import ContainerResourceUsage
-from minik8s.node.runtime.engines.shim import ProcessIdentity, read_process_identity
+from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 
 MARK = "MINIK8S_CONTAINER"  # environment variable of all processes of a container: the container's directory
 

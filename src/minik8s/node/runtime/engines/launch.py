@@ -11,6 +11,7 @@ from minik8s.node.runtime.engines import shim
 from minik8s.node.runtime.engines.engine import ContainerExit, ProgramStartError
 from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.pipes import PipeReader, wait_readable
+from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 
 START_TIMEOUT_S = 10.0
 OUTPUT_READ_BYTES = 16 * 1024  # Logging this much takes a few milliseconds, even if all lines are empty.
@@ -23,7 +24,7 @@ class ShimmedProgram:
 
     def __init__(self, home: Path, *, has_terminal: bool) -> None:
         """Opens the pipes in the container's directory. Raises OSError."""
-        self.owner: shim.ProcessIdentity | None = None
+        self.owner: ProcessIdentity | None = None
         self._home = home
         (home / "done").stat()  # Without it, the shim could never end.
         self.outputs = {"stdout": PipeReader(shim.open_reader(home, "out"), OUTPUT_READ_BYTES)}
@@ -36,7 +37,7 @@ class ShimmedProgram:
         Returns the exit code that the shim reported; None if it was killed, or was started by release 0.4 or before.
         """
         assert self.owner, "it has been started, or found"
-        if program := shim.read_process_identity(self._home / "pid"):
+        if program := read_process_identity(self._home / "pid"):
             await _wait_for_first_end(program, self.owner)
         # The pipes lose their data if this server is killed after the shim has ended.
         with contextlib.suppress(TimeoutError):
@@ -55,7 +56,7 @@ class ShimmedProgram:
             output.close()
 
 
-async def _wait_for_first_end(*processes: shim.ProcessIdentity) -> None:
+async def _wait_for_first_end(*processes: ProcessIdentity) -> None:
     """Waits until one of the processes has ended."""
     loop = asyncio.get_running_loop()
     ended = asyncio.Event()
@@ -72,7 +73,7 @@ async def _wait_for_first_end(*processes: shim.ProcessIdentity) -> None:
 
 def find_running_program(home: Path, *, has_terminal: bool) -> ShimmedProgram | None:
     """Returns the program of the container in `home` if its shim is running. Raises OSError."""
-    owner = shim.read_process_identity(home / "shim")
+    owner = read_process_identity(home / "shim")
     if owner is None or not owner.is_alive():
         return None
     try:
@@ -95,7 +96,7 @@ async def launch(home: Path, task: ExecSpec, *, has_terminal: bool) -> ShimmedPr
     return program
 
 
-async def _spawn_shim(home: Path, task: ExecSpec, *, has_terminal: bool) -> shim.ProcessIdentity:
+async def _spawn_shim(home: Path, task: ExecSpec, *, has_terminal: bool) -> ProcessIdentity:
     reader, writer = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     try:
         try:
@@ -121,7 +122,7 @@ async def _spawn_shim(home: Path, task: ExecSpec, *, has_terminal: bool) -> shim
         raise ProgramStartError("the shim did not report the program's pid in time") from error
     finally:
         os.close(reader)
-    owner = shim.read_process_identity(home / "shim")
+    owner = read_process_identity(home / "shim")
     if owner is None or owner.pid != shim_pid:
         raise ProgramStartError("the shim did not start; is /bin/sh a POSIX shell?")
     return owner
@@ -142,7 +143,7 @@ def _kill_shim_and_program(home: Path, shim_pid: int) -> None:
     A program that has not started yet ends by itself, as the pipe on which it reports its start is closed.
     """
     os.kill(shim_pid, signal.SIGKILL)
-    if (program := shim.read_process_identity(home / "pid")) and program.is_alive():
+    if (program := read_process_identity(home / "pid")) and program.is_alive():
         with contextlib.suppress(ProcessLookupError):
             os.killpg(program.pid, signal.SIGKILL)
     with contextlib.suppress(ChildProcessError):  # the shim of an earlier server is not our child

@@ -14,7 +14,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.node.runtime.engines.container_processes import MARK
-from minik8s.node.runtime.engines.shim import TOOLS, ProcessIdentity, read_process_identity, write_process_identity
+from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity, write_process_identity
+from minik8s.node.runtime.engines.shim import TOOLS
 from minik8s.node.runtime.errors import operation_failed
 
 _HOLD = """\

@@ -44,6 +44,7 @@ from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.kill import kill_processes
 from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
 from minik8s.node.runtime.engines.loopback import LoopbackAddressAllocator
+from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 from minik8s.node.runtime.engines.program_privileges import RuntimeUser, decide_privileges
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.engines.writable_layer import DiskUsage, disk_usage_of_changed_files
@@ -243,7 +244,7 @@ class ProcessEngine:
         if self._namespaces is None:
             return None
         if options.pid == NamespaceMode.TARGET:
-            first = shim.read_process_identity(self._state.container_directory(options.target_id) / "pid")
+            first = read_process_identity(self._state.container_directory(options.target_id) / "pid")
             if first is None or not first.is_alive():
                 raise ProgramStartError(f'target container "{options.target_id}" is not running')
         elif options.pid == NamespaceMode.POD and pause.was_started(home):
@@ -362,5 +363,5 @@ def _shares_processes(config: PodSandboxConfig) -> bool:
     return config.linux.security_context.namespace_options.pid == NamespaceMode.POD
 
 
-def _main_process(bundle: EngineContainerSpec) -> shim.ProcessIdentity | None:
-    return shim.read_process_identity(bundle.home / "pid")
+def _main_process(bundle: EngineContainerSpec) -> ProcessIdentity | None:
+    return read_process_identity(bundle.home / "pid")

@@ -1,15 +1,16 @@
 """The shim: a short shell script that starts a container's program and records its exit code.
 
-It survives a restart of the runtime server.
+It survives a restart of the runtime server. It needs 1.7 MB of memory and 4 ms to start; in Python it would need 15 MB.
 
-A shim needs 1.7 MB of memory and 4 ms to start; in Python it would need 15 MB. It uses these files in the container's
-private directory:
+    spawn ─▶ _SHIM ──exec, into the namespaces──▶ _WATCH ──fork──▶ _CHILD ──exec──▶ the program
+
+It uses these files in the container's private directory:
 
     out, err    FIFOs for the output. The shim keeps them open for reading and writing, so that output waits (64 KiB
                 each) while no server reads it.
     done        FIFO to which the shim writes the exit code at the end, which works on a full disk, too. This blocks
                 until a server has read `out` and `err` and opens it, so that the data in them is not lost.
-    shim, pid   the shim's and the program's process, each with its start time and boot ID, which detect reused PIDs
+    shim, pid   the shim's and the program's process (process_records.py)
     exit        the program's exit code, 128+n for signal n
     fault       the error message of the tool that failed to start the program
     in          FIFO for the program's input, if it has any. A subshell keeps it open until a line is written to
@@ -22,7 +23,6 @@ host's.
 """
 
 import contextlib
-import functools
 import os
 import shlex
 import shutil
@@ -30,18 +30,24 @@ import sys
 from pathlib import Path
 from typing import IO, Any
 
-import msgspec
-
 from minik8s.kit.linux import system_calls
 from minik8s.node.runtime.engines import exact_environment, signal_guard, terminal
 from minik8s.node.runtime.engines.exec_command import ExecSpec
+from minik8s.node.runtime.engines.process_records import boot_id
 from minik8s.node.runtime.errors import operation_failed
 
 TOOLS = "/usr/sbin:/usr/bin:/sbin:/bin"
 
-# $1 is the container's directory; the other arguments are for CHILD. Messages of the shell itself ("Killed") are
-# dropped. With a terminal, it is on the descriptors 0 to 2, and 5 to 8 are for terminal.py. The same process continues
-# as WATCH in the namespaces; its next child is their first process.
+# The scripts use these file descriptors beside 0 to 2, and 7 and 8 for terminal.py.
+_STARTED_FD = 3  # An empty line tells the server that the program starts, and a word that it will not.
+# 4 keeps the program's stderr, while the shell's own messages, such as "Killed", are dropped.
+_TERMINAL_FD = 5  # the master side
+_TERMINAL_OUTPUT_FD = 6  # the FIFO `out`
+
+_FileAction = tuple[Any, ...]  # of os.posix_spawn
+
+# Starts the helper for the terminal or the input, and enters the namespaces. All three scripts get the same arguments:
+# the container's directory, the working directory, the program and its arguments.
 _SHIM = """\
 dir=$1
 read -r stat </proc/self/stat
@@ -57,8 +63,8 @@ fi
 eval "exec $ENTER" '/bin/sh -c "$WATCH" minik8s-shim "$@" 2>"$dir/fault"'
 """
 
-# It cannot start another child: a PID namespace accepts no new processes after its first one has ended. The word on
-# descriptor 3 tells a server that still waits for the start that there will be none.
+# Waits for the program, and records its end. After that it uses only builtins of the shell, because a PID namespace
+# accepts no new processes once its first one has ended.
 # When the machine shuts down, all processes get SIGTERM, and those of a login also SIGHUP. The shim then ends after its
 # program, whose container would otherwise count as ended, and does not wait for a server.
 _WATCH = """dir=$1
@@ -73,8 +79,7 @@ trap - TERM HUP
 [ "$is_stopping" ] || echo "$code" >"$dir/done"
 """
 
-# Arguments: the container's directory, the working directory, the program and its arguments. An empty line on
-# descriptor 3 reports that the program starts now.
+# Records its own process, sets up the mounts, and becomes the program.
 _CHILD = """\
 dir=$1 cwd=$2
 shift 2
@@ -89,61 +94,49 @@ eval "exec 3>&- $UNPACK" '"$@"'
 """
 
 
-class ProcessIdentity(msgspec.Struct, frozen=True):
-    """A process, identified by PID and start time, so that a later process with the same PID is not mistaken for it."""
+def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) -> int:
+    """Starts a shim in a new session and returns its PID. An empty line on `started_fd` reports the program's start.
 
-    pid: int
-    start_ticks: int  # field 22 of /proc/PID/stat: clock ticks since boot
-
-    def is_alive(self) -> bool:
-        """Returns whether the process is running. Zombies do not count."""
-        return read_process_identity(Path(f"/proc/{self.pid}/stat")) == self
-
-
-def read_process_identity(path: Path) -> ProcessIdentity | None:
-    """Reads a process from a file with a line of /proc/PID/stat, which "boot=ID" may follow.
-
-    Returns None if the file does not exist, or if the process is a zombie or ran before the machine restarted.
+    Raises CriCallError or OSError.
     """
-    try:
-        text = path.read_text(errors="replace")
-    except OSError:
-        return None
-    # The command name in parentheses may contain any bytes.
-    head, _, tail = text.rpartition(")")
-    fields = tail.split()
-    if len(fields) < 20 or fields[0] in ("Z", "X"):
-        return None
-    if fields[-1].startswith("boot=") and fields[-1] != f"boot={_boot_id()}":
-        return None
-    return ProcessIdentity(int(head.split(" ", 1)[0]), int(fields[19]))
+    argv = ["/bin/sh", "-c", _SHIM, "minik8s-shim", str(home), str(task.cwd), *task.argv]
+    environment = _shim_environment(task)
+    # This action comes first, as the following ones may overwrite the number of `started_fd`.
+    file_actions: list[_FileAction] = [(os.POSIX_SPAWN_DUP2, started_fd, _STARTED_FD)]
 
+    def start() -> int:
+        return system_calls.spawn_in_new_session(argv, environment, file_actions, setsid=environment["SETSID"])
 
-def write_process_identity(path: Path, stat: bytes) -> None:
-    """Records the process with this line of /proc/PID/stat. Raises OSError."""
-    path.write_bytes(stat + f"boot={_boot_id()}\n".encode())
-
-
-@functools.cache
-def _boot_id() -> str:
-    return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+    with contextlib.ExitStack() as cleanup:
+        if has_terminal:
+            master, slave = os.openpty()
+            cleanup.callback(os.close, master)
+            cleanup.callback(os.close, slave)
+            file_actions += _terminal_file_actions(home, master, slave)
+        else:
+            file_actions += _pipe_file_actions(home)
+        return signal_guard.call_with_seccomp_filter(start) if task.is_guarded else start()
 
 
 def make_pipes(home: Path, *, has_stdin: bool, has_terminal: bool) -> None:
     """Creates the FIFOs of a container in its directory `home`. Raises OSError."""
-    inputs = ("in", "size") if has_terminal else ("in", "eof") if has_stdin else ()
-    for name in ("out", "err", "done", *inputs):
+    names = ["out", "err", "done"]
+    if has_terminal:
+        names += ["in", "size"]
+    elif has_stdin:
+        names += ["in", "eof"]
+    for name in names:
         os.mkfifo(home / name, 0o600)
 
 
 def open_reader(home: Path, name: str) -> IO[bytes]:
     """Opens the FIFO `name` for reading, even if it has no writer. Raises OSError."""
-    return open(home / name, "rb", 0, opener=_open_nonblocking)
+    return open(home / name, "rb", buffering=0, opener=_open_nonblocking)
 
 
 def open_writer(home: Path, name: str) -> IO[bytes]:
     """Opens the FIFO `name` for writing. Raises OSError if it has no reader or does not exist."""
-    return open(home / name, "wb", 0, opener=_open_nonblocking)
+    return open(home / name, "wb", buffering=0, opener=_open_nonblocking)
 
 
 def write_control_fifo(home: Path, name: str, what: bytes) -> None:
@@ -152,59 +145,51 @@ def write_control_fifo(home: Path, name: str, what: bytes) -> None:
         pipe.write(what)
 
 
-def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) -> int:
-    """Starts a shim in a new session and returns its PID. An empty line on `started_fd` reports the program's start.
-
-    Raises CriCallError or OSError.
-    """
-    tools = {name.upper(): shutil.which(name, path=TOOLS) for name in ("setsid", "env")}
-    if missing := [name.lower() for name, path in tools.items() if not path]:
-        raise operation_failed(f"{', '.join(missing)} not found on the host; containers cannot start without it")
-    own_environment = {name: path for name, path in tools.items() if path}
-    own_environment |= {"PATH": TOOLS, "ENTER": shlex.join(task.enter), "ARRANGE": task.arrange}
-    own_environment |= {"WATCH": _WATCH, "CHILD": _CHILD, "PYTHON": sys.executable, "TERMINAL": terminal.__file__}
-    own_environment["BOOT_ID"] = _boot_id()
-    own_environment["UNPACK"] = shlex.join(exact_environment.unpacking_prefix(own_environment["ENV"], len(task.env)))
-    own_environment |= exact_environment.carrier_variables(task.env)
-    master, slave = os.openpty() if has_terminal else (-1, -1)
-    streams = _terminal_file_actions(home, master, slave) if has_terminal else _pipe_file_actions(home)
-
-    def start() -> int:
-        return system_calls.spawn_in_new_session(
-            ["/bin/sh", "-c", _SHIM, "minik8s-shim", str(home), str(task.cwd), *task.argv],
-            own_environment,
-            # Duplicate the existing descriptor first, as its number may be overwritten by the following ones.
-            [(os.POSIX_SPAWN_DUP2, started_fd, 3), *streams],
-            setsid=own_environment["SETSID"],
-        )
-
-    try:
-        return signal_guard.call_with_seccomp_filter(start) if task.is_guarded else start()
-    finally:
-        if has_terminal:
-            os.close(master)
-            os.close(slave)
+def _shim_environment(task: ExecSpec) -> dict[str, str]:
+    """Returns the variables of the scripts, and those that carry the program's own. Raises CriCallError."""
+    unpacking_prefix = exact_environment.unpacking_prefix(_find_tool("env"), len(task.env))
+    return {
+        "PATH": TOOLS,
+        "SETSID": _find_tool("setsid"),
+        "PYTHON": sys.executable,
+        "TERMINAL": terminal.__file__,
+        "BOOT_ID": boot_id(),
+        "ENTER": shlex.join(task.enter),
+        "WATCH": _WATCH,
+        "CHILD": _CHILD,
+        "ARRANGE": task.arrange,
+        "UNPACK": shlex.join(unpacking_prefix),
+        **exact_environment.carrier_variables(task.env),
+    }
 
 
-def _pipe_file_actions(home: Path) -> list[tuple[Any, ...]]:
-    return [
-        (os.POSIX_SPAWN_OPEN, 0, "/dev/null", os.O_RDONLY, 0),
-        (os.POSIX_SPAWN_OPEN, 1, str(home / "out"), os.O_RDWR, 0),
-        (os.POSIX_SPAWN_OPEN, 2, str(home / "err"), os.O_RDWR, 0),
-    ]
+def _find_tool(name: str) -> str:
+    if path := shutil.which(name, path=TOOLS):
+        return path
+    raise operation_failed(f"{name} not found on the host; containers cannot start without it")
 
 
-def _terminal_file_actions(home: Path, master: int, slave: int) -> list[tuple[Any, ...]]:
+def _pipe_file_actions(home: Path) -> list[_FileAction]:
+    return [_open_as(0, os.devnull, os.O_RDONLY), _open_as(1, home / "out"), _open_as(2, home / "err")]
+
+
+def _terminal_file_actions(home: Path, master: int, slave: int) -> list[_FileAction]:
     # The shim is a session leader: without O_NOCTTY the terminal would become the shim's instead of the program's.
-    place, flags = os.ttyname(slave), os.O_RDWR | os.O_NOCTTY
-    pipes = {6: "out", terminal.INPUTS: "in", terminal.SIZES: "size"}
+    standard_streams = [_open_as(fd, os.ttyname(slave), os.O_RDWR | os.O_NOCTTY) for fd in (0, 1, 2)]
     return [
-        (os.POSIX_SPAWN_DUP2, master, 5),
-        *((os.POSIX_SPAWN_OPEN, fd, place, flags, 0) for fd in (0, 1, 2)),
-        # Read-write, so that opening does not block, and a FIFO without writers does not end.
-        *((os.POSIX_SPAWN_OPEN, fd, str(home / name), os.O_RDWR, 0) for fd, name in pipes.items()),
+        (os.POSIX_SPAWN_DUP2, master, _TERMINAL_FD),
+        *standard_streams,
+        _open_as(_TERMINAL_OUTPUT_FD, home / "out"),
+        _open_as(terminal.INPUTS, home / "in"),
+        _open_as(terminal.SIZES, home / "size"),
     ]
+
+
+def _open_as(fd: int, path: Path | str, flags: int = os.O_RDWR) -> _FileAction:
+    """The default is for FIFOs: opening one for reading and writing does not block, and it never ends."""
+    return (os.POSIX_SPAWN_OPEN, fd, str(path), flags, 0)
 
 
 def _open_nonblocking(path: str, flags: int) -> int:
-    return os.open(path, flags & ~(os.O_CREAT | os.O_TRUNC) | os.O_NONBLOCK | os.O_CLOEXEC)
+    flags &= ~(os.O_CREAT | os.O_TRUNC)  # A missing FIFO must not become a file.
+    return os.open(path, flags | os.O_NONBLOCK | os.O_CLOEXEC)

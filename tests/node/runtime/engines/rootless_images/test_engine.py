@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from minik8s.node.runtime.engines.engine import ProgramStartError
+from minik8s.node.runtime.engines.process_records import read_process_identity
 from minik8s.node.runtime.engines.rootless_images import engine as rooted
-from minik8s.node.runtime.engines.shim import read_process_identity
 from tests.waiting import until
 
 AROUND: Any = SimpleNamespace(ip="127.0.1.1")

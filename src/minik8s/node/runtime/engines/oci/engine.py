@@ -55,6 +55,7 @@ from minik8s.node.runtime.engines.oci.resources import render_resources
 from minik8s.node.runtime.engines.oci.runc import PATH, Runc, check_program, find_program, last_logged_error
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
 from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
+from minik8s.node.runtime.engines.process_records import read_process_identity
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import CriCallError, failed_precondition, operation_failed
@@ -327,7 +328,7 @@ class OciEngine:
 
 def _init_pid(home: Path) -> int:
     """Returns the PID of the container's first process; 0 if it has ended, as the PID may be reused."""
-    runc = shim.read_process_identity(home / "pid")
+    runc = read_process_identity(home / "pid")
     with suppress(OSError, ValueError):
         program = int((home / "init").read_text())
         if runc and parent_pid(program) == runc.pid and runc.is_alive():

@@ -7,9 +7,9 @@ with only the host's programs and libraries, read-only, as other containers of t
 import json
 from pathlib import Path
 
-from minik8s.node.runtime.engines import shim
 from minik8s.node.runtime.engines.oci.runc import Runc
 from minik8s.node.runtime.engines.pause import renamable_sleep
+from minik8s.node.runtime.engines.process_records import read_process_identity, write_process_identity
 from minik8s.node.runtime.errors import failed_precondition
 
 _PROGRAMS = ("/bin", "/lib", "/lib64", "/usr", "/nix")  # those that exist on the host
@@ -50,7 +50,7 @@ def start(runc: Runc, container_id: str, home: Path, cgroup: str) -> None:
     (home / "config.json").write_text(json.dumps(document))
     runc.run_detached(container_id, home)
     pid = (home / "init").read_text()
-    shim.write_process_identity(home / "pid", Path(f"/proc/{pid}/stat").read_bytes())
+    write_process_identity(home / "pid", Path(f"/proc/{pid}/stat").read_bytes())
 
 
 def stop(runc: Runc, container_id: str, home: Path) -> None:
@@ -68,5 +68,5 @@ def pid_namespace_path(home: Path) -> str:
 
 def is_running(home: Path) -> bool:
     """Returns whether the process is running."""
-    first = shim.read_process_identity(home / "pid")
+    first = read_process_identity(home / "pid")
     return first is not None and first.is_alive()

@@ -33,6 +33,7 @@ from minik8s.node.runtime.engines.engine import (
 from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
 from minik8s.node.runtime.engines.oci import image_copies, overlay, processes
+from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity, write_process_identity
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images import start
 from minik8s.node.runtime.engines.rootless_images.pod_network import PORT, PodNetworkRelay, PodNetworkSettings
@@ -64,11 +65,11 @@ class RootlessImageEngine:
         self._commands = 0
         self.on_port_conflict_changed: Callable[[str], None] = lambda sandbox_id: None
 
-    async def ensure_pod_first_process(self, sandbox_id: str, around: PodNetworkSettings) -> shim.ProcessIdentity:
+    async def ensure_pod_first_process(self, sandbox_id: str, around: PodNetworkSettings) -> ProcessIdentity:
         """Returns the pod's first process, and starts it if necessary. Raises ProgramStartError, OSError."""
         home = self._state.sandbox_directory(sandbox_id)
         async with self._opening.setdefault(sandbox_id, asyncio.Lock()):  # several containers may start at once
-            first = shim.read_process_identity(home / _FIRST)
+            first = read_process_identity(home / _FIRST)
             if first is None or not first.is_alive():
                 first = await uncancellable_threads.run_to_completion(_start_first_process, home, around.ip)
             await _wait_for_network(home, first)
@@ -97,7 +98,7 @@ class RootlessImageEngine:
         if portal := self._portals.pop(sandbox_id, None):
             portal.cancel()
         place = self._state.sandbox_directory(sandbox_id) / _FIRST
-        if (first := shim.read_process_identity(place)) and first.is_alive():
+        if (first := read_process_identity(place)) and first.is_alive():
             with suppress(ProcessLookupError):
                 os.kill(first.pid, signal.SIGKILL)
         place.unlink(missing_ok=True)
@@ -165,7 +166,7 @@ class RootlessImageEngine:
         if program := _main_process(bundle.home):
             processes.kill(program.pid)
         # The program may not have its mount namespace yet, or may not exist yet.
-        process = program or shim.read_process_identity(bundle.home / "pid")
+        process = program or read_process_identity(bundle.home / "pid")
         if process and process.is_alive():
             with suppress(ProcessLookupError):
                 os.kill(process.pid, signal.SIGKILL)
@@ -215,7 +216,7 @@ async def _run_pod_network(portal: PodNetworkRelay, sandbox_id: str) -> None:
 
 async def _wait_until_started(home: Path) -> None:
     """Waits until start.py has executed the container's program. Raises ProgramStartError."""
-    launcher = shim.read_process_identity(home / "pid")
+    launcher = read_process_identity(home / "pid")
     try:
         async with asyncio.timeout(START_TIMEOUT_S):
             while True:
@@ -234,7 +235,7 @@ async def _wait_until_started(home: Path) -> None:
     raise ProgramStartError(reason or "the container did not start, and the reason was not recorded: is the disk full?")
 
 
-async def _wait_for_network(home: Path, first: shim.ProcessIdentity) -> None:
+async def _wait_for_network(home: Path, first: ProcessIdentity) -> None:
     """Waits until the pod's network is ready. Raises ProgramStartError."""
     try:
         async with asyncio.timeout(START_TIMEOUT_S):
@@ -248,7 +249,7 @@ async def _wait_for_network(home: Path, first: shim.ProcessIdentity) -> None:
         raise ProgramStartError(f"the pod's network was not ready within {START_TIMEOUT_S:g} s") from None
 
 
-def _start_first_process(home: Path, ip: str) -> shim.ProcessIdentity:
+def _start_first_process(home: Path, ip: str) -> ProcessIdentity:
     """Starts the first process of a pod. Raises ProgramStartError, OSError."""
     (home / pod.GATE).unlink(missing_ok=True)
     with (home / _LOG).open("wb") as log_file:
@@ -258,12 +259,12 @@ def _start_first_process(home: Path, ip: str) -> shim.ProcessIdentity:
         )
     # Recorded first, so that the next runtime finds the process if this one is killed.
     try:
-        shim.write_process_identity(home / _FIRST, Path(f"/proc/{process.pid}/stat").read_bytes())
+        write_process_identity(home / _FIRST, Path(f"/proc/{process.pid}/stat").read_bytes())
     except OSError:  # for example if the disk is full
         process.kill()
         process.wait()
         raise
-    first_process = shim.read_process_identity(home / _FIRST)
+    first_process = read_process_identity(home / _FIRST)
     if first_process is None:
         raise _first_process_error(home)
     return first_process
@@ -275,7 +276,7 @@ def _first_process_error(home: Path) -> ProgramStartError:
     return ProgramStartError(f"cannot create the pod's network: {why} (minik8s doctor shows what to change)")
 
 
-def _main_process(home: Path) -> shim.ProcessIdentity | None:
+def _main_process(home: Path) -> ProcessIdentity | None:
     """Returns process 1 of the container if it is running."""
-    process = shim.read_process_identity(home / "init")
+    process = read_process_identity(home / "init")
     return process if process and process.is_alive() else None
