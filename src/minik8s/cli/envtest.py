@@ -1,6 +1,5 @@
 """`minik8s envtest`: provides etcd, kube-apiserver and kubectl to tests that start their own control plane."""
 
-import os
 import shlex
 from pathlib import Path
 
@@ -8,6 +7,7 @@ import click
 
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory
+from minik8s.kit.linux import durable_files
 from minik8s.kit.process.python_command import PYTHON
 
 _FOLDER = ".envtest"
@@ -57,9 +57,7 @@ def command(has_controllers: bool, data_dir: Path | None) -> None:
         folder = folder / _CONTROLLERS if has_controllers else folder / "plain"
         folder.mkdir(parents=True, exist_ok=True)
         for name, line in program_command_lines(has_controllers=has_controllers).items():
-            # Go tests packages in parallel, so several processes may do this at once.
-            program = folder / f".{name}.{os.getpid()}"
-            program.write_text(f'#!/bin/sh\nexec {shlex.join(line)} "$@"\n')
-            program.chmod(0o755)
-            program.rename(folder / name)  # Tests that are already running keep the old file.
+            # Go tests packages in parallel. Tests that are already running keep the old file.
+            script = f'#!/bin/sh\nexec {shlex.join(line)} "$@"\n'
+            durable_files.replace_file(folder / name, script.encode(), mode=0o755)
     click.echo(folder)

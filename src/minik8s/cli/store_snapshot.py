@@ -1,11 +1,11 @@
 """`minik8s store snapshot`: saves and inspects snapshots of a store, and creates a new store from a snapshot."""
 
-import os
 from pathlib import Path
 
 import click
 
 from minik8s.cli.store_client import StoreClient, make_store_client_decorator
+from minik8s.kit.linux import durable_files
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
 
@@ -28,19 +28,12 @@ def command() -> None:
 )
 def save(client: StoreClient, file: Path) -> None:
     """Save a snapshot of the running store in FILE, which appears when it is complete."""
-    part = file.with_name(f"{file.name}.part")
     try:
-        with part.open("wb") as target:
-            part.chmod(0o600)
+        with durable_files.open_replacement(file, mode=0o600) as target:
             for piece in client.stream_snapshot():
                 target.write(piece)
-            target.flush()
-            os.fsync(target.fileno())
-        part.replace(file)
     except OSError as error:
         raise click.ClickException(f"cannot write {file}: {error.strerror}") from error
-    finally:
-        part.unlink(missing_ok=True)
     click.echo(f"Snapshot saved at {file}")
 
 

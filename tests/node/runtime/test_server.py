@@ -353,13 +353,15 @@ def test_containers_survive_a_failure_to_write_their_state_files(shared):
         ending = await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", "while [ ! -e go ]; do sleep 0.02; done")
         staying = await runtime.launch(sandbox_id, sandbox, "s", "sleep", "1000")
         home = shared.runtime.home / "root/containers" / ending
-        # A directory where the record is written before it is moved: refused to root as well.
-        (home / ".container.json").mkdir()
+        # A directory in the place of the record cannot be replaced, not even by root.
+        (home / "container.json").rename(home / "aside")
+        (home / "container.json").mkdir()
         (home / "rootfs/go").touch()
         assert (await runtime.ended("uid-web", ending)).exit_code == 0
         assert (await runtime.status("uid-web", staying)).state == "running"
         await runtime.kill()
-        (home / ".container.json").rmdir()
+        (home / "container.json").rmdir()
+        (home / "aside").rename(home / "container.json")
         await runtime.start()
         assert (await runtime.status("uid-web", ending)).exit_code == 0
 

@@ -76,6 +76,7 @@ def save_backup(
     claims = read_bound_claims(cluster, directory, _store_urls(cluster)) if has_volumes else set()
     held = ExitStack()
     try:
+        durable_files.require_replaceable(file)
         with os.fdopen(os.dup(held.enter_context(_create_part(part))), "wb") as target:
             writer = ArchiveWriter(target, passphrase)
             _write_entries(writer, cluster, directory, number)

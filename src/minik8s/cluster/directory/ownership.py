@@ -29,7 +29,7 @@ _MEMBER = r"store-([-a-z0-9]+-)?\d+"
 # Names that only clusters use, with those of files that are being replaced.
 _DISTINCTIVE = re.compile(
     rf"{_MEMBER}(\.repair|\.replaced|\.damaged-\d+)?|runtime-node(-\d+)?|kubelet-node-\d+|supervisor\.lock"
-    r"|test\.kubeconfig|\.?state\.json|\.(cluster\.json|node\.json|(test\.)?kubeconfig|\.minik8s-claim)\.\d+"
+    r"|test\.kubeconfig|\.?state\.json|\.((cluster|node|state)\.json|(test\.)?kubeconfig|\.minik8s-claim)\.\d+"
 )
 # Names that other programs use, too.
 _COMMON = frozenset(

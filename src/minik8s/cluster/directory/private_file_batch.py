@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from minik8s.kit.linux.system_calls import call_libc
+from minik8s.kit.linux import durable_files
 
 
 @contextmanager
@@ -24,18 +24,10 @@ def private_file_batch(directory: Path) -> Iterator[Callable[[Path, bytes], None
     try:
         yield write
         if drafts:
-            _sync_file_system(directory)
+            durable_files.sync_file_system(directory)
         for path, draft in drafts.items():
             draft.replace(path)
     except BaseException:
         for draft in drafts.values():
             draft.unlink(missing_ok=True)
         raise
-
-
-def _sync_file_system(directory: Path) -> None:
-    descriptor = os.open(directory, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        call_libc("syncfs", descriptor)
-    finally:
-        os.close(descriptor)

@@ -52,6 +52,7 @@ from minik8s.cluster.processes.supervisor_state import (
     reserve_host_wide_name,
 )
 from minik8s.kit.crypto.lazy_trust_store import import_aiohttp_with_lazy_ca_load
+from minik8s.kit.linux import durable_files
 from minik8s.kit.process import lazy_packages
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import configure, get_logger
@@ -406,11 +407,8 @@ class Supervisor:
         tasks = [state for slot in self._slots for state in slot.task_states()]
         state = SupervisorState(supervisor=own, tasks=tasks, follows_plans=True, release=own_release())
         # Replace the file, so that readers never see a part of it. It is not synced, as it is useless after a reboot.
-        file = self._state_file
-        scratch = file.with_name(f".{file.name}")
         try:
-            scratch.write_bytes(msgspec.json.encode(state))
-            scratch.replace(file)
+            durable_files.replace_file(self._state_file, msgspec.json.encode(state), is_synced=False)
             self._is_state_written = True
         except OSError as error:
             # A full disk must not stop the cluster. The state is written again with the next check of the logs.

@@ -17,6 +17,7 @@ import msgspec
 from minik8s.cluster.processes.namespaces import NetworkNamespace
 from minik8s.cluster.processes.process_identity import Process
 from minik8s.cluster.processes.start import start_supervisor
+from minik8s.kit.linux import durable_files
 
 STATE_FILE = "state.json"
 SUCCESSOR_FILE = "run/successor.json"  # the state of the new supervisor during an upgrade
@@ -166,9 +167,7 @@ def send_new_plan(directory: Path, plan: SupervisorPlan) -> None:
     Other tasks keep running, and use their new flags after their next start. During an upgrade, the new supervisor gets
     the plan. Raises OSError.
     """
-    scratch = directory / f"{PLAN_FILE}.new"
-    scratch.write_bytes(msgspec.json.encode(plan))
-    scratch.replace(directory / PLAN_FILE)
+    durable_files.replace_file(directory / PLAN_FILE, msgspec.json.encode(plan), is_synced=False)
     if state := read_state(directory):
         (state.successor or state.supervisor).kill(signal.SIGUSR1)
 

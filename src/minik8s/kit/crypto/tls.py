@@ -27,6 +27,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from minik8s.kit.crypto.presented_certificate import record_certificate
 from minik8s.kit.crypto.subject import identity_of
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
+from minik8s.kit.linux import durable_files
 
 T = TypeVar("T")
 _API_SERVER_NAME = ("DNS", "kubernetes.default.svc")  # Pods expect it in the certificate of every API server.
@@ -372,17 +373,7 @@ class _RenewedContext(ssl.SSLContext):
 
 def write_private_file(path: Path, data: bytes) -> None:
     """Replace `path` atomically with a file only its owner can read. Raises OSError."""
-    scratch = path.with_name(f".{path.name}.{os.getpid()}")
-    fd = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    try:
-        with os.fdopen(fd, "wb") as file:
-            file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
-        scratch.replace(path)
-    except BaseException:
-        scratch.unlink(missing_ok=True)
-        raise
+    durable_files.replace_file(path, data, mode=0o600)
 
 
 def _load_pem(file: Path, parse: Callable[[bytes], T]) -> T:

@@ -3,15 +3,21 @@ OSError.
 """
 
 import errno
+import glob
 import os
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import BinaryIO
 
 from minik8s.kit.linux.system_calls import call_libc
 
 RESERVE_BYTES_MAX = 256 << 20
 """The room that a copy leaves for all other writers. On a small file system, it leaves a twentieth."""
+
+_NULL_DEVICE = os.makedev(1, 3)
+_SCRATCH_NAME_MAX = 60  # characters of up to four bytes, as a name has 255 bytes at most
 
 
 def sync_path(path: Path) -> None:
@@ -26,13 +32,52 @@ def sync_file_system(path: Path) -> None:
         call_libc("syncfs", descriptor)
 
 
-def replace_file(file: Path, content: bytes) -> None:
-    """Creates or replaces a file. After a crash it has its old content, or all of the new one."""
-    scratch = file.with_name(f".{file.name}")
-    scratch.write_bytes(content)
-    sync_path(scratch)
-    scratch.replace(file)
-    sync_path(file.parent)
+def replace_file(file: Path, content: bytes, *, mode: int = 0o666, is_synced: bool = True) -> None:
+    """Creates or replaces a file, as `open_replacement` does."""
+    with open_replacement(file, mode=mode, is_synced=is_synced) as replacement:
+        replacement.write(content)
+
+
+@contextmanager
+def open_replacement(file: Path, *, mode: int = 0o666, is_synced: bool = True) -> Iterator[BinaryIO]:
+    """Yields a new file, which takes the place of `file` unless the block raises. The umask applies to `mode`.
+
+    Readers see the old content, or all of the new one. With `is_synced`, that also holds after a power cut.
+    The null device discards the content. Other devices, pipes and sockets are refused.
+    """
+    if file.is_char_device() and file.stat().st_rdev == _NULL_DEVICE:
+        with file.open("wb") as device:
+            yield device
+        return
+    require_replaceable(file)
+    scratch = file.with_name(f".{file.name[:_SCRATCH_NAME_MAX]}.{threading.get_native_id()}")
+    scratch.unlink(missing_ok=True)
+    try:
+        with os.fdopen(os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as replacement:
+            yield replacement
+            if is_synced:
+                replacement.flush()
+                os.fsync(replacement.fileno())
+        scratch.replace(file)
+    except BaseException:
+        scratch.unlink(missing_ok=True)
+        raise
+    if is_synced:
+        _sync_names(file.parent)
+
+
+def require_replaceable(file: Path) -> None:
+    """Raises OSError for a device, pipe or socket, and for a link such as /dev/stdout. Other programs need them."""
+    is_special = file.exists() and not file.is_file() and not file.is_dir()
+    if is_special or (file.is_symlink() and file.readlink().is_relative_to("/proc/self/fd")):
+        raise OSError(errno.EINVAL, "it is not a regular file", str(file))
+
+
+def delete_file(file: Path) -> None:
+    """Deletes a file if it exists, and the unfinished replacements that killed processes have left."""
+    for scratch in file.parent.glob(f".{glob.escape(file.name[:_SCRATCH_NAME_MAX])}.[0-9]*"):
+        scratch.unlink(missing_ok=True)
+    file.unlink(missing_ok=True)
 
 
 def require_room(directory: Path, size_bytes: int) -> None:
@@ -45,6 +90,15 @@ def require_room(directory: Path, size_bytes: int) -> None:
             f"{-(-size_bytes >> 20)} MiB are needed, and {reserve_bytes >> 20} MiB must stay free for other writers"
         )
         raise OSError(errno.ENOSPC, f"No space left on device: {free_bytes >> 20} MiB are free, but {needed}")
+
+
+def _sync_names(directory: Path) -> None:
+    try:
+        sync_path(directory)
+    except OSError as error:
+        # A directory can be writable but not readable, and the shared folders of virtual machines cannot sync one.
+        if error.errno not in (errno.EACCES, errno.EINVAL):
+            raise
 
 
 @contextmanager

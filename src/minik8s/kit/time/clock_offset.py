@@ -10,6 +10,8 @@ import signal
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from minik8s.kit.linux import durable_files
+
 SIGNAL = signal.SIGUSR1
 
 
@@ -20,7 +22,7 @@ def read_offset(folder: Path) -> float:
 
 def write_offset(folder: Path, moved_s: float) -> None:
     """Sets the offset in seconds."""
-    _write_atomically(folder, "moved", moved_s)
+    _write_atomically(folder, "moved", moved_s, is_synced=True)
 
 
 def apply_stored_offset(folder: Path, move: Callable[[float], None]) -> None:
@@ -55,18 +57,17 @@ def offset_of(folder: Path, pid: int) -> float | None:
 
 def offsets_by_pid(folder: Path) -> Mapping[int, float]:
     """Returns the offset that each process uses, by PID. Includes processes that have ended."""
-    return {int(path.name): float(path.read_text()) for path in folder.glob("[1-9]*") if path.name.isdigit()}
+    offsets = {int(path.name): _read_number(path) for path in folder.glob("[1-9]*") if path.name.isdigit()}
+    return {pid: offset for pid, offset in offsets.items() if offset is not None}
 
 
 def _read_number(file: Path) -> float | None:
     try:
         return float(file.read_text())
-    except FileNotFoundError:
+    except (FileNotFoundError, ValueError):  # A power cut can leave an empty file.
         return None
 
 
-def _write_atomically(folder: Path, name: str, value: float) -> None:
+def _write_atomically(folder: Path, name: str, value: float, *, is_synced: bool = False) -> None:
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    hidden = folder / f".{name}"
-    hidden.write_text(repr(value))
-    hidden.rename(folder / name)
+    durable_files.replace_file(folder / name, repr(value).encode(), is_synced=is_synced)

@@ -9,13 +9,13 @@ machine that loses power also loses its containers. Unreadable records are delet
 """
 
 import asyncio
-import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Literal, ParamSpec, TypeVar
 
 import msgspec
 
+from minik8s.kit.linux import durable_files
 from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.shielded_wait import await_shielded
@@ -142,11 +142,7 @@ def _delete_directory(home: Path) -> None:
 
 def _write_record(path: Path, record: msgspec.Struct) -> None:
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-    scratch = path.with_name(f".{path.name}")
-    fd = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(fd, "wb") as file:
-        file.write(msgspec.json.encode(record))
-    scratch.replace(path)
+    durable_files.replace_file(path, msgspec.json.encode(record), mode=0o600, is_synced=False)
 
 
 def _read_record(path: Path, kind: type[R]) -> R | None:

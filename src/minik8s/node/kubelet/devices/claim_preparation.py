@@ -20,8 +20,10 @@ from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.resource_v1 import RESOURCECLAIMS, ResourceClaim
 from minik8s.client.client import Client
+from minik8s.kit.linux import durable_files
 from minik8s.node.kubelet.devices.device_health import Device, DeviceHealthCache, DeviceHealthStatus
 from minik8s.node.kubelet.devices.dra_drivers import DraDriverError, DraDriverRegistry
+from minik8s.node.kubelet.state_files import read_state_file
 from minik8s.wire.devices import dra_pb2 as dra
 
 
@@ -71,10 +73,10 @@ class ResourceClaimPreparer:
 
     def load(self) -> set[str]:
         """Reads the state file. Returns the UIDs of the pods whose claims are prepared. Raises ValueError."""
-        try:
-            state = msgspec.json.decode(self._file.read_bytes(), type=_ClaimCheckpoint)
-        except FileNotFoundError:
+        content = read_state_file(self._file)
+        if content is None:
             return set()
+        state = msgspec.json.decode(content, type=_ClaimCheckpoint)
         self._claims = {f"{claim.namespace}/{claim.name}": claim for claim in state.claims}
         return {uid for claim in state.claims for uid in claim.pods}
 
@@ -185,9 +187,7 @@ class ResourceClaimPreparer:
 
     def _save_checkpoint(self) -> None:
         """Replaces the state file, which is small."""
-        new = self._file.with_suffix(".new")
-        new.write_bytes(msgspec.json.encode(_ClaimCheckpoint([*self._claims.values()])))
-        new.replace(self._file)
+        durable_files.replace_file(self._file, msgspec.json.encode(_ClaimCheckpoint([*self._claims.values()])))
 
 
 async def reserved_claims(client: Client, pod: Pod) -> list[ResourceClaim]:

@@ -4,7 +4,9 @@ from pathlib import Path
 
 import msgspec
 
+from minik8s.kit.linux import durable_files
 from minik8s.kit.process import format_versions
+from minik8s.node.kubelet.state_files import read_state_file
 
 FORMAT = 2
 """Format 1 is a list of assignments without responses."""
@@ -35,13 +37,12 @@ class _CheckpointFormat(msgspec.Struct):
 
 
 def read(file: Path) -> DeviceCheckpoint:
-    """Returns the content of a checkpoint, which is empty without the file.
+    """Returns the content of a checkpoint, which is empty if the file is missing or damaged.
 
     Raises ValueError, DataFormatTooNewError.
     """
-    try:
-        content = file.read_bytes()
-    except FileNotFoundError:
+    content = read_state_file(file)
+    if content is None:
         return DeviceCheckpoint()
     outline = msgspec.json.decode(content, type=list[DeviceAssignment] | _CheckpointFormat)
     if isinstance(outline, list):
@@ -52,6 +53,4 @@ def read(file: Path) -> DeviceCheckpoint:
 
 def write(file: Path, checkpoint: DeviceCheckpoint) -> None:
     """Replaces a checkpoint in one step. Raises OSError."""
-    new = file.with_suffix(".new")
-    new.write_bytes(msgspec.json.encode(checkpoint))
-    new.replace(file)
+    durable_files.replace_file(file, msgspec.json.encode(checkpoint))

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from minik8s.kit.linux import durable_files
 from minik8s.kit.process.log import get_logger
 from minik8s.node.kubelet.images.pull_secrets import RegistryLogin
 
@@ -65,9 +66,7 @@ class PullRecords(msgspec.Struct, frozen=True):
             record.keys[repository] = [*{*(keys or ()), hash_credentials(login)}]
         try:
             self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-            scratch = self._record_path(image_id).with_suffix(".new")
-            scratch.write_bytes(msgspec.json.encode(record))
-            scratch.replace(self._record_path(image_id))
+            durable_files.replace_file(self._record_path(image_id), msgspec.json.encode(record))
         except OSError as error:
             log.warning("cannot record which credentials pulled an image", image=image_id, error=error.strerror)
 

@@ -13,8 +13,10 @@ from minik8s.api.errors import StatusError
 from minik8s.api.storage_v1 import CSIDRIVERS
 from minik8s.api.volumes.attachments import must_be_attached
 from minik8s.client.client import Client
+from minik8s.kit.linux import durable_files
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
+from minik8s.node.kubelet.state_files import read_state_file
 from minik8s.node.kubelet.volumes.csi.attachments import AttachmentTracker
 from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
 from minik8s.node.kubelet.volumes.csi_paths import PodVolumeUseRecord
@@ -41,8 +43,8 @@ class SimulatedAttachments:
 
     def load(self) -> None:
         """Reads the uses of an earlier kubelet. Blocking. Raises OSError and ValueError."""
-        if self._file.exists():
-            self._uses = msgspec.json.decode(self._file.read_bytes(), type=_Uses)
+        if content := read_state_file(self._file):
+            self._uses = msgspec.json.decode(content, type=_Uses)
 
     async def use(self, uid: str, volumes: Iterable[PersistentVolume]) -> None:
         """Reports the volumes of a pod as in use. Raises LaunchError until all are attached."""
@@ -98,9 +100,7 @@ class SimulatedAttachments:
         return use if must_be_attached(driver) else None
 
     def _save(self) -> None:
-        scratch = self._file.with_suffix(".new")
-        scratch.write_bytes(msgspec.json.encode(self._uses))
-        scratch.replace(self._file)
+        durable_files.replace_file(self._file, msgspec.json.encode(self._uses))
 
 
 def _attached_volumes(node: Node | None) -> set[str]:

@@ -202,15 +202,12 @@ def _use_record_document(use: PodVolumeUseRecord) -> dict[str, str]:
 def _write_atomically(file: Path, document: dict[str, str]) -> None:
     """Writes a file atomically: with a partial file the volume would never be unmounted."""
     file.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
-    scratch = file.with_suffix(".tmp")
-    scratch.write_text(json.dumps(document))
-    durable_files.sync_path(scratch)
-    scratch.replace(file)
+    durable_files.replace_file(file, json.dumps(document).encode())
 
 
 def _delete_record(file: Path) -> None:
-    file.with_suffix(".tmp").unlink(missing_ok=True)  # of a kubelet that was killed
-    file.unlink(missing_ok=True)
+    file.with_suffix(".tmp").unlink(missing_ok=True)  # of a killed kubelet of release 0.5.0 or earlier
+    durable_files.delete_file(file)
 
 
 def _remove_mount_point(place: Path) -> None:

@@ -18,6 +18,7 @@ from typing import BinaryIO
 
 import msgspec
 
+from minik8s.kit.linux import durable_files
 from minik8s.node.runtime.errors import invalid_argument
 from minik8s.node.runtime.images.manifest import (
     CONFIG,
@@ -97,19 +98,14 @@ def build_image(output: Path, name: str, items: Sequence[HostPathInImage], comma
             "RepoTags": [str(reference)],
             "Layers": [blob_path_in_archive(diff_id)],
         }
-        scratch = output.with_name(f".{output.name}")
-        try:
-            with tarfile.open(scratch, mode="w") as tar:
-                _add_tar_entry(tar, "oci-layout", _encode_json(imageLayoutVersion="1.0.0"))
-                _add_tar_entry(tar, "index.json", index)
-                _add_tar_entry(tar, "manifest.json", msgspec.json.encode([docker]))
-                _add_tar_entry(tar, blob_path_in_archive(digest_of(manifest)), manifest)
-                _add_tar_entry(tar, blob_path_in_archive(digest_of(config)), config)
-                layer.seek(0)
-                _add_tar_entry(tar, blob_path_in_archive(diff_id), layer, size)
-            scratch.replace(output)
-        finally:
-            scratch.unlink(missing_ok=True)
+        with durable_files.open_replacement(output) as file, tarfile.open(fileobj=file, mode="w") as tar:
+            _add_tar_entry(tar, "oci-layout", _encode_json(imageLayoutVersion="1.0.0"))
+            _add_tar_entry(tar, "index.json", index)
+            _add_tar_entry(tar, "manifest.json", msgspec.json.encode([docker]))
+            _add_tar_entry(tar, blob_path_in_archive(digest_of(manifest)), manifest)
+            _add_tar_entry(tar, blob_path_in_archive(digest_of(config)), config)
+            layer.seek(0)
+            _add_tar_entry(tar, blob_path_in_archive(diff_id), layer, size)
 
 
 def _image_path_env_value(items: Sequence[HostPathInImage]) -> str:

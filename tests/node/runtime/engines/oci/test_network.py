@@ -101,3 +101,11 @@ def test_default_network_is_built_from_the_pod_cidr(tmp_path, network):
     assert "waiting for the node's pod CIDR" in empty.network_error()
     empty.pod_cidr = "10.0.0.0/24"
     assert empty.network_error() == ""
+
+
+def test_a_pod_whose_record_a_power_cut_has_emptied_is_detached(tmp_path, network):
+    record = tmp_path / "cni.json"
+    record.touch()
+    network.detach_pod(POD, record)
+    assert (tmp_path / "called").read_text().splitlines() == ["DEL second", "DEL first"]
+    assert not record.exists()

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.api.documents import Document
+from minik8s.kit.linux import durable_files
 from minik8s.node.nftables import netlink
 from minik8s.node.pod_links import POLICIES_FILE, POLICY_CHAIN, POLICY_TABLE
 from minik8s.node.runtime.engines.oci import cni
@@ -76,7 +77,12 @@ class CniNetworkManager:
 
     def detach_pod(self, pod: PodAttachment, record: Path) -> None:
         """Detaches a pod from the networks in `record`, if there are any. Raises CniError."""
-        if attachment := _read_network_record(record):
+        try:
+            attachment = _read_network_record(record)
+        except ValueError:
+            # A power cut has damaged the record, and the pod's address may still be reserved.
+            attachment = (self.configuration(), {}, ())
+        if attachment:
             network, result, own = attachment
             previous = {"prevResult": result} if result and network.supports_prev_result else {}
             for plugin, document in cni.plugin_requests(network, "DEL", pod):
@@ -111,9 +117,7 @@ class CniNetworkManager:
 def _write_network_record(record: Path, network: NetworkConfigList, result: Document, own: Sequence[str]) -> None:
     document: Document = {"name": network.name, "cniVersion": network.version, "plugins": network.plugins}
     document |= {"disableCheck": not network.can_check, "result": result, "own": own}
-    scratch = record.with_suffix(".new")
-    scratch.write_text(json.dumps(document))
-    scratch.replace(record)
+    durable_files.replace_file(record, json.dumps(document).encode(), is_synced=False)
 
 
 def _read_network_record(record: Path) -> tuple[NetworkConfigList, Document, Sequence[str]] | None:

@@ -62,3 +62,10 @@ def test_gateway_address_is_reserved_and_ranges_are_used_in_order():
 def test_invalid_ipam_range_is_rejected(wrong):
     with pytest.raises(CniError, match="invalid range set"):
         host_local.parse_range(wrong)
+
+
+@pytest.mark.parametrize("content", [b"", bytes(7)], ids=["empty", "zeros"])
+def test_an_address_whose_owner_a_power_cut_has_erased_is_free(tmp_path, content):
+    (tmp_path / "n").mkdir()
+    (tmp_path / "n/10.4.1.2").write_bytes(content)
+    assert take(tmp_path, "b", subnet="10.4.1.0/30") == ["10.4.1.2/30"]

@@ -119,15 +119,17 @@ def _allocate_address(call: PluginCall, directory: Path, number: int, ranges: Se
         last = ip_address(latest.read_text().strip())
     for address in candidate_addresses(ranges, last):
         file = directory / str(address.own.ip)
-        if not file.exists():
-            # Created atomically: a file without an owner would never be deleted.
-            scratch = directory / "new"
-            scratch.write_bytes(_address_file_content(call))
-            scratch.replace(file)
+        if not _has_owner(file):
+            file.write_bytes(_address_file_content(call))
             latest.write_text(file.name)
             return address
     spans = ",".join(f"{range_.first}-{range_.last}" for range_ in ranges)
     raise CniError(f"failed to allocate for range {number}: no IP addresses available in range set: {spans}")
+
+
+def _has_owner(file: Path) -> bool:
+    """Returns whether an address is reserved. A crash or a power cut can leave a file that is empty, or has zeros."""
+    return file.exists() and bool(file.read_bytes().strip(b"\0"))
 
 
 def _pod_address_files(call: PluginCall, directory: Path) -> list[Path]:
