@@ -228,7 +228,7 @@ def remove(image: str, open_store: "OpenStore") -> None:
 
     async def forget() -> bool:
         store = open_store()
-        is_known = store.find(image) is not None
+        is_known = store.find_even_if_damaged(image) is not None
         await store.remove(image)
         return is_known
 

@@ -1,13 +1,15 @@
 """Stores the content of images by digest: unpacked layers, manifests and configurations. Image stores can share it.
 
     ROOT/layers/HEX/        an unpacked layer, by a digest of it and all layers below it (layer_fetcher.py)
+    ROOT/layers/HEX.N/      a damaged layer that was replaced; running containers may still use it
+    ROOT/inventories/HEX    the files of a layer (layer_inventory.py); releases up to 0.5.0 wrote none
     ROOT/documents/HEX      a manifest, index or configuration
     ROOT/stores/HASH        links to the image stores that use this content
     ROOT/work/              unfinished or deleted content; can be removed after a crash
     ROOT/making/HEX         locked by the process that fetches this layer or document, so that only one does
     ROOT/lock               locked (shared) by processes that add content, so that none collects garbage
 
-Everything is created elsewhere and renamed when it is complete. Layers are not fsynced, as with containerd.
+Everything is created elsewhere and renamed when it is complete and on the disk.
 """
 
 import asyncio
@@ -19,23 +21,28 @@ import tempfile
 from collections.abc import AsyncIterator, Collection, Iterator
 from pathlib import Path
 
-from minik8s.kit.linux import kernel
+from minik8s.kit.linux import durable_files, kernel
+from minik8s.kit.process.log import get_logger
+from minik8s.node.runtime.images import layer_inventory
+
+log = get_logger(__name__)
 
 POLL_S = 0.02  # file locks have no notification
 
 _ONE_OWNER = "one-owner"
 _ROOTLESS = "rootless"
-_DIRECTORIES = ("layers", "documents", "stores", "work", "making")
+_DIRECTORIES = ("layers", "inventories", "documents", "stores", "work", "making")
 
 
 class ContentStore:
     """A directory with the unpacked layers, manifests and configurations of images, by digest.
 
-    All methods are short, and block only while another process collects garbage.
+    Methods block while they check or sync files, and while another process collects garbage.
     """
 
     def __init__(self, root: Path) -> None:
         self.root = root
+        self._usable_layers: set[Path] = set()
 
     def predates_subordinate_ids(self) -> bool:
         """Returns whether a rootless cluster began to use this directory with one ID, and has more of them now."""
@@ -44,6 +51,35 @@ class ContentStore:
     def layer_path(self, chain_id: str) -> Path:
         """Returns the path of a layer, whether or not it exists."""
         return self.root / "layers" / digest_hex(chain_id)
+
+    def has_verified_layer(self, layer: Path) -> bool:
+        """Returns whether a layer has an inventory, and matches it now."""
+        inventory = layer_inventory.read(self._inventory_path(layer))
+        return inventory is not None and _matches(layer, inventory)
+
+    def is_layer_usable(self, layer: Path) -> bool:
+        """Returns False if a layer is found to be damaged. A usable one is checked only once by each process."""
+        if layer not in self._usable_layers:
+            inventory = layer_inventory.read(self._inventory_path(layer))
+            if inventory is not None and not _matches(layer, inventory):
+                return False
+            self._usable_layers.add(layer)
+        return True
+
+    def add_layer(self, layer: Path, tree: Path) -> None:
+        """Moves an unpacked tree to `layer`, unless the same files are there. Call it within `lock_digest`."""
+        inventory = layer_inventory.take(tree)
+        layer_inventory.write(self._inventory_path(layer), inventory)
+        durable_files.sync_file_system(self.root)
+        if _matches(layer, inventory):
+            return
+        if layer.exists():
+            layer.rename(layer.with_suffix(f".{layer.stat().st_ino}"))
+        tree.rename(layer)
+        durable_files.sync_path(layer.parent)
+
+    def _inventory_path(self, layer: Path) -> Path:
+        return self.root / "inventories" / layer.name
 
     def read_document(self, digest: str) -> bytes | None:
         """Returns a document; None if it does not exist, or was damaged by a loss of power."""
@@ -139,11 +175,11 @@ class ContentStore:
         """
         for path in (self.root / "making").glob("*"):
             path.unlink()
-        for path in (self.root / "documents").glob("*"):
+        for path in (*self.root.glob("documents/*"), *self.root.glob("inventories/*")):
             if path.name not in needed:
                 path.unlink()
         for path in (self.root / "layers").glob("*"):
-            if path.name not in needed:
+            if path.stem not in needed:
                 path.rename(self.root / "work" / f"layer-{path.lstat().st_ino}")
         return list((self.root / "work").iterdir())
 
@@ -172,12 +208,13 @@ def relative_link_target(path: Path, directory: Path) -> str:
 
 
 def write_atomically(path: Path, data: bytes) -> None:
-    """Writes a file atomically."""
-    fd, scratch = tempfile.mkstemp(dir=path.parent, prefix=".")
-    try:
-        with os.fdopen(fd, "wb") as file:
-            file.write(data)
-        Path(scratch).replace(path)
-    except BaseException:
-        Path(scratch).unlink()
-        raise
+    """Writes a file that only its owner can read, and that survives a power cut."""
+    durable_files.replace_file(path, data, mode=0o600)
+
+
+def _matches(layer: Path, inventory: layer_inventory.LayerInventory) -> bool:
+    if not layer.exists():
+        return False
+    if damage := layer_inventory.find_damage(layer, inventory):
+        log.warning("a layer is damaged; the next pull or load replaces it", layer=str(layer), damage=damage)
+    return not damage

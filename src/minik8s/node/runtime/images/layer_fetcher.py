@@ -10,7 +10,6 @@ import tempfile
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
@@ -37,7 +36,7 @@ class LayerSource(Protocol):
 
 
 class LayerFetcher:
-    """Adds missing layers of images to the image content (content_store.py)."""
+    """Adds missing and damaged layers of images to the image content (content_store.py)."""
 
     def __init__(self, content: ContentStore, limits: ImageLimits) -> None:
         self._content = content
@@ -65,16 +64,16 @@ class LayerFetcher:
             unpack = namespace_unpacking.unpack
         elif self._content.predates_subordinate_ids():
             chain = chain_ids([digest_of(Path("/proc/self/uid_map").read_bytes()), *diff_ids])[1:]
-        missing = [
-            blob for blob, layer in zip(blobs, chain, strict=True) if not self._content.layer_path(layer).exists()
-        ]
-        if any(blob.size > self._limits.layer_bytes for blob in missing):
+        missing = {layer: blob for layer, blob in zip(chain, blobs, strict=True) if not await self._has_layer(layer)}
+        if any(blob.size > self._limits.layer_bytes for blob in missing.values()):
             raise self._limits.too_large_error()
-        progress.total_bytes = progress.got_bytes + sum(blob.size for blob in missing)
+        progress.total_bytes = progress.got_bytes + sum(blob.size for blob in missing.values())
         below: asyncio.Task[None] | None = None
         try:
             async with asyncio.TaskGroup() as group:
                 for height, (blob, diff_id) in enumerate(zip(blobs, diff_ids, strict=True), 1):
+                    if chain[height - 1] not in missing:
+                        continue
                     work = self._fetch_layer(source, blob, chain[:height], diff_id, below, scratch, progress, unpack)
                     below = group.create_task(work)
         except BaseExceptionGroup as errors:
@@ -93,10 +92,8 @@ class LayerFetcher:
         unpack: Callable[..., None],
     ) -> None:
         path = self._content.layer_path(chain[-1])
-        if path.exists():
-            return
         async with self._content.lock_digest(chain[-1]):
-            if path.exists():
+            if await self._has_layer(chain[-1]):
                 progress.got_bytes += blob.size  # another pull has fetched it
                 return
             async with self._downloads:
@@ -106,14 +103,20 @@ class LayerFetcher:
                     await below
                 tree = Path(tempfile.mkdtemp(dir=scratch))
                 lower_layers = [self._content.layer_path(name) for name in reversed(chain[:-1])]
-                await self._unpack_in_thread(partial(unpack, packed, tree, lower_layers, diff_id))
-            tree.rename(path)
 
-    async def _unpack_in_thread(self, unpack: Callable[..., None]) -> None:
+                def unpack_and_add(cancelled: threading.Event) -> None:
+                    unpack(packed, tree, lower_layers, diff_id, cancelled, limits=self._limits)
+                    self._content.add_layer(path, tree)
+
+                await self._unpack_in_thread(unpack_and_add)
+
+    async def _has_layer(self, name: str) -> bool:
+        return await asyncio.to_thread(self._content.has_verified_layer, self._content.layer_path(name))
+
+    async def _unpack_in_thread(self, unpack: Callable[[threading.Event], None]) -> None:
         """Unpacks a layer in a thread. If the call is cancelled, it returns after the thread has stopped writing."""
         cancelled = threading.Event()
-        call = partial(unpack, cancelled, limits=self._limits)
-        work = asyncio.get_running_loop().run_in_executor(self._unpackers, call)
+        work = asyncio.get_running_loop().run_in_executor(self._unpackers, unpack, cancelled)
         try:
             await await_shielded(work)
         except asyncio.CancelledError:

@@ -17,6 +17,7 @@ from typing import TypeVar
 
 import msgspec
 
+from minik8s.kit.linux import durable_files
 from minik8s.kit.process import format_versions
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
@@ -106,7 +107,9 @@ class ImageRecords:
 
         Call it within `prevent_garbage_collection`, or they could be deleted.
         """
-        _write_record(self._root / "holds" / holder, [layer.name for layer in image.layers])
+        names = msgspec.json.encode([layer.name for layer in image.layers])
+        # A power cut ends the container, too, so its start need not wait for the disk.
+        durable_files.replace_file(self._root / "holds" / holder, names, mode=0o600, is_synced=False)
 
     def release_layers(self, holder: str) -> None:
         (self._root / "holds" / holder).unlink(missing_ok=True)

@@ -119,8 +119,14 @@ class ImageStore:
         """Finds an image by reference ("busybox:1", with Docker's defaults) or by ID ("sha256:…", or its first hex
         digits).
 
-        Raises CriCallError if several IDs begin with these digits.
+        An image with a damaged layer counts as missing, so that the kubelet pulls it again. Raises CriCallError if
+        several IDs begin with these digits.
         """
+        image = self.find_even_if_damaged(name)
+        return image if image and all(map(self._content.is_layer_usable, image.layers)) else None
+
+    def find_even_if_damaged(self, name: str) -> Image | None:
+        """Does what `find` does, but does not check the layers."""
         if image_id := parse_id(name):
             return self._records.find(image_id)
         # Names take precedence: `cafe` may be a name or an ID.
@@ -135,7 +141,7 @@ class ImageStore:
 
     async def remove(self, name: str) -> None:
         """Removes an image and all its names. Layers are deleted when no other image or container needs them."""
-        if image := self.find(name):
+        if image := self.find_even_if_damaged(name):
             self._records.remove_image(image.id)
             await self.collect_garbage()
 
