@@ -65,7 +65,12 @@ class Reader:
             self.write(f"bin/{name}", f"#!/bin/sh\n{script}\n").chmod(0o755)
         self.write(".kube/config", json.dumps(_KUBECONFIG))
         self.write("work/html/index.html", "Hello from the image\n")
-        self.own_files = [".config/minik8s/certs.d/mine/ca.crt", ".local/share/other/notes", "tmp/notes"]
+        self.own_files = [
+            ".config/minik8s/certs.d/mine/ca.crt",
+            ".local/share/other/notes",
+            ".cache/other",
+            "tmp/notes",
+        ]
         for name in self.own_files:
             self.write(name, "mine")
 

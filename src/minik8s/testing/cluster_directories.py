@@ -7,12 +7,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.cluster import ClusterError, image_pool_link
 from minik8s.cluster.directory.requested_settings import lock_data_directory
 from minik8s.cluster.processes.component_locks import hold_shared_lock, is_locked
 from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.teardown import stop_cluster
 from minik8s.testing.exit_guard import delete_at_exit
+from minik8s.testing.image_cache import prepare_image_cache
 
 
 @contextlib.contextmanager
@@ -30,6 +31,9 @@ def directory_for(name: str) -> Iterator[Path]:
             # Also after an interruption before the cluster has begun to start.
             held.callback(_delete_owner_file, owner)
             held.enter_context(hold_shared_lock(owner))
+            if cache := prepare_image_cache():
+                with contextlib.suppress(FileExistsError):
+                    image_pool_link(home / name).symlink_to(cache)
         with delete_at_exit(home / name):
             try:
                 yield home / name
@@ -59,13 +63,18 @@ def _delete_abandoned_in(home: Path) -> None:
     for owner in home.glob("*.owner"):
         if not is_locked(owner):
             _delete_cluster(owner.with_suffix(""))
-            owner.unlink(missing_ok=True)
+            _delete_companion_files(owner)
 
 
 def _delete_owner_file(owner: Path) -> None:
     """Delete the file that marks the owner of a directory, unless the directory is still there."""
     if not owner.with_suffix("").exists():
-        owner.unlink(missing_ok=True)
+        _delete_companion_files(owner)
+
+
+def _delete_companion_files(owner: Path) -> None:
+    image_pool_link(owner.with_suffix("")).unlink(missing_ok=True)
+    owner.unlink(missing_ok=True)
 
 
 def _delete_cluster(directory: Path) -> None:

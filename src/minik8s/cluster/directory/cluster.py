@@ -536,7 +536,13 @@ def save_cluster(cluster: Cluster, directory: Path) -> None:
 
 def image_pool_directory(directory: Path) -> Path:
     """Return the directory with the image layers that all clusters in the same data directory share."""
-    return directory.parent / ".images"
+    link = image_pool_link(directory)
+    return link.resolve() if link.is_symlink() else directory.parent / ".images"
+
+
+def image_pool_link(directory: Path) -> Path:
+    """Return the path of the link with which a test cluster keeps its layers outside of the temporary directory."""
+    return directory.parent / f".{directory.name}.images"
 
 
 def list_cluster_names(data_directory: Path, record: str = RECORD) -> list[str]:
