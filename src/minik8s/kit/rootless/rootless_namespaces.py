@@ -17,6 +17,7 @@ import msgspec
 
 from minik8s.kit.linux import kernel
 from minik8s.kit.rootless import cgroup_delegation, id_mappings, socket_broker
+from minik8s.kit.rootless.shadowed_files import shadow_file
 
 
 class RootlessNamespaces(msgspec.Struct, frozen=True):
@@ -72,9 +73,7 @@ def enter_new_namespaces(
     if cgroup:
         kernel.mount(cgroup, cgroup_delegation.ROOT, flags=kernel.MS_BIND)
     if socket_broker.RESOLV_CONF.exists():
-        own = place.with_name("resolv.conf")
-        own.write_text(f"nameserver {nameserver}\n")
-        kernel.mount(own, socket_broker.RESOLV_CONF, flags=kernel.MS_BIND)
+        shadow_file(socket_broker.RESOLV_CONF, f"nameserver {nameserver}\n")
     id_mappings.add_sbin_to_path()
     return pid
 

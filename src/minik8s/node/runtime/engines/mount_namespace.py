@@ -5,6 +5,9 @@ mounts for it. The commands in namespace.py apply the mounts in the container's 
 root. If the mount point of a volume does not exist on the host, its parent directory is created in `rootfs` as well,
 and all entries of the host's directory are mounted in it. So the host's files never change, and files that programs
 create in such directories are deleted with the container.
+
+The same is done with /etc for the files of name lookup, although the host has them. Linux removes a mount when the host
+replaces its mount point, as it does with resolv.conf in each new network.
 """
 
 import os
@@ -14,9 +17,10 @@ from pathlib import Path
 
 import msgspec
 
+from minik8s.kit.machine.mount_flags import RESTRICTIONS
+from minik8s.node.runtime.engines import name_lookup_files
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
-from minik8s.node.runtime.engines.oci.etc_files import render_resolv_conf
 from minik8s.node.runtime.engines.readonly_volumes import check_can_create
 from minik8s.node.runtime.errors import invalid_argument
 
@@ -25,15 +29,13 @@ RECURSIVE = "recursive"
 """A directory beside it, with a table of its own. Recursively read-only volumes are first mounted there, by number,
 and made read-only. So the pod's other volumes within them stay writable."""
 HOSTNAME = "hostname"  # in the same directory, if the pod has a hostname
-RESOLV_CONF = Path("/etc/resolv.conf")
+RESOLV_CONF = name_lookup_files.RESOLV_CONF
+_HOST_ETC = ".host-etc"  # in the root directory, so that relative links in it lead to the same files as from /etc
 PROC = Path("/proc")
 
 # The machine's consoles, which are half of the entries in /dev. They are left out, as each container with a termination
 # log would have to mount them one by one.
 _CONSOLE = re.compile(r"/dev/(tty|vcs[au]?)[0-9]+")
-
-# Restrictions of the host's mounts must be repeated: a user namespace cannot remove them, and cannot omit them.
-_LOCKED = {os.ST_NOSUID: "nosuid", os.ST_NODEV: "nodev", os.ST_NOEXEC: "noexec"}
 
 
 class BindMount(msgspec.Struct, frozen=True):
@@ -53,8 +55,7 @@ def prepare_rootfs(bundle: EngineContainerSpec, *, has_proc: bool) -> None:
     Raises OSError, CriCallError.
     """
     root = bundle.home / "rootfs"
-    if text := render_resolv_conf(bundle.sandbox.dns_config):
-        (bundle.home / "resolv.conf").write_text(text)
+    name_lookup_files.write(bundle.home, bundle.sandbox.dns_config)
     if bundle.sandbox.hostname:
         (bundle.home / HOSTNAME).write_text(bundle.sandbox.hostname + "\n")
     mounts = _sorted_bind_mounts(bundle)
@@ -68,12 +69,18 @@ def prepare_rootfs(bundle: EngineContainerSpec, *, has_proc: bool) -> None:
     cwd = Path("/", bundle.config.working_dir)
     if _host_path_in_mounts(cwd, mounts) or not os.access(cwd, os.F_OK):
         _add_mount_point(bundle, cwd, True, mounts, mount_points)
-    # First mount the entry that contains `rootfs` itself. Later it would contain, and so duplicate, all other mounts.
-    host = sorted(
-        mirror_host_directory(Path("/"), root, mount_points), key=lambda pair: not root.is_relative_to(pair[0])
-    )
+    host = dict(mirror_host_directory(Path("/"), root, mount_points))
+    if RESOLV_CONF in host:
+        # A mount would keep today's file, but a link follows the host into another network.
+        link = host.pop(RESOLV_CONF)
+        link.unlink()
+        link.symlink_to(Path("/", _HOST_ETC, RESOLV_CONF.name))
+        (root / _HOST_ETC).mkdir(exist_ok=True)
+        host[RESOLV_CONF.parent] = root / _HOST_ETC
     lines = [_fstab_line(root, root, "bind")]
-    for source, place in host:
+    # First mount the entry that contains `rootfs` itself. Later it would contain, and so duplicate, all other mounts.
+    above_root = {root, *root.parents}
+    for source, place in sorted(host.items(), key=lambda pair: pair[0] not in above_root):
         is_own = has_proc and source == PROC
         lines += _proc_mount_lines(bundle, place) if is_own else [_fstab_line(source, place, "rbind,nofail")]
     for number, mount in enumerate(mounts):
@@ -92,7 +99,7 @@ def container_paths(bundle: EngineContainerSpec) -> ContainerPaths:
     mounts = _sorted_bind_mounts(bundle)
 
     def outside(path: Path) -> Path:
-        real = path.resolve()
+        real = _resolve(path)
         own = Path(f"{bundle.home}/rootfs{real}")
         return _host_path_in_mounts(path, mounts) or (real if os.access(real, os.F_OK) else own)
 
@@ -110,24 +117,34 @@ def mirror_host_directory(source: Path, place: Path, rooms: Mapping[Path, bool])
     rooms_by_name: dict[str, dict[Path, bool]] = {}
     for point, is_directory in rooms.items():
         rooms_by_name.setdefault(point.relative_to(source).parts[0], {})[point] = is_directory
-    names = set(rooms_by_name)
+    entries: dict[str, os.DirEntry[str]] = {}
     if os.access(source, os.R_OK | os.X_OK) and source.is_dir():
         place.chmod(source.stat().st_mode & 0o1777 | 0o700)
-        names.update(entry.name for entry in source.iterdir() if not _CONSOLE.fullmatch(str(entry)))
-    for name in names:
-        entry = source / name
+        entries = {entry.name: entry for entry in os.scandir(source) if not _CONSOLE.fullmatch(entry.path)}
+    for name in entries.keys() | rooms_by_name.keys():
+        original = source / name
+        mirror = place / name
+        entry = entries.get(name, original)  # A listed entry knows its type without a system call.
         here = rooms_by_name.get(name, {})
-        if here.keys() == {entry}:
-            _create_mount_point(place / name, is_directory=here[entry])
+        if len(here) == 1 and original in here:
+            _create_mount_point(mirror, is_directory=here[original])
         elif entry.is_symlink():
-            (place / name).symlink_to(entry.readlink())
-        elif not all(os.access(point, os.F_OK) for point in here):
-            yield from mirror_host_directory(
-                entry, place / name, {point: kind for point, kind in here.items() if point != entry}
-            )
+            mirror.symlink_to(original.readlink())
+        elif not all(map(_can_mount_on_host_entry, here)):
+            here.pop(original, None)
+            yield from mirror_host_directory(original, mirror, here)
         elif os.access(entry, os.F_OK):
-            _create_mount_point(place / name, is_directory=entry.is_dir())
-            yield entry, place / name
+            mirror.mkdir(exist_ok=True) if entry.is_dir() else mirror.touch()
+            yield original, mirror
+
+
+def _can_mount_on_host_entry(mount_point: Path) -> bool:
+    return mount_point not in name_lookup_files.PATHS and os.access(mount_point, os.F_OK)
+
+
+def _resolve(path: Path) -> Path:
+    """Follows the host's symbolic links. The files of name lookup take the place of the link itself."""
+    return path.parent.resolve() / path.name if path in name_lookup_files.PATHS else path.resolve()
 
 
 def _prepare_recursive_mount(home: Path, source: Path, number: int) -> Path:
@@ -141,14 +158,19 @@ def _prepare_recursive_mount(home: Path, source: Path, number: int) -> Path:
 
 def _sorted_bind_mounts(bundle: EngineContainerSpec) -> list[BindMount]:
     """Returns the mounts of the container, outer ones first."""
-    resolver = bundle.home / "resolv.conf"
-    mounts = {RESOLV_CONF: BindMount(resolver, RESOLV_CONF, RESOLV_CONF.resolve())} if resolver.exists() else {}
+    mounts: dict[Path, BindMount] = {}
     for mount in bundle.config.mounts:
         path = Path(os.path.normpath(Path("/", mount.container_path)))
         restrictions = bundle.edits.mount_options.get(str(path), ())
         mounts[path] = BindMount(
-            Path(mount.host_path), path, path.resolve(), mount.readonly, restrictions, mount.recursive_read_only
+            Path(mount.host_path), path, _resolve(path), mount.readonly, restrictions, mount.recursive_read_only
         )
+    own_files = [RESOLV_CONF]
+    if RESOLV_CONF.parent not in mounts:  # A volume at /etc hides the host's nsswitch.conf, and may be read-only.
+        own_files.append(name_lookup_files.NSSWITCH_CONF)
+    for path in own_files:
+        if (bundle.home / path.name).exists():
+            mounts.setdefault(path, BindMount(bundle.home / path.name, path, _resolve(path)))
     return sorted(mounts.values(), key=lambda mount: mount.target)
 
 
@@ -160,7 +182,7 @@ def _host_path_in_mounts(path: Path, mounts: Sequence[BindMount]) -> Path | None
 
 def _find_in_mounts(path: Path, mounts: Sequence[BindMount]) -> tuple[BindMount, Path] | None:
     """Returns the innermost mount that contains a path, and the host's path for it."""
-    seen, real = Path(os.path.normpath(path)), path.resolve()
+    seen, real = Path(os.path.normpath(path)), _resolve(path)
     for mount in reversed(mounts):
         for here, above in ((seen, mount.path), (real, mount.target)):
             if here.is_relative_to(above):
@@ -193,7 +215,7 @@ def _add_mount_point(
         check_can_create(bundle, path, place, is_readonly=outer.is_readonly)
         _create_mount_point(place, is_directory=is_directory)
     else:
-        mount_points[path.resolve()] = is_directory
+        mount_points[_resolve(path)] = is_directory
 
 
 def _create_mount_point(place: Path, *, is_directory: bool) -> None:
@@ -207,7 +229,7 @@ def _mount_options(mount: BindMount) -> str:
         return "rbind,rprivate"
     forbidden = os.statvfs(mount.source).f_flag
     access = "ro" if mount.is_readonly or forbidden & os.ST_RDONLY else "rw"
-    restrictions = [name for flag, name in _LOCKED.items() if forbidden & flag or name in mount.restrictions]
+    restrictions = [name for name, flag in RESTRICTIONS.items() if forbidden & flag or name in mount.restrictions]
     return ",".join(["rbind,rprivate", access, *restrictions])
 
 

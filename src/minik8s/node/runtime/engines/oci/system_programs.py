@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.rootless.shadowed_files import is_link_on_machine
 from minik8s.node.runtime.images.build import ACCOUNTS
 from minik8s.node.runtime.images.image import Image, ImageConfig
 from minik8s.node.runtime.images.system_image import SYSTEM_IMAGE_ID
@@ -47,7 +48,7 @@ def create_system_image(
     ca_bundles = [path for path in map(Path, _CA_BUNDLES) if path.is_file()]
     mounts = []
     for path in select_paths([*SHARED_PATHS, *ca_bundles], hidden):
-        if path.is_symlink() and path not in ca_bundles:
+        if is_link_on_machine(path) and path not in ca_bundles:
             link = layer / path.relative_to("/")
             link.parent.mkdir(parents=True, exist_ok=True)
             link.symlink_to(path.readlink())

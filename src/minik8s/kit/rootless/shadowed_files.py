@@ -1,0 +1,50 @@
+"""Gives a file of the machine another content within a mount namespace, even after the machine has replaced it.
+
+A mount on the file itself would not last: Linux removes it when the machine renames a new file to that name. So a
+tmpfs takes the place of the file's directory, and its other entries lead to the machine's.
+"""
+
+import os
+from pathlib import Path
+
+from minik8s.kit.linux import kernel
+
+_ORIGINAL = ".machine"
+
+
+def shadow_file(file: Path, text: str) -> None:
+    """Replaces a file in this mount namespace. Later entries of its directory are not visible. Raises OSError."""
+    file = file.resolve()
+    directory = file.parent
+    original = directory / _ORIGINAL
+    descriptor = os.open(directory, os.O_PATH | os.O_CLOEXEC)
+    try:
+        kernel.mount("tmpfs", directory, "tmpfs")
+        directory.chmod(0o755)
+        original.mkdir()
+        kernel.mount(f"/proc/self/fd/{descriptor}", original, flags=kernel.MS_BIND | kernel.MS_REC)
+    finally:
+        os.close(descriptor)
+    kernel.unmount_topmost_mount(original)  # The recursive mount has copied the tmpfs, too.
+    file.write_text(text)
+    file.chmod(0o644)
+    for entry in original.iterdir():
+        if entry.name not in (file.name, _ORIGINAL):
+            _pass_through(entry, directory / entry.name)
+
+
+def is_link_on_machine(path: Path) -> bool:
+    """Returns whether a path is a symbolic link, other than those that `shadow_file` has made."""
+    return path.is_symlink() and path.readlink() != Path(_ORIGINAL, path.name)
+
+
+def _pass_through(entry: Path, place: Path) -> None:
+    if entry.is_symlink():
+        place.symlink_to(entry.readlink())
+    elif entry.is_dir():
+        # With a link to the directory, relative links within it would lead elsewhere.
+        place.mkdir()
+        kernel.mount(entry, place, flags=kernel.MS_BIND | kernel.MS_REC)
+    else:
+        # Unlike a mount, a link leads to the new file when the machine replaces it.
+        place.symlink_to(Path(_ORIGINAL, entry.name))

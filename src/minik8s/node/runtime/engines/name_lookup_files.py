@@ -1,0 +1,53 @@
+"""Writes the files with which a program of this machine looks up names in its pod. mount_namespace.py mounts them."""
+
+import re
+from contextlib import suppress
+from pathlib import Path
+
+from minik8s.kit.net import resolv
+from minik8s.node.runtime.engines.oci.etc_files import render_resolv_conf
+from minik8s.wire.cri.api_pb2 import DNSConfig
+
+HOSTS = Path("/etc/hosts")
+RESOLV_CONF = Path("/etc/resolv.conf")
+NSSWITCH_CONF = Path("/etc/nsswitch.conf")
+PATHS = frozenset({HOSTS, RESOLV_CONF, NSSWITCH_CONF})
+
+_BEHIND_STUB = Path("/run/systemd/resolve/resolv.conf")
+_HOSTS_LINE = re.compile(r"^[ \t]*hosts[ \t]*:([^#\n]*).*\n?", re.MULTILINE)
+_ACTION = re.compile(r"\[.*?\]")
+
+
+def write(home: Path, dns: DNSConfig) -> None:
+    """Writes resolv.conf and nsswitch.conf into a container's directory. Raises OSError.
+
+    A pod with the machine's own settings gets neither, so that it follows the machine into another network.
+    """
+    text = render_resolv_conf(dns)
+    machine_settings = [resolv.parse(_read(file)) for file in (RESOLV_CONF, _BEHIND_STUB)]
+    if not text or resolv.parse(text) in machine_settings:
+        return
+    _write_public(home / RESOLV_CONF.name, text)
+    _write_public(home / NSSWITCH_CONF.name, render_nsswitch_conf(_read(NSSWITCH_CONF)))
+
+
+def render_nsswitch_conf(machine_text: str) -> str:
+    """Returns the machine's settings, but host names are first looked up in the pod's hosts and resolv.conf.
+
+    The source `resolve` is left out, as it asks the machine's systemd-resolved, whatever resolv.conf says.
+    """
+    sources = _ACTION.sub(" ", " ".join(_HOSTS_LINE.findall(machine_text))).split()
+    further_sources = [source for source in sources if source not in ("files", "dns", "resolve")]
+    hosts_line = " ".join(["hosts:", "files", "dns", *further_sources])
+    return f"{hosts_line}\n{_HOSTS_LINE.sub('', machine_text)}"
+
+
+def _read(file: Path) -> str:
+    with suppress(OSError):
+        return file.read_text(errors="replace")
+    return ""
+
+
+def _write_public(file: Path, text: str) -> None:
+    file.write_text(text)
+    file.chmod(0o644)
