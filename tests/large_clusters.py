@@ -14,7 +14,7 @@ SIZES = {
     "minik8s.control.controllers.network.endpoints._STEP_PODS": 2,  # Pods change while addresses are collected.
     "minik8s.control.controllers.shared.reconcile_pacing.FEW": 1,  # Reconciles are followed by pauses.
     "minik8s.control.controllers.shared.reconcile_pacing._MANY": 1,  # Caches change while a plan is computed.
-    "minik8s.control.scheduler.scheduling_cycle._ENOUGH_MIN": 1,  # The scheduler compares only some of the nodes.
+    "minik8s.control.scheduler.scheduling_cycle._MIN_FEASIBLE_NODES": 1,  # Only some of the nodes are compared.
 }
 
 
