@@ -9,7 +9,7 @@ import json
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import aiohttp
@@ -32,7 +32,9 @@ def _running(program: str, flags: dict[str, object]) -> Iterator[None]:
             process.kill()
 
 
-async def _observe(world: World) -> dict[str, str]:
+@contextlib.asynccontextmanager
+async def stock_session(world: World) -> AsyncIterator[aiohttp.ClientSession]:
+    """Connects to the server of `stock_apiserver`, and waits until it is ready."""
     connector = aiohttp.TCPConnector(ssl=client_context(world.admin))
     async with aiohttp.ClientSession(f"https://127.0.0.1:{_PORT}", connector=connector) as session:
         async with asyncio.timeout(120):
@@ -41,11 +43,12 @@ async def _observe(world: World) -> dict[str, str]:
                     if (await session.get("/readyz")).ok and (await session.get("/api/v1/namespaces/default")).ok:
                         break
                 await asyncio.sleep(0.5)
-        return await observe_all(world, session, generate())
+        yield session
 
 
-def record(apiserver: str, etcd: str, directory: Path) -> None:
-    """Starts the two programs, and writes the answers."""
+@contextlib.contextmanager
+def stock_apiserver(apiserver: str, etcd: str, directory: Path) -> Iterator[World]:
+    """Runs the two programs, and yields their certificates."""
     world = World(directory)
     store_flags: dict[str, object] = {
         "data-dir": directory / "etcd",
@@ -70,6 +73,17 @@ def record(apiserver: str, etcd: str, directory: Path) -> None:
         "disable-admission-plugins": "ServiceAccount",
     }
     with _running(etcd, store_flags), _running(apiserver, server_flags):
+        yield world
+
+
+async def _observe(world: World) -> dict[str, str]:
+    async with stock_session(world) as session:
+        return await observe_all(world, session, generate())
+
+
+def record(apiserver: str, etcd: str, directory: Path) -> None:
+    """Starts the two programs, and writes the answers."""
+    with stock_apiserver(apiserver, etcd, directory) as world:
         answers = asyncio.run(_observe(world))
     ANSWERS.write_text(json.dumps(answers, indent=0) + "\n")
 
