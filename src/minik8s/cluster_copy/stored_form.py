@@ -111,6 +111,7 @@ def _complete(document: Document, resource: Resource, now: str) -> None:
     resource.default(document)
     if resource.has_status() and not document.get("status"):
         resource.prepare_create(document)
+        resource.default_stored(document)
     if resource.kind == "Job" and UID_LABEL not in document["spec"]["template"]["metadata"].get("labels", {}):
         document["spec"]["manualSelector"] = True  # Releases before 1.27 generated other labels.
     if "selector" in document.get("spec", {}) and resource.group in ("apps", "batch", "policy"):

@@ -26,10 +26,11 @@ PLURALS = {resource.plural: resource for resource in STORED} | {"scale": SCALES}
 
 async def admitted(resource, document):
     """The document after the steps of a create."""
-    resource.prepare_create(document)
     resource.default(document)
     await AdmissionChain(AdmissionConfig().create_builtin_plugins()).mutate(document, attributes_of(resource.kind))
+    resource.prepare_create(document)
     assert resource.validate(document) == []
+    resource.default_stored(document)
     return document
 
 

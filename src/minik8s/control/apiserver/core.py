@@ -159,7 +159,7 @@ class ApiServerCore:
             has_running_pods=config.has_running_pods,
         )
         quota = ResourceQuota(clock, config.admission.limited_resources) if config.admission.is_enabled(QUOTA) else None
-        self._admission = AdmissionPipeline(chain, object_reader, quota=quota)
+        self._admission = AdmissionPipeline(chain, object_reader, clock=clock, rng=rng, quota=quota)
         pipeline = WritePipeline(self.registry, leases, self._admission, clock=clock, rng=rng)
         self.api = KubernetesApi(self.served, Reader(self.registry, self.cache, rng=rng), pipeline, self.authorizer)
         self.remotes = AggregatedDiscovery()

@@ -86,12 +86,12 @@ class Resource:
 
     Hooks see documents after decoding and before commit, in this order:
 
-    - create: `on_create` (reset fields that clients may not set) → `stamp`, `default` → admission → `settle` →
-      `validate`
-    - update: `stamp`, `default` → `on_update` (carry over from the old object) → admission → `validate`,
-      `validate_update`
-    - status: `prepare_status`, `stamp_status` → admission → `validate_status`; of the other subresources, only
-      `approval` has hooks here
+    - create: `stamp`, `default` → mutating admission → `on_create`, `settle` → `validate`, `validate_create`
+    - update: `stamp`, `default`, `default_update` → mutating admission → `on_update` → `validate`, `validate_update`
+    - status: `default_status` → mutating admission → `prepare_status`, `stamp_status` → `validate_status`
+
+    Validating admission comes last. The client owns the fields that are set before mutating admission, and no others.
+    Of the other subresources, only `approval` has a hook here.
     """
 
     of: Kind[Any]  # kind and model, which has the field names and types
@@ -109,16 +109,17 @@ class Resource:
     cells: Callable[[Document, float], Sequence[Any]] = _no_table_cells
     row_conditions: Callable[[Document], list[Document]] = _no_row_conditions  # the conditions of a table row
     default: Callable[[Document], None] = _no_op_hook
-    stamp: Callable[[Document, str], None] = (
-        _no_op_hook  # sets missing timestamps, before `default`: (new, current time)
-    )
+    stamp: Callable[[Document, str], None] = _no_op_hook  # sets missing timestamps: (new, current time)
+    default_update: Callable[[Document, Document], None] = _no_op_hook  # (new, old)
+    default_status: Callable[[Document, Document], None] = _no_op_hook  # (new, old)
+    # The defaults that follow from `on_create`. Upstream sets them when it reads the store, so no webhook sees them.
+    default_stored: Callable[[Document], None] = _no_op_hook
     # The initial status, which replaces the client's. None: `on_create` sets it. Only for kinds with a status.
     first_status: Mapping[str, Any] | None = field(default_factory=dict, hash=False)
     on_create: Callable[[Document], None] = _no_op_hook
-    # Sets fields of a new object that depend on admission. Called once; returns warnings for the client.
+    # The part of `on_create` that returns warnings for the client.
     settle: Callable[[Document], Sequence[str]] = _no_op_post_admission_hook
     on_update: Callable[[Document, Document], None] = _no_op_hook  # (new, old); the status is that of the old one
-    settle_update: Callable[[Document, Document], None] = _no_op_hook  # (new, old), after admission has seen the change
     validate: Callable[[Document], list[Cause]] = _no_errors
     validate_create: Callable[[Document], list[Cause]] = _no_errors  # rules for new objects only, after `validate`
     validate_update: Callable[[Document, Document], list[Cause]] = _no_errors  # (new, old)
@@ -156,7 +157,6 @@ class Resource:
     validates_only_spec: bool = False  # `validate` reads only the spec, so it is skipped while that is unchanged
     # The fields of CLIENT_METADATA that a write of the status does not change. Kubelets set labels of nodes this way.
     kept_by_status: tuple[str, ...] = ()
-    set_at_creation: tuple[FieldPath, ...] = ()  # the fields that `on_create` adds, which their creator does not own
     # For a version that is not stored: the conversion from and to the stored version. The hooks of the stored version
     # apply, except for `validate`, `validate_create` and `validate_update`: those of this version check the converted
     # document.
@@ -216,6 +216,11 @@ class Resource:
     def has_status(self) -> bool:
         """Whether the kind has a status subresource, the only way to write the status."""
         return "status" in self.subresources
+
+    def add_empty_status(self, document: Document) -> None:
+        """Adds the fields of the status that Go encodes even if the client has sent none."""
+        if self.first_status is not None and self.has_status():
+            document["status"] = deep_copy(dict(self.first_status)) | document.get("status", {})
 
     def prepare_create(self, document: Document) -> None:
         """Resets fields of a new object that clients may not set, and sets those that only the server knows."""

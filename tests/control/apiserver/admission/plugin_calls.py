@@ -43,6 +43,7 @@ def attributes(
 
 def admit(plugin, document, given):
     run(AdmissionChain([plugin]).mutate(document, given))
+    run(AdmissionChain([plugin]).prepare(document, given))
     run(AdmissionChain([plugin]).validate(document, given))
     return document
 

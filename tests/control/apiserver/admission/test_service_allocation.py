@@ -24,7 +24,7 @@ def allocate(document, cidr=SMALL, old=None, seed=1):
     plugin = ServiceAddressAllocator(service_cidr=cidr, random=random.Random(seed))
     document = created("Service", document)
     given = attributes_of("Service", old=old, verb="update" if old else "create")
-    run(plugin.mutate(document, given))
+    run(plugin.prepare(document, given))
     run(plugin.validate(document, given))
     return document["spec"]
 

@@ -33,8 +33,9 @@ def pass_through(kind, document, old):
     resource.default(updated)
     resource.prepare_update(updated, old)
     created = copy.deepcopy(checked)
-    resource.prepare_create(created)
     resource.default(created)
+    resource.prepare_create(created)
+    resource.default_stored(created)
     for made in (created, updated):
         twice = copy.deepcopy(made)
         resource.default(twice)
@@ -45,6 +46,7 @@ def pass_through(kind, document, old):
         chain = [AdmissionChain([plugin]) for plugin in (*AdmissionConfig().create_builtin_plugins(), addresses)]
         for plugin in chain:
             run_quietly(plugin.mutate(made, attributes))
+            run_quietly(plugin.prepare(made, attributes))
         causes = validate_metadata(made["metadata"]) + resource.validate(made)
         causes += resource.validate_update(made, before) if before else resource.validate_create(made)
         resource.claims(made)

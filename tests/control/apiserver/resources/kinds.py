@@ -79,11 +79,12 @@ def scaler(*metrics, target=None, **spec):
 
 
 def created(kind, document):
-    """The document after decoding, preparation and defaulting."""
+    """The document after decoding, defaulting and preparation."""
     resource = KINDS[kind]
     document, _ = decoding.check_document(copy.deepcopy(document), resource, "Strict")
-    resource.prepare_create(document)
     resource.default(document)
+    resource.prepare_create(document)
+    resource.default_stored(document)
     return document
 
 
@@ -92,6 +93,7 @@ def updated(kind, new, old):
     resource = KINDS[kind]
     document, _ = decoding.check_document(copy.deepcopy(new), resource, "Strict")
     resource.default(document)
+    resource.default_update(document, old)
     resource.prepare_update(document, old)
     return document
 
@@ -136,6 +138,7 @@ def status_faults(kind, status, document):
     """What validation says of a status written to what `document` created."""
     old = created(kind, document)
     new = old | {"status": status}
+    KINDS[kind].default_status(new, old)
     KINDS[kind].prepare_status(new, old)
     return format_causes(KINDS[kind].validate_status(new, old))
 

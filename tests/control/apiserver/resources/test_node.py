@@ -72,7 +72,7 @@ def test_pod_cidr_and_pod_cidrs_are_kept_in_sync(given, expected):
 def test_allocatable_defaults_to_capacity():
     old = created("Node", META)
     new = old | {"status": {"capacity": {"cpu": "4"}}}
-    KINDS["Node"].prepare_status(new, old)
+    KINDS["Node"].default_status(new, old)
     assert new["status"]["allocatable"] == {"cpu": "4"}
 
 

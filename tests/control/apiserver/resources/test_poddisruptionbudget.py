@@ -14,7 +14,7 @@ def test_validation_errors_match_upstream():
 
 def test_status_always_has_its_counters():
     status = {"status": {"expectedPods": 2}}
-    KINDS["PodDisruptionBudget"].prepare_status(status, {})
+    KINDS["PodDisruptionBudget"].default_status(status, {})
     assert status["status"] == {"expectedPods": 2, "currentHealthy": 0, "desiredHealthy": 0, "disruptionsAllowed": 0}
 
 

@@ -101,6 +101,7 @@ def written(status, before=None, **spec):
     old = created("Pod", pod(**spec))
     old["status"] |= before or {}
     new = old | {"status": status}
+    POD.default_status(new, old)
     POD.prepare_status(new, old)
     return new, briefly(format_causes(POD.validate_status(new, old)), "status.")
 

@@ -24,7 +24,7 @@ def test_service_update_keeps_node_ports_by_port_name():
 def test_load_balancer_ip_mode_defaults_to_vip():
     balanced = created("Service", service(type="LoadBalancer"))
     balanced["status"] = {"loadBalancer": {"ingress": [{"ip": "10.0.0.1"}, {"hostname": "a.b"}]}}
-    KINDS["Service"].prepare_status(balanced, balanced)
+    KINDS["Service"].default_status(balanced, balanced)
     assert balanced["status"]["loadBalancer"]["ingress"] == [{"ip": "10.0.0.1", "ipMode": "VIP"}, {"hostname": "a.b"}]
 
 

@@ -5,7 +5,7 @@ import copy
 import pytest
 
 from minik8s.control.apiserver.bodies import decoding
-from minik8s.control.apiserver.writes import admission_pipeline
+from minik8s.control.apiserver.writes import validation
 from tests.control.apiserver.resources.kinds import KINDS
 from tests.control.apiserver.seeds import SEEDS
 
@@ -31,7 +31,7 @@ def test_validation_of_spec_only_kinds_ignores_status_and_metadata(kind):
 
 def test_pod_validation_is_skipped_only_if_the_spec_is_unchanged():
     pods, document = KINDS["Pod"], {"spec": {"nodeName": "a"}, "status": {}}
-    assert admission_pipeline.can_skip_validation(pods, document, document | {"status": {"phase": "Running"}})
-    assert not admission_pipeline.can_skip_validation(pods, document, {"spec": {}})
-    assert not admission_pipeline.can_skip_validation(pods, document, None)
-    assert not admission_pipeline.can_skip_validation(KINDS["Service"], document, document)
+    assert validation.can_skip_validation(pods, document, document | {"status": {"phase": "Running"}})
+    assert not validation.can_skip_validation(pods, document, {"spec": {}})
+    assert not validation.can_skip_validation(pods, document, None)
+    assert not validation.can_skip_validation(KINDS["Service"], document, document)

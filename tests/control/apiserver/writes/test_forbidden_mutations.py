@@ -60,3 +60,10 @@ async def test_a_webhook_for_the_status_of_a_custom_object_changes_only_the_stat
     where |= {"name": "a", "subresource": "status", "content_type": MERGE_PATCH}
     written = await call(handler, "patch", GADGETS, document={"status": {"replicas": 1}}, **where)
     assert (written["spec"]["count"], written["status"]) == (1, {"replicas": 7})
+
+
+@world
+async def test_the_name_is_generated_from_the_prefix_that_a_webhook_has_set(api, client, server):
+    await mutate(api, server, "configmaps", {"/metadata/generateName": "webhook-"})
+    created = await client.create("configmaps", {"metadata": {"generateName": "client-"}})
+    assert created["metadata"]["name"].startswith("webhook-")

@@ -99,5 +99,5 @@ def test_csr_approval_may_change_annotations_and_conditions():
 def test_status_without_a_phase_gets_the_default(kind, phase):
     (resource,) = [resource for resource in ALL if resource.kind == kind]
     document = {"metadata": {"name": "a"}}
-    resource.prepare_status(document, {"metadata": {"name": "a"}})
+    resource.default_status(document, {"metadata": {"name": "a"}})
     assert document["status"] == {"phase": phase}

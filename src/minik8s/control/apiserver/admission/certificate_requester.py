@@ -9,8 +9,8 @@ class CertificateRequester(AdmissionPlugin):
 
     on_create = ("certificatesigningrequests.certificates.k8s.io",)
 
-    async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
-        """Overwrites what the client sent."""
+    async def prepare(self, document: Document, attributes: AdmissionAttributes) -> None:
+        """Overwrites what the client or a webhook has set."""
         spec = document.setdefault("spec", {})
         for field in ("username", "uid", "extra", "groups"):
             spec.pop(field, None)

@@ -21,13 +21,9 @@ class AdmissionChain:
         for plugin in self.plugins:
             if not any(plugin.handled_resources().values()):
                 raise ValueError(f"{type(plugin).__name__} must say which resources it looks at: `on_create`, …")
-        # Many plugins override only one of the two methods.
-        self._mutating = _index_plugins(
-            [each for each in self.plugins if type(each).mutate is not AdmissionPlugin.mutate]
-        )
-        self._validating = _index_plugins(
-            [each for each in self.plugins if type(each).validate is not AdmissionPlugin.validate]
-        )
+        self._mutating = _index_plugins(self.plugins, "mutate")
+        self._preparing = _index_plugins(self.plugins, "prepare")
+        self._validating = _index_plugins(self.plugins, "validate")
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Runs the mutating plugins, which change the document in place. Raises StatusError if one rejects the
@@ -35,6 +31,11 @@ class AdmissionChain:
         """
         for plugin in _plugins_for_request(self._mutating[attributes.operation], attributes):
             await plugin.mutate(document, attributes)
+
+    async def prepare(self, document: Document, attributes: AdmissionAttributes) -> None:
+        """Runs the plugins that take part in the preparation of an object. Raises StatusError."""
+        for plugin in _plugins_for_request(self._preparing[attributes.operation], attributes):
+            await plugin.prepare(document, attributes)
 
     async def permission_errors(self, document: Document, attributes: AdmissionAttributes) -> list[Cause]:
         """Returns the errors that the validating plugins add to those of an invalid object."""
@@ -58,8 +59,10 @@ def _plugins_for_request(table: _Table, attributes: AdmissionAttributes) -> tupl
     return table[None] if plugins is None else plugins
 
 
-def _index_plugins(plugins: Sequence[AdmissionPlugin]) -> dict[str, _Table]:
-    """Returns the plugins, in order, by operation and resource."""
+def _index_plugins(plugins: Sequence[AdmissionPlugin], method: str) -> dict[str, _Table]:
+    """Returns the plugins that override a method, in order, by operation and resource."""
+    inherited = getattr(AdmissionPlugin, method)
+    plugins = [plugin for plugin in plugins if getattr(type(plugin), method) is not inherited]
     return {
         operation: _plugins_by_resource(plugins, operation) for operation in ("CREATE", "UPDATE", "DELETE", "CONNECT")
     }

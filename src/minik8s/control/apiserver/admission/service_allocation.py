@@ -1,4 +1,4 @@
-"""Allocates cluster IP addresses and node ports for Services, as the last mutating step of admission.
+"""Allocates cluster IP addresses and node ports for Services, after mutating admission.
 
 Addresses are chosen at random from the ServiceCIDRs. No list of used addresses is read: the transaction that writes the
 Service also creates a key for each address (`Resource.claims`). If a key exists already, admission runs again, and
@@ -25,7 +25,6 @@ from minik8s.control.apiserver.rules.clusterips import (
     default_ip_families,
 )
 from minik8s.control.apiserver.rules.servicespec import needs_health_check_node_port, wants_node_ports
-from minik8s.control.apiserver.rules.serviceupdate import fill_cluster_ips_from_cluster_ip
 from minik8s.kit.net.ip_ranges import Network, parse_ranges
 
 NODE_PORTS = range(30000, 32768)
@@ -46,11 +45,10 @@ class ServiceAddressAllocator(AdmissionPlugin):
         self._random = random
         self._node_ports = node_ports
 
-    async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
+    async def prepare(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Runs on create and update. Raises StatusError Invalid for conflicting fields and for values out of range."""
         old = attributes.old
         spec, old_spec = document["spec"], (old or {}).get("spec", {})
-        fill_cluster_ips_from_cluster_ip(document, old)  # A webhook may have set only clusterIP.
         set_ip_families = partial(default_ip_families, document, old, tuple(self._networks))
         if causes := await run_in_thread_if_large(
             attributes.resource, attributes.size_bytes, partial(validate_until_cause_limit, set_ip_families)

@@ -79,12 +79,12 @@ def _prepare_for_storage(first: InitialObject, now: str, rng: random.Random) -> 
     resource = first.resource
     created = {"kind": resource.kind, "apiVersion": resource.api_version, **_copy_document(first.document)}
     set_creation_metadata(resource, created, now=now, rng=rng)
-    resource.prepare_create(created)
     resource.default(created)
     canonicalize(created, resource.model)
     request = Request("create", resource.group, resource.version, resource.plural)
     request = msgspec.structs.replace(request, query={"fieldManager": first.manager})
     entries = ownership.entries_after_write(resource, resource, request, None, [], created, None, now)
+    resource.prepare_create(created)
     document = created
     if first.status:
         document = created | {"status": first.status}

@@ -77,6 +77,7 @@ def _build_version_resource(
         subresources=tuple(name for name in ("status", "scale") if subresources.get(name) is not None),
         columns=printer_columns(columns),
         default=lambda document: defaulting.apply_defaults(document, node),
+        default_status=lambda new, old: _default_status(new, node),
         first_status=None,
         on_create=_drop_status if has_status else lambda document: None,
         on_update=_bump_generation_on_status_edit,
@@ -150,6 +151,14 @@ def _prune_request(document: Document, node: SchemaNode, problems: list[str]) ->
     pruned = pruning.prune(document, node, problems)
     embedded_objects.check_decodable(pruned, node)
     return pruned
+
+
+def _default_status(document: Document, node: SchemaNode) -> None:
+    """Sets the defaults in the status, and no others: the rest of the object stays as it is stored."""
+    part = {"status": document["status"]} if "status" in document else {}
+    defaulting.apply_defaults(part, node)
+    if "status" in part:
+        document["status"] = part["status"]
 
 
 def _drop_status(document: Document) -> None:

@@ -41,7 +41,7 @@ def entries_after_write(
     if sent_fields is not None and sent_fields != entries and not request.subresource:
         sent_entries = [] if sent_fields == [] else managed_fields.parse_entries(sent_fields)
         entries = entries if sent_entries is None else sent_entries
-    terms = _build_field_tracking_rules(stored, requested, request.subresource, versions, is_new=old is None)
+    terms = _build_field_tracking_rules(stored, requested, request.subresource, versions)
     if requested is not stored and requested.conversion:
         old, new = old and requested.conversion.from_stored(old), requested.conversion.from_stored(new)
     return managed_fields.entries_after_update(entries, old, new, _field_manager(requested, request), terms, now)
@@ -67,7 +67,7 @@ def run_server_side_apply(
         live,
         config,
         _field_manager(requested, request, managed_fields.APPLY),
-        _build_field_tracking_rules(stored, requested, request.subresource, versions, is_new=False),
+        _build_field_tracking_rules(stored, requested, request.subresource, versions),
         force=bool(request.options.force),
         now=now,
         told_version="autoscaling/v1" if request.subresource == "scale" else "",
@@ -80,9 +80,9 @@ def _field_manager(requested: Resource, request: Request, operation: str = manag
 
 
 def _build_field_tracking_rules(
-    stored: Resource, requested: Resource, subresource: str, versions: Sequence[Resource], *, is_new: bool
+    stored: Resource, requested: Resource, subresource: str, versions: Sequence[Resource]
 ) -> FieldTrackingRules:
-    ignored = _ignored_fields(stored, subresource, is_new=is_new)
+    ignored = _ignored_fields(stored, subresource)
     topology, beginning = _topology_and_empty_object(requested)
     convert = partial(_convert_to_version, stored, requested, versions)
     return FieldTrackingRules(
@@ -90,23 +90,16 @@ def _build_field_tracking_rules(
     )
 
 
-def _ignored_fields(resource: Resource, subresource: str, *, is_new: bool) -> FieldSet:
+def _ignored_fields(resource: Resource, subresource: str) -> FieldSet:
     """Returns the fields that a write does not own, because it cannot change them. As upstream's resetFields."""
     if subresource == "status":
         return _ignored_by_status(resource.kept_by_status)
-    if subresource:
-        return {}
-    return _ignored_by_object(resource.has_status(), resource.set_at_creation if is_new else ())
+    return {"f:status": {}} if resource.has_status() and not subresource else {}
 
 
 @cache
 def _ignored_by_status(kept_metadata: tuple[str, ...]) -> FieldSet:
     return _field_set_of([("spec",), *(("metadata", name) for name in kept_metadata)])
-
-
-@cache
-def _ignored_by_object(has_status: bool, set_by_server: tuple[FieldPath, ...]) -> FieldSet:
-    return _field_set_of([("status",), *set_by_server] if has_status else set_by_server)
 
 
 def _field_set_of(paths: Sequence[FieldPath]) -> FieldSet:

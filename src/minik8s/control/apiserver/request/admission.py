@@ -64,7 +64,7 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     verb: str  # create, update, delete; a patch counts as an update
     resource: Resource
     namespace: str
-    name: str
+    name: str  # As upstream, mutating plugins get none if it is still to be generated.
     subresource: str
     user_name: str
     groups: Sequence[str]
@@ -82,6 +82,8 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     # Objects that a create depends on. If one changes, it is checked again.
     upon: list[RevisionGuard] = msgspec.field(default_factory=list)
     taken_values: frozenset[str] = frozenset()  # unique values that are known to be held, by their names
+    generate_name: str = ""  # stands for the name in errors until that is generated
+    is_name_generated: bool = False  # whether preparation has chosen the name
     is_in_collection: bool = False  # one of the deletions of a deletecollection
     is_from_server: bool = False  # made by this API server itself, not by a client with the same user name
 
@@ -133,7 +135,7 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
 
     def forbidden_error(self, why: str, causes: Sequence[Cause] = ()) -> StatusError:
         """Returns the 403 Forbidden error with upstream's message."""
-        refusal = forbidden(self.resource.plural, self.resource.group, self.name, why)
+        refusal = forbidden(self.resource.plural, self.resource.group, self.name or self.generate_name, why)
         refusal.causes = tuple(causes)
         return refusal
 
@@ -163,6 +165,9 @@ class AdmissionPlugin:
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Changes the document in place. Raises StatusError to reject the request."""
+
+    async def prepare(self, document: Document, attributes: AdmissionAttributes) -> None:
+        """Sets fields that only the server may set, once, after all mutation. Raises StatusError."""
 
     async def permission_errors(self, document: Document, attributes: AdmissionAttributes) -> list[Cause]:
         """Returns the fields that the user may not set, to be reported together with the errors of an invalid object.

@@ -31,7 +31,7 @@ def _validate_aggregation(aggregation: Document) -> list[Cause]:
 
 CLUSTERROLES = Resource(
     rbac_v1.CLUSTERROLES,
-    on_update=keep_empty_rules_list_on_update,
+    default_update=keep_empty_rules_list_on_update,
     validate=_validate,
     validate_name=path_segment_name_error,
     has_generation=False,

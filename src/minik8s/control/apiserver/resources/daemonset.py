@@ -44,6 +44,7 @@ def _set_defaults(daemonset: Document) -> None:
         strategy["rollingUpdate"].setdefault("maxUnavailable", 0)
         strategy["rollingUpdate"].setdefault("maxSurge", 0)
     spec.setdefault("revisionHistoryLimit", 10)
+    _set_template_generation(daemonset, _template_generation(daemonset))
 
 
 def _prepare_for_create(daemonset: Document) -> None:

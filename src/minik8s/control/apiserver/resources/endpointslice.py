@@ -38,13 +38,14 @@ def _set_defaults(endpointslice: Document) -> None:
         endpoint.pop("deprecatedTopology", None)  # A field of v1beta1.
 
 
-def _prepare_for_update(new: Document, old: Document) -> None:
-    """Increments the generation for a change of labels, as upstream.
-
-    Leaves an empty list when an update removes all ports. The client then owns the field.
-    """
+def _keep_empty_ports_list(new: Document, old: Document) -> None:
+    """Leaves an empty list when an update removes all ports. The client then owns the field."""
     if "ports" in old:
         new.setdefault("ports", [])
+
+
+def _prepare_for_update(new: Document, old: Document) -> None:
+    """Increments the generation for a change of labels, as upstream."""
     if new["metadata"].get("labels") != old["metadata"].get("labels"):
         new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
@@ -179,6 +180,7 @@ ENDPOINTSLICES = Resource(
     ),
     cells=_table_cells,
     default=_set_defaults,
+    default_update=_keep_empty_ports_list,
     on_update=_prepare_for_update,
     validate=_validate,
     validate_create=_validate_endpoints,

@@ -41,14 +41,23 @@ def _set_defaults(job: Document) -> None:
     for rule in spec.get("podFailurePolicy", {}).get("rules", ()):
         for condition in rule.get("onPodConditions", ()):
             condition["status"] = condition.get("status") or "True"
-    if (labels := spec["template"]["metadata"].get("labels")) and not job["metadata"].get("labels"):
-        job["metadata"]["labels"] = dict(labels)
+    _default_labels(job)
+
+
+def _default_labels(job: Document) -> None:
+    labels = job["spec"]["template"]["metadata"].get("labels")
+    if labels and not job["metadata"].get("labels"):
+        # As upstream, the two share one map. So the Job also gets the labels that are generated for its pods.
+        job["metadata"]["labels"] = labels
 
 
 def _prepare_for_create(job: Document) -> None:
     spec = job.setdefault("spec", {})
     if spec.get("manualSelector"):
         return
+    if job["metadata"].get("generateName") and "labels" in job["metadata"]:
+        # Upstream copies an object before it generates a name, so the labels are no longer shared.
+        job["metadata"]["labels"] = dict(job["metadata"]["labels"])
     # The selector has the uid of the Job, so the server generates it.
     uid, name = job["metadata"].get("uid", ""), job["metadata"].get("name", "")
     labels = spec.setdefault("template", {}).setdefault("metadata", {}).setdefault("labels", {})
@@ -190,8 +199,6 @@ _ORPHAN_WARNING = (
     "propagationPolicy=Orphan to suppress this warning"
 )
 
-_GENERATED_LABELS = ("batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name", "controller-uid", "job-name")
-
 JOBS = Resource(
     batch_v1.JOBS,
     categories=("all",),
@@ -207,11 +214,8 @@ JOBS = Resource(
     ),
     cells=lambda job, now_s: [_status_cell(job), _completions_cell(job), _duration_cell(job, now_s)],
     default=_set_defaults,
+    default_stored=_default_labels,
     on_create=_prepare_for_create,
-    set_at_creation=(
-        ("spec", "selector"),
-        *(("spec", "template", "metadata", "labels", label) for label in _GENERATED_LABELS),
-    ),
     validate=_validate,
     validate_update=_validate_update,
     warn=_collect_warnings,

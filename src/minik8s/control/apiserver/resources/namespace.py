@@ -17,7 +17,8 @@ NAME_LABEL = "kubernetes.io/metadata.name"
 
 
 def _prepare_for_create(namespace: Document) -> None:
-    finalizers = namespace.setdefault("spec", {}).setdefault("finalizers", [])
+    _set_defaults(namespace)  # A generated name is only known now.
+    finalizers = namespace["spec"].setdefault("finalizers", [])
     if FINALIZER not in finalizers:
         finalizers.append(FINALIZER)
 
@@ -28,11 +29,12 @@ def _prepare_for_update(new: Document, old: Document) -> None:
 
 
 def _set_defaults(namespace: Document) -> None:
+    namespace.setdefault("spec", {})
     if name := namespace["metadata"].get("name"):
         namespace["metadata"].setdefault("labels", {})[NAME_LABEL] = name
 
 
-def _prepare_for_status_update(new: Document, old: Document) -> None:
+def _default_status(new: Document, old: Document) -> None:
     new["status"] = {"phase": "Active"} | new.get("status", {})
     new["metadata"]["labels"] = new["metadata"].get("labels", {}) | {NAME_LABEL: new["metadata"]["name"]}
 
@@ -73,7 +75,6 @@ NAMESPACES = Resource(
     default=_set_defaults,
     first_status={"phase": "Active"},
     on_create=_prepare_for_create,
-    set_at_creation=(("spec", "finalizers"),),
     on_update=_prepare_for_update,
     validate=_validate,
     validate_status=_validate_status,
@@ -81,7 +82,7 @@ NAMESPACES = Resource(
     fields=_selectable_fields,
     has_generation=False,
     allows_delete_collection=False,  # as upstream, because it would delete everything
-    prepare_status=_prepare_for_status_update,
+    default_status=_default_status,
     spec_finalizers=_spec_finalizers,
     on_terminate=_mark_as_terminating,
 )

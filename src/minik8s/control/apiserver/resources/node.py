@@ -117,15 +117,10 @@ def _sync_pod_cidrs(spec: Document) -> None:
 
 def _prepare_for_create(node: Document) -> None:
     node.get("status", {}).pop("config", None)
+    node.get("spec", {}).pop("configSource", None)  # of a removed feature
 
 
-def _settle(node: Document) -> list[str]:
-    """Removes spec.configSource, which is not supported, after NodeRestriction has had the chance to refuse it."""
-    node.get("spec", {}).pop("configSource", None)
-    return []
-
-
-def _settle_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     if "configSource" not in old.get("spec", {}):
         new.get("spec", {}).pop("configSource", None)
 
@@ -204,9 +199,8 @@ NODES = Resource(
     default=_set_defaults,
     first_status=None,  # Kubelets register nodes with a status.
     on_create=_prepare_for_create,
-    settle=_settle,
-    settle_update=_settle_update,
-    prepare_status=_default_status,
+    on_update=_prepare_for_update,
+    default_status=_default_status,
     validate=_validate,
     validate_status=_validate_update,
     warn=_collect_warnings,

@@ -36,11 +36,12 @@ def _set_defaults(claim: Document) -> None:
     claim.setdefault("status", {}).setdefault("phase", "Pending")
 
 
-def _default_phase(new: Document, old: Document) -> None:
+def _default_phase(new: Document, old: Document | None = None) -> None:
     new["status"] = {"phase": "Pending"} | new.get("status", {})
 
 
 def _prepare_for_create(claim: Document) -> None:
+    claim["status"] = {}  # As upstream, validating webhooks see no phase.
     _sync_data_sources(claim.setdefault("spec", {}))
 
 
@@ -161,7 +162,8 @@ PERSISTENTVOLUMECLAIMS = Resource(
     first_status={"phase": "Pending"},
     on_create=_prepare_for_create,
     on_update=_prepare_for_update,
-    prepare_status=_default_phase,
+    default_stored=_default_phase,
+    default_status=_default_phase,
     validate=_validate,
     validate_status=_validate_status,
     warn=_collect_warnings,

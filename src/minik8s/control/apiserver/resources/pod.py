@@ -19,6 +19,7 @@ from minik8s.control.apiserver.rules.podcontext import MIRROR
 from minik8s.control.apiserver.rules.poddefaults import default_pod
 from minik8s.control.apiserver.rules.podspec import validate_pod_spec
 from minik8s.control.apiserver.rules.podstatus import (
+    default_pod_status,
     fill_omitted_status_fields,
     pod_status_ip_warnings,
     validate_pod_status,
@@ -154,6 +155,7 @@ PODS = Resource(
     row_conditions=_row_conditions,
     default=default_pod,
     on_create=_prepare_for_create,
+    default_status=default_pod_status,
     prepare_status=fill_omitted_status_fields,
     settle=_apply_post_admission_defaults,
     validate=_validate,

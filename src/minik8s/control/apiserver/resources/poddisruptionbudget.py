@@ -66,6 +66,6 @@ PODDISRUPTIONBUDGETS = Resource(
     default=default_empty_spec,
     first_status=dict.fromkeys(_COUNTS, 0),
     validate=_validate,
-    prepare_status=make_count_defaulting_hook(*_COUNTS),
+    default_status=make_count_defaulting_hook(*_COUNTS),
     validate_status=_validate_status,
 )

@@ -14,7 +14,7 @@ def _validate(role: Document) -> list[Cause]:
 
 ROLES = Resource(
     rbac_v1.ROLES,
-    on_update=keep_empty_rules_list_on_update,
+    default_update=keep_empty_rules_list_on_update,
     validate=_validate,
     validate_name=path_segment_name_error,
     has_generation=False,

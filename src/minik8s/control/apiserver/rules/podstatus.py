@@ -34,7 +34,7 @@ _NOT_NEGATIVE = "must be a non-negative integer"
 
 
 def fill_omitted_status_fields(new: Document, old: Document) -> None:
-    """Keeps fields that a status update omits, and fills in duplicate fields, as kube-apiserver."""
+    """Keeps fields that a status update omits, as kube-apiserver."""
     status, before = new.get("status"), old.get("status", {})
     if status is None:
         status = new["status"] = {}
@@ -43,6 +43,11 @@ def fill_omitted_status_fields(new: Document, old: Document) -> None:
     if not status.get("observedGeneration") and before.get("observedGeneration"):
         status["observedGeneration"] = before["observedGeneration"]
     _keep_observed_generations(status.get("conditions", ()), before.get("conditions", ()))
+
+
+def default_pod_status(new: Document, old: Document) -> None:
+    """Sets the defaults of a status, and fills in duplicate fields, as kube-apiserver."""
+    status = new.setdefault("status", {})
     status.pop("nodeAllocatableResourceClaimStatuses", None)  # of a disabled feature
     for name in _STATUSES:
         for item in status.get(name, ()):
@@ -50,8 +55,6 @@ def fill_omitted_status_fields(new: Document, old: Document) -> None:
             item.setdefault("lastState", {})
             for mount in item.get("volumeMounts", ()):
                 mount.pop("volumeStatus", None)  # of a disabled feature
-            item.setdefault("state", {})
-            item.setdefault("lastState", {})
     address, addresses = status.get("podIP", ""), status.get("podIPs", ())
     if address and (not addresses or addresses[0].get("ip") != address):
         status["podIPs"] = [{"ip": address}]  # Only old clients set podIP without podIPs.

@@ -1,9 +1,13 @@
-"""Runs admission and validation for a write: admission plugins, the validation of the kind, and resource quotas.
+"""Takes an object from its defaults to the store, in upstream's order.
 
+    mutating admission → preparation → validation → validating admission → resource quotas
+
+So a mutating webhook sees what the client has sent, with defaults, and a validating one sees what will be stored.
 Called by `pipeline` for every write, and by `virtual_resources` for objects that are not stored.
 """
 
 import contextlib
+import random
 from collections.abc import AsyncIterator, Iterable, Sequence
 from functools import partial
 from typing import Any
@@ -12,16 +16,12 @@ from msgspec.structs import replace
 
 from minik8s.api import errors
 from minik8s.api.documents import Document
-from minik8s.api.errors import Cause
 from minik8s.api.fault_injection.request_filter import add_dropped_fields_annotation
-from minik8s.api.syntax.names import dns_subdomain_errors
-from minik8s.api.validation_causes import validate_until_cause_limit
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.admission.chain import AdmissionChain
 from minik8s.control.apiserver.admission.namespace_lifecycle import NamespaceLifecycle, guard_by_namespace
 from minik8s.control.apiserver.admission.resource_quota import ResourceQuota
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
-from minik8s.control.apiserver.bodies.normalization import canonicalize
 from minik8s.control.apiserver.fields import managed_fields
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionReader
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
@@ -30,130 +30,33 @@ from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
-from minik8s.control.apiserver.writes import metadata
+from minik8s.control.apiserver.writes import metadata, preparation, validation
 from minik8s.control.apiserver.writes.definition_guard import guard_by_definition
-from minik8s.kit.data.json_tree import deep_copy
+from minik8s.kit.time.clock import Clock, timestamp
 
 _INVALID_MANAGED_FIELDS = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating "
     "admission controller; please fix your requests: its entries are missing or malformed"
 )
-
-
-def can_skip_validation(resource: Resource, document: Document, old: Document | None) -> bool:
-    """Whether validation can be skipped, because only the status has changed."""
-    return old is not None and resource.validates_only_spec and document.get("spec") == old.get("spec")
-
-
-def _complete_after_admission(resource: Resource, document: Document) -> Sequence[str]:
-    """Completes a new object after admission. Returns warnings for the client."""
-    resource.prepare_create(document)  # Again: the QoS class depends on the changed spec.
-    return resource.settle(document)
-
-
-def _undo_forbidden_mutations(
-    call: WriteCall, document: Document, unmutated: Document, old: Document | None, view: SubresourceView
-) -> list[str]:
-    """Holds the result of webhooks and policies to the rules for a client. `unmutated` is what they got.
-
-    As upstream's BeforeCreate and BeforeUpdate, which run after mutation. Returns warnings. Raises StatusError.
-    """
-    resource, request = call.resource, call.request
-    document.update(apiVersion=unmutated["apiVersion"], kind=unmutated["kind"])
-    name = request.name if old is None else ""
-    metadata.check_name_and_namespace(resource, document, namespace=request.namespace, name=name)
-    warning = metadata.drop_repeated_owners(document, when=metadata.AFTER_ADMISSION)
-    if old is None:
-        metadata.copy_server_owned_metadata(document, unmutated)
-        return [warning] if warning else []
-    metadata.check_name_is_unchanged(resource, document, old)
-    if request.subresource:
-        _keep_changes_of_subresource(document, old, view)
-    metadata.keep_immutable_metadata(resource, document, old, is_patch=True)
-    if not request.subresource:
-        resource.prepare_update(document, old)
-    elif request.subresource == "status":
-        resource.prepare_status(document, old)
-    return [warning] if warning else []
-
-
-def _keep_changes_of_subresource(document: Document, old: Document, view: SubresourceView) -> None:
-    """Resets everything that a write of this subresource cannot change, except for the managedFields."""
-    entries = document["metadata"].get("managedFields")
-    allowed = deep_copy(view.write(old, view.read(document)))
-    allowed["metadata"].pop("managedFields", None)
-    if entries:
-        allowed["metadata"]["managedFields"] = entries
-    document.clear()
-    document.update(allowed)
-
-
-def _validate_document(call: WriteCall, document: Document, old: Document | None, view: SubresourceView) -> list[Cause]:
-    """Returns the errors in a document; for a custom object, only those in its metadata."""
-    causes = validate_until_cause_limit(partial(metadata.metadata_errors, call.resource, document, old))
-    if not call.resource.custom and (
-        kind_causes := validate_until_cause_limit(partial(_builtin_kind_errors, call, document, old, view))
-    ):
-        if old:
-            normalized_old = _normalize_stored_object(old, call.resource)
-            kind_causes = validate_until_cause_limit(
-                partial(_builtin_kind_errors, call, document, normalized_old, view)
-            )
-        causes += kind_causes
-    return causes
-
-
-def _builtin_kind_errors(
-    call: WriteCall, document: Document, old: Document | None, view: SubresourceView
-) -> list[Cause]:
-    """Returns the errors that the validation of a built-in kind finds."""
-    if old is not None and call.resource.validate_status and call.request.subresource == "status":
-        return call.resource.validate_status(document, old)
-    if old is not None and call.request.subresource == "binding" and _is_plain_binding(document, old):
-        return []
-    requested = call.requested_resource  # Some versions are stricter than the stored one.
-    causes = [] if can_skip_validation(call.resource, document, old) else requested.validate(document)
-    if old is None:
-        return causes + requested.validate_create(document)
-    if call.request.subresource == "binding":  # A binding may change immutable fields.
-        return causes
-    return causes + (view.validate_update or requested.validate_update)(document, old)
-
-
-def _is_plain_binding(pod: Document, old: Document) -> bool:
-    """Whether a binding sets a valid node name, and nothing else that the validation of pods looks at."""
-    has_same_annotations = pod["metadata"].get("annotations") == old["metadata"].get("annotations")
-    return has_same_annotations and not dns_subdomain_errors(pod["spec"]["nodeName"])
-
-
-def _normalize_stored_object(old: Document, resource: Resource) -> Document:
-    """Returns an object as it would be stored by this release.
-
-    The first release stored empty values (`nodeSelector: {}`), and had fewer defaults. When a write corrects this, that
-    must not count as a change of an immutable field: otherwise such a pod could never lose a finalizer.
-    """
-    document = deep_copy(old)
-    canonicalize(document, resource.model, is_complete=True)
-    resource.default(document)
-    return document
-
-
-def _collect_warnings(
-    call: WriteCall, document: Document, old: Document | None, attributes: AdmissionAttributes
-) -> None:
-    """Collects the warnings for an accepted object."""
-    if not call.request.subresource:
-        attributes.warnings.add(call.resource.warn(document, old))
-    elif call.request.subresource == "status":
-        attributes.warnings.add(call.resource.warn_status(document, old))
+_NO_PLUGINS = AdmissionChain(())
 
 
 class AdmissionPipeline:
-    """Runs admission plugins, validation and quota checks for the writes of one API server."""
+    """Runs admission plugins, preparation, validation and quota checks for the writes of one API server."""
 
-    def __init__(self, chain: AdmissionChain, reader: AdmissionReader, *, quota: ResourceQuota | None = None) -> None:
+    def __init__(
+        self,
+        chain: AdmissionChain,
+        reader: AdmissionReader,
+        *,
+        clock: Clock,
+        rng: random.Random,
+        quota: ResourceQuota | None = None,
+    ) -> None:
         self._chain = chain
         self._reader = reader
+        self._clock = clock
+        self._rng = rng
         self._quota = quota
 
     async def admit(
@@ -167,48 +70,73 @@ class AdmissionPipeline:
         size_bytes: int = 0,
         taken_values: frozenset[str] = frozenset(),
     ) -> AdmissionAttributes:
-        """Runs admission and validation.
+        """Makes `document` ready for the store, in place. Raises StatusError Forbidden, Invalid, Conflict, …
 
-        Returns the attributes, with warnings. Raises StatusError Forbidden, Invalid, … `warnings` are sent to the
+        Returns the attributes, which have the warnings and the guards for the commit. `warnings` are sent to the
         client, even if the write fails. `size_bytes` is the approximate size of the document. `taken_values` are
-        unique values that admission must not pick.
+        unique values that preparation must not pick.
         """
-        attributes = self._admission_attributes(call, document["metadata"].get("name", ""), old, view, size_bytes)
-        if taken_values:
-            attributes = replace(attributes, taken_values=taken_values)
+        name = document["metadata"].get("name", "")
+        attributes = self._admission_attributes(call, name, old, view)
+        generate_name = document["metadata"].get("generateName", "")
+        attributes = replace(attributes, generate_name=generate_name, size_bytes=size_bytes, taken_values=taken_values)
         attributes.warnings.add(warnings)
         add_dropped_fields_annotation(call.request.annotations, attributes.warnings)
-        resource = call.resource
+        plugins = _NO_PLUGINS if call.is_admitted else self._chain
+
         with attributes.attach_warnings_to_errors():
-            if old is None and resource.custom:
-                await guard_by_definition(attributes)
-            if not call.is_admitted:
-                await self._mutate(call, document, attributes)
+            await self._mutate(plugins, document, attributes)
             if old is None:
-                attributes.warnings.add(
-                    await run_in_thread_if_large(
-                        resource, size_bytes, partial(_complete_after_admission, resource, document)
-                    )
-                )
+                attributes = await self._prepare_create(call, document, attributes)
             else:
-                resource.settle_update(document, old)
-            causes = await run_in_thread_if_large(
-                resource, size_bytes, partial(_validate_document, call, document, old, view)
-            )
-            if resource.custom and old is not None and call.request.subresource == "status":
-                causes += await resource.custom.validate_status(document, old, causes)
-            elif resource.custom:
-                causes += await resource.custom.validate(document, old, causes)
-            if causes:
-                if not call.is_admitted:
-                    causes = await self._chain.permission_errors(document, attributes) + causes
-                raise errors.invalid(resource.kind, resource.group, document["metadata"].get("name", ""), causes)
-            await run_in_thread_if_large(
-                resource, size_bytes, partial(_collect_warnings, call, document, old, attributes)
-            )
-            if not call.is_admitted:
-                await self._chain.validate(document, attributes)
+                await self._prepare_update(call, document, old, attributes)
+            await self._validate(plugins, document, attributes)
+            await plugins.validate(document, attributes)
         return attributes
+
+    async def _mutate(self, plugins: AdmissionChain, document: Document, attributes: AdmissionAttributes) -> None:
+        if attributes.old is None and attributes.resource.custom:
+            await guard_by_definition(attributes)
+        entries = document["metadata"].get("managedFields")
+        await plugins.mutate(document, attributes)
+        if document["metadata"].get("managedFields") != entries:
+            _restore_invalid_managed_fields(document, entries, attributes)
+        if warning := metadata.drop_repeated_owners(document, when=metadata.AFTER_ADMISSION):
+            attributes.warn(warning)
+        metadata.drop_empty_fields(document)
+
+    async def _prepare_create(
+        self, call: WriteCall, document: Document, attributes: AdmissionAttributes
+    ) -> AdmissionAttributes:
+        """Prepares a new object. Returns the attributes with its name, which the later steps see."""
+        is_name_generated = not document["metadata"].get("name")
+        prepare = partial(preparation.prepare_create, call, document, timestamp(self._clock), self._rng)
+        warnings = await run_in_thread_if_large(call.resource, attributes.size_bytes, prepare)
+        attributes.warnings.add(warnings)
+        name = attributes.name or document["metadata"].get("name", "")
+        attributes = replace(attributes, name=name, is_name_generated=is_name_generated)
+        await self._chain.prepare(document, attributes)
+        return attributes
+
+    async def _prepare_update(
+        self, call: WriteCall, document: Document, old: Document, attributes: AdmissionAttributes
+    ) -> None:
+        resource = call.resource
+        prepare = partial(preparation.prepare_update, call, document, old, timestamp(self._clock))
+        await run_in_thread_if_large(resource, attributes.size_bytes, prepare)
+        await self._chain.prepare(document, attributes)
+        if resource.increments_generation and attributes.subresource != "binding":  # as upstream
+            metadata.bump_generation(document, old, is_custom=resource.custom is not None)
+        managed_fields.keep_times_if_unchanged(document, old)
+
+    async def _validate(self, plugins: AdmissionChain, document: Document, attributes: AdmissionAttributes) -> None:
+        resource = attributes.resource
+        if causes := await validation.validation_errors(document, attributes):
+            forbidden_fields = await plugins.permission_errors(document, attributes)
+            name = document["metadata"].get("name", "")
+            raise errors.invalid(resource.kind, resource.group, name, forbidden_fields + causes)
+        add_warnings = partial(validation.add_warnings, document, attributes)
+        await run_in_thread_if_large(resource, attributes.size_bytes, add_warnings)
 
     @contextlib.asynccontextmanager
     async def admit_virtual(
@@ -219,11 +147,10 @@ class AdmissionPipeline:
         The block checks the object. It gets the warnings for the client. `kind` is that of a subresource.
         Raises StatusError Forbidden, …
         """
-        view = (
-            SubresourceView(resource=kind)
-            if kind
-            else version_conversion.view_in_version(call.requested_resource, OBJECT)
-        )
+        if kind:
+            view = SubresourceView(resource=kind)
+        else:
+            view = version_conversion.view_in_version(call.requested_resource, OBJECT)
         name = call.request.name or document["metadata"].get("name", "")
         attributes = self._admission_attributes(call, name, None, view)
         attributes.warnings.add(warnings)
@@ -231,18 +158,6 @@ class AdmissionPipeline:
             await self._chain.mutate(document, attributes)
             yield attributes.warnings
             await self._chain.validate(document, attributes)
-
-    async def _mutate(self, call: WriteCall, document: Document, attributes: AdmissionAttributes) -> None:
-        unmutated = dict(document)
-        entries = document["metadata"].get("managedFields")
-        await self._chain.mutate(document, attributes)
-        if document["metadata"].get("managedFields") != entries:
-            self._restore_managed_fields(document, entries, attributes)
-        # Built-in plugins edit the document in place. Webhooks and policies replace its parts by copies.
-        if document["metadata"] is not unmutated["metadata"]:
-            undo = partial(_undo_forbidden_mutations, call, document, unmutated, attributes.old, attributes.view)
-            attributes.warnings.add(await run_in_thread_if_large(call.resource, attributes.size_bytes, undo))
-        metadata.drop_empty_fields(document)
 
     async def renew_guards(self, admitted: AdmissionAttributes) -> None:
         """Checks the namespace and the definition of a new object again, after one of them may have changed.
@@ -257,14 +172,6 @@ class AdmissionPipeline:
                 await guard_by_definition(admitted)
             if any(isinstance(plugin, NamespaceLifecycle) for plugin in self._chain.plugins):
                 await guard_by_namespace(admitted)
-
-    def _restore_managed_fields(self, document: Document, entries: Any, attributes: AdmissionAttributes) -> None:
-        """Restores managedFields that an admission plugin removed."""
-        if not managed_fields.parse_entries(document["metadata"].get("managedFields")):
-            document["metadata"].pop("managedFields", None)
-            if entries:
-                document["metadata"]["managedFields"] = entries
-            attributes.warn(_INVALID_MANAGED_FIELDS)
 
     def charge_quota(
         self, document: Document, admitted: AdmissionAttributes
@@ -290,7 +197,7 @@ class AdmissionPipeline:
         return list(attributes.warnings)
 
     def _admission_attributes(
-        self, call: WriteCall, name: str, old: Document | None, view: SubresourceView, size_bytes: int = 0
+        self, call: WriteCall, name: str, old: Document | None, view: SubresourceView
     ) -> AdmissionAttributes:
         request = call.request
         return AdmissionAttributes(
@@ -310,7 +217,16 @@ class AdmissionPipeline:
             delete_options=call.delete_options,
             asked=call.asked,
             view=view,
-            size_bytes=size_bytes,
             is_in_collection=call.is_in_collection,
             is_from_server=call.user is SERVER,
         )
+
+
+def _restore_invalid_managed_fields(document: Document, entries: Any, attributes: AdmissionAttributes) -> None:
+    """Puts back `entries` if mutating admission has removed or damaged the managedFields, as upstream does."""
+    if managed_fields.parse_entries(document["metadata"].get("managedFields")):
+        return
+    document["metadata"].pop("managedFields", None)
+    if entries:
+        document["metadata"]["managedFields"] = entries
+    attributes.warn(_INVALID_MANAGED_FIELDS)

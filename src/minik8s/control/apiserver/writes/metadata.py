@@ -1,6 +1,6 @@
 """Sets and validates the metadata of objects on create and update: uid, creationTimestamp, generation, names. Pure.
 
-Called by `pipeline`. As BeforeCreate and BeforeUpdate in k8s.io/apiserver.
+Called by `preparation` and `validation`. As BeforeCreate and BeforeUpdate in k8s.io/apiserver.
 """
 
 import json
@@ -20,7 +20,8 @@ AFTER_ADMISSION = " after mutating admission happens"  # in the warning about re
 _EXTENSION_GROUPS = ("apiextensions.k8s.io", "apiregistration.k8s.io")
 _SUFFIX_LENGTH = 5
 _COLLECTIONS = ("labels", "annotations", "finalizers", "ownerReferences")
-_SERVER_OWNED = ("uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generation")
+_SYSTEM_FIELDS = ("uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink")
+_SERVER_OWNED = (*_SYSTEM_FIELDS, "generation", "resourceVersion")
 
 
 def check_name_and_namespace(resource: Resource, document: Document, *, namespace: str, name: str) -> None:
@@ -37,6 +38,12 @@ def check_name_and_namespace(resource: Resource, document: Document, *, namespac
         raise errors.bad_request(f"the name of the object ({sent_name}) does not match the name on the URL ({name})")
     if parse_resource_version(document) == 0:  # "0" means none.
         metadata.pop("resourceVersion", None)
+    check_namespace(resource, document, namespace)
+
+
+def check_namespace(resource: Resource, document: Document, namespace: str) -> None:
+    """Gives an object the namespace of the URL. Raises StatusError BadRequest if it has another one."""
+    metadata = document["metadata"]
     if not resource.namespaced:
         metadata.pop("namespace", None)
     elif metadata.setdefault("namespace", namespace) != namespace:
@@ -51,10 +58,17 @@ def parse_resource_version(document: Document) -> int | None:
     return int(text) if text.isascii() and text.isdecimal() else None
 
 
+def drop_system_fields(document: Document) -> None:
+    """Removes the uid and the times that a client has sent in a new object, so that admission cannot trust them."""
+    metadata = document["metadata"]
+    for name in _SYSTEM_FIELDS:
+        metadata.pop(name, None)
+
+
 def set_creation_metadata(resource: Resource, document: Document, *, now: str, rng: random.Random) -> None:
     """Sets the metadata of a new object: uid, creationTimestamp, and a generated name if requested."""
     metadata = document["metadata"]
-    for name in (*_SERVER_OWNED, "resourceVersion", "selfLink"):
+    for name in _SERVER_OWNED:
         metadata.pop(name, None)
     if (prefix := metadata.get("generateName")) and not metadata.get("name"):
         metadata["name"] = prefix[: 63 - _SUFFIX_LENGTH] + ids.random_name_suffix(rng, _SUFFIX_LENGTH)
@@ -64,44 +78,46 @@ def set_creation_metadata(resource: Resource, document: Document, *, now: str, r
         metadata["generation"] = 1
 
 
-def keep_immutable_metadata(resource: Resource, new: Document, old: Document, *, is_patch: bool = False) -> None:
-    """Keeps the metadata that clients cannot change. Raises StatusError Conflict if the resourceVersion is outdated.
-
-    A replacement with another uid is a conflict; a patch that changes the uid is invalid.
-    """
-    new_metadata, kept = new["metadata"], old["metadata"]
-    if new_metadata.get("uid") and new_metadata["uid"] != kept["uid"]:
-        if is_patch:
-            raise _immutable_field_error(resource, kept["name"], "uid", new_metadata["uid"])
-        key = object_key(resource, kept.get("namespace", ""), kept["name"]).decode()
+def check_uid_precondition(resource: Resource, new: Document, old: Document) -> None:
+    """Raises StatusError Conflict if a replacement is meant for another object of this name."""
+    uid = new["metadata"].get("uid")
+    stored = old["metadata"]
+    if uid and uid != stored["uid"]:
+        key = object_key(resource, stored.get("namespace", ""), stored["name"]).decode()
         why = (
             f"StorageError: invalid object, Code: 4, Key: {key}, ResourceVersion: 0, AdditionalErrorMsg: Precondition "
-            f"failed: UID in precondition: {new_metadata['uid']}, UID in object meta: {kept['uid']}"
+            f"failed: UID in precondition: {uid}, UID in object meta: {stored['uid']}"
         )
-        raise errors.conflict(resource.plural, resource.group, kept["name"], why)
-    if new_metadata.get("resourceVersion") not in (None, "", kept["resourceVersion"]):
-        raise errors.conflict(resource.plural, resource.group, kept["name"])
-    if new_metadata.get("deletionTimestamp") and "deletionTimestamp" not in kept:
-        raise _immutable_field_error(resource, kept["name"], "deletionTimestamp", new_metadata["deletionTimestamp"])
-    copy_server_owned_metadata(new, old)
+        raise errors.conflict(resource.plural, resource.group, stored["name"], why)
 
 
-def copy_server_owned_metadata(new: Document, source: Document) -> None:
-    """Replaces the metadata that only the server sets by that of `source`."""
-    new_metadata, kept = new["metadata"], source["metadata"]
-    new_metadata.pop("selfLink", None)
-    for name in (*_SERVER_OWNED, "resourceVersion"):
-        if name in kept:
-            new_metadata[name] = kept[name]
-        else:
-            new_metadata.pop(name, None)
+def require_resource_version(resource: Resource, replacement: Document) -> None:
+    """Raises StatusError Invalid if a replacement has no resourceVersion, and its kind needs one."""
+    if resource.needs_revision and not replacement["metadata"].get("resourceVersion"):
+        raise missing_resource_version_error(resource, replacement["metadata"].get("name", ""))
 
 
-def check_name_is_unchanged(resource: Resource, new: Document, old: Document) -> None:
-    """Raises StatusError Invalid if an update changes the name."""
-    name = new["metadata"].get("name", "")
-    if name != old["metadata"]["name"]:
+def keep_immutable_metadata(resource: Resource, new: Document, old: Document) -> None:
+    """Keeps the metadata that only the server sets.
+
+    Raises StatusError Conflict if the resourceVersion is outdated, and Invalid if an immutable field has changed.
+    """
+    metadata = new["metadata"]
+    stored = old["metadata"]
+    name = metadata.get("name", "")
+    if metadata.get("resourceVersion") not in (None, "", stored["resourceVersion"]):
+        raise errors.conflict(resource.plural, resource.group, stored["name"])
+    if name != stored["name"]:
         raise _immutable_field_error(resource, name, "name", name)
+    if metadata.get("uid") and metadata["uid"] != stored["uid"]:
+        raise _immutable_field_error(resource, name, "uid", metadata["uid"])
+    if metadata.get("deletionTimestamp") and "deletionTimestamp" not in stored:
+        raise _immutable_field_error(resource, name, "deletionTimestamp", metadata["deletionTimestamp"])
+    for field in _SERVER_OWNED:
+        if field in stored:
+            metadata[field] = stored[field]
+        else:
+            metadata.pop(field, None)
 
 
 def drop_repeated_owners(document: Document, *, when: str = "") -> str:

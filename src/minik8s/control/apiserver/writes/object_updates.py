@@ -58,8 +58,8 @@ def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
 
     def change(old: Document, entries: list[Entry]) -> ChangedObject:
         changed = sent.take()
-        if view_resource.needs_revision and not changed.document["metadata"].get("resourceVersion"):
-            raise metadata.missing_resource_version_error(view_resource, call.request.name)
+        if call.request.subresource:  # After `view.write`, the object has the stored resourceVersion.
+            metadata.require_resource_version(view_resource, changed.document)
         return replace(changed, document=view.write(old, changed.document))
 
     return change

@@ -1,6 +1,6 @@
 """The write pipeline: handles every create, update, patch and delete, over REST, gRPC or in process.
 
-    load → patch → decode → keep immutable metadata → default → admission → validate → commit
+    load → patch → decode → default → record field owners → `admission_pipeline` → commit
 
 Called by `handler` with an authorized WriteCall. Writes are optimistic: they are guarded by the revision that they were
 computed from. If the object has changed meanwhile, the write is computed again, unless the client set a
@@ -22,7 +22,7 @@ from minik8s.api.fault_injection.request_filter import add_revision_annotation
 from minik8s.api.request import Response
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
-from minik8s.control.apiserver.fields import managed_fields, ownership
+from minik8s.control.apiserver.fields import ownership
 from minik8s.control.apiserver.fields.managed_fields import Entry
 from minik8s.control.apiserver.request import options
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
@@ -39,7 +39,7 @@ from minik8s.control.apiserver.storage.registry import (
     is_too_large,
 )
 from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
-from minik8s.control.apiserver.writes import deletion, metadata, object_updates
+from minik8s.control.apiserver.writes import deletion, metadata, object_updates, preparation
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.guaranteed_update import AttemptAgain, GuaranteedUpdate, sending_write
 from minik8s.control.apiserver.writes.ip_address_records import ip_address_keys_to_delete, ip_address_objects_to_create
@@ -60,7 +60,6 @@ class _NewObject(msgspec.Struct, frozen=True):
 
     document: Document
     warnings: Sequence[str]
-    is_named: bool
     has_revision: bool
 
 
@@ -97,7 +96,7 @@ class WritePipeline:
         resource = call.resource
         taken, name_guesses = TakenValues(self._registry), 0
         while True:
-            new = await _decode_request_body(call, partial(self._prepare_new_object, call, decode))
+            new = await _decode_request_body(call, partial(self._decode_new_object, call, decode))
             try:
                 return await self._attempt_create(call, view, new, taken, is_post=is_post)
             except UniqueValueTaken as collision:
@@ -110,16 +109,14 @@ class WritePipeline:
                         resource, new_metadata.get("generateName", "")
                     ) from None
 
-    def _prepare_new_object(self, call: WriteCall, decode: Callable[[], ChangedObject]) -> _NewObject:
+    def _decode_new_object(self, call: WriteCall, decode: Callable[[], ChangedObject]) -> _NewObject:
         changed = decode()
         document = changed.document
-        is_named, has_revision = bool(document["metadata"].get("name")), bool(metadata.parse_resource_version(document))
-        metadata.set_creation_metadata(call.resource, document, now=timestamp(self._clock), rng=self._rng)
-        call.resource.prepare_create(document)
-        call.resource.stamp(document, timestamp(self._clock))
-        call.resource.default(document)
+        has_revision = bool(metadata.parse_resource_version(document))
+        metadata.drop_system_fields(document)
+        preparation.set_defaults(call, document, None, timestamp(self._clock))
         self._update_managed_fields(call, None, [], document, changed)
-        return _NewObject(document, changed.warnings, is_named, has_revision)
+        return _NewObject(document, changed.warnings, has_revision)
 
     async def _attempt_create(
         self, call: WriteCall, view: SubresourceView, new: _NewObject, taken: TakenValues, *, is_post: bool
@@ -132,6 +129,7 @@ class WritePipeline:
         admitted = await self._admission.admit(
             call, document, None, view, new.warnings, size_bytes=len(request.body), taken_values=taken.names
         )
+        resource.default_stored(document)
         warnings = tuple(admitted.warnings)
         claims = resource.claims(document)
         key = object_key(resource, request.namespace, document["metadata"]["name"])
@@ -160,7 +158,7 @@ class WritePipeline:
         try:
             return await self._commit(call, document, admitted, write)
         except ObjectChangedSinceRead as existing:
-            if not new.is_named:
+            if admitted.is_name_generated:
                 raise
             error = _already_exists_error(resource, document["metadata"]["name"], existing.current)
             error.warnings = warnings
@@ -311,8 +309,6 @@ class WritePipeline:
         admitted = await self._admission.admit(
             call, new, old, view, warnings, size_bytes=size_bytes, taken_values=taken.names
         )
-        if resource.increments_generation and call.request.subresource != "binding":  # as upstream
-            metadata.bump_generation(new, old, is_custom=resource.custom is not None)
         try:
             response = await self._replace_if_changed(call, stored, old, new, admitted)
         except UniqueValueTaken as collision:
@@ -330,18 +326,10 @@ class WritePipeline:
         entries = old["metadata"].pop("managedFields", [])
         changed = change(old, entries)
         new = changed.document
-        metadata.keep_immutable_metadata(resource, new, old, is_patch=call.request.verb == "patch")
+        if call.request.verb == "update":
+            metadata.check_uid_precondition(resource, new, old)
         requested = resource.claims(new)
-        if not call.request.subresource:
-            resource.stamp(new, timestamp(self._clock))
-            resource.default(new)
-            resource.prepare_update(new, old)
-        elif call.request.subresource == "status":
-            if resource.custom:
-                _default_status(resource, new)
-            resource.prepare_status(new, old)
-        if call.request.subresource in ("status", "approval"):
-            resource.stamp_status(new, old, timestamp(self._clock))
+        preparation.set_defaults(call, new, old, timestamp(self._clock))
         self._update_managed_fields(call, old, entries, new, changed)
         return old, new, requested, changed.warnings
 
@@ -349,7 +337,6 @@ class WritePipeline:
         self, call: WriteCall, stored: StoredObject, old: Document, new: Document, admitted: AdmissionAttributes
     ) -> Response:
         """Replaces `stored` by `new`; does not write if they are equal."""
-        managed_fields.keep_times_if_unchanged(new, old)
         if is_same_json(new, old) and await self._updates.is_stored_as(call, stored, new):
             return await self._updates.respond_to_no_op_write(call, stored)
         return await self._commit(call, new, admitted, partial(self._write_update, call, stored, old, new))
@@ -436,14 +423,6 @@ def success_status(resource: Resource | None = None, document: Document | None =
         }
         status["details"] = {name: value for name, value in details.items() if value}
     return status
-
-
-def _default_status(resource: Resource, document: Document) -> None:
-    """Sets the defaults in the status of a custom object, and no others: the rest of it stays as it is stored."""
-    part = {"status": document["status"]} if "status" in document else {}
-    resource.default(part)
-    if "status" in part:
-        document["status"] = part["status"]
 
 
 def _already_exists_error(resource: Resource, name: str, existing: StoredObject | None) -> StatusError:

@@ -424,3 +424,11 @@ async def test_client_with_the_name_of_the_api_server_is_not_exempt(api, client)
     namesake = User(SERVER.name, SERVER.groups)
     assert "denied request" in (await refused(Client(api, namesake).create("namespaces", namespace))).message
     await Client(api, SERVER).create("namespaces", namespace)
+
+
+@world
+async def test_policy_sees_the_new_generation(api, client):
+    await client.create("deployments", DEPLOYMENT)
+    await install(api, policy("object.metadata.generation == oldObject.metadata.generation", rules=[DEPLOYMENTS]))
+    await client.patch("deployments", "a", {"metadata": {"labels": {"a": "b"}}})
+    assert (await refused(client.patch("deployments", "a", {"spec": {"replicas": 50}}))).code == 422

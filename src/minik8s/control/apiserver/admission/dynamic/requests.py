@@ -65,7 +65,7 @@ async def build_admission_request(
         request["subResource"] = request["requestSubResource"] = attributes.subresource
     if attributes.namespace:
         request["namespace"] = attributes.namespace
-    elif attributes.is_for_namespace_object and attributes.name:
+    elif attributes.is_for_namespace_object and attributes.name and not attributes.is_name_generated:
         request["namespace"] = attributes.name
     if attributes.request is not None and attributes.operation != "CONNECT":
         request["options"] = _operation_options(attributes.request, attributes.delete_options)
@@ -80,8 +80,13 @@ async def convert_mutated_object_back(
     """Returns `document` with the changes in `shown.object`. Raises StatusError if it cannot be converted."""
     assert shown.object is not None
     if attributes.resource.custom and attributes.subresource != "scale":
-        return (await attributes.resource.custom.read([shown.object]))[0]
-    return shown.view.write(document, shown.object)
+        (mutated,) = await attributes.resource.custom.read([shown.object])
+    elif shown.view is attributes.view or not attributes.subresource:
+        return shown.view.write(document, shown.object)
+    else:
+        mutated = shown.view.write(document, shown.object)
+    # A webhook writes through the same subresource as the client, so it can change no more.
+    return attributes.view.write(document, attributes.view.read(mutated))
 
 
 async def _convert_document(

@@ -326,6 +326,8 @@ async def adopt_mutated_object(
     document.update(changed)
     if attributes.subresource not in OTHER_KINDS:
         attributes.resource.default(document)
+    if attributes.subresource == "status" and attributes.old:
+        attributes.resource.default_status(document, attributes.old)
 
 
 class ValidatingWebhooks(_WebhookPlugin, AdmissionPlugin):
