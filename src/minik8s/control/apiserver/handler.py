@@ -234,6 +234,7 @@ class UserRequestHandler:
             call = replace(call, delete_options=delete_options.parse(request))
         else:
             options.validate_write_options(request)
+        call.annotate_dry_run()
         name = f"{request.resource}/{request.subresource}" if request.subresource else request.resource
         if request.verb == "create" and (handle := self._api.answers.get((resource.group, name))):
             if resource.is_stored or not resource.conversion:

@@ -5,13 +5,14 @@ import json
 import pytest
 
 from minik8s.api.errors import StatusError
+from minik8s.api.fault_injection.request_filter import UNCHANGED
 from minik8s.api.request import APPLY_PATCH, JSON, MERGE_PATCH, Request
 from minik8s.control.apiserver.bodies.field_types import fields_of_model
 from minik8s.control.apiserver.resources import ALL
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.apiserver.seeds import DEFINITION, SEEDS
-from tests.control.apiserver.writes.client import Client
+from tests.control.apiserver.writes.client import POD, Client
 from tests.control.apiserver.writes.valid_documents import DOCUMENTS, OVERRIDES
 from tests.waiting import until
 
@@ -156,3 +157,20 @@ async def test_applied_empty_list_keeps_items_of_other_managers_and_null_clears_
         await apply("one", {"finalizers": ["a.b/c"]})
         assert (await apply("other", {"finalizers": []}, immutable=False))["metadata"]["finalizers"] == ["a.b/c"]
         assert "immutable" not in await apply("other", {}, immutable=None)
+
+
+@pytest.mark.parametrize(
+    ("verb", "name", "subresource", "body"),
+    [
+        ("delete", "a", "", {"dryRun": ["All"]}),
+        ("deletecollection", "", "", {"dryRun": ["All"]}),
+        ("create", "a", "eviction", {"metadata": {"name": "a"}, "deleteOptions": {"dryRun": ["All"]}}),
+    ],
+)
+@scenario
+async def test_dry_run_in_delete_options_is_logged_as_unchanged(verb, name, subresource, body):
+    async with local_api() as api:
+        client = Client(api)
+        await client.create("pods", POD)
+        await client.call(verb, "pods", name, body, sub=subresource)
+        assert UNCHANGED in client.request.annotations

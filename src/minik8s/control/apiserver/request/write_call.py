@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Sequence
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.fault_injection.request_filter import UNCHANGED
 from minik8s.api.request import Request
 from minik8s.control.apiserver.request.delete_options import DeleteOptions
 from minik8s.control.apiserver.request.users import User
@@ -43,6 +44,11 @@ class WriteCall(msgspec.Struct, frozen=True):
     def field_validation(self) -> str:
         """How to handle unknown fields: Ignore, Warn (the default) or Strict."""
         return self.request.options.fieldValidation or "Warn"
+
+    def annotate_dry_run(self) -> None:
+        """Marks a dry run as unchanged in the audit log. The URL does not show one that DeleteOptions ask for."""
+        if self.delete_options and self.is_dry_run:
+            self.request.annotations[UNCHANGED] = "true"
 
     def not_found_error(self) -> errors.StatusError:
         """Returns the 404 error for the object of this request."""

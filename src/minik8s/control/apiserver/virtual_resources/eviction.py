@@ -79,6 +79,7 @@ class EvictionHandler:
         options = _delete_options(call, eviction)  # Admission may have changed them.
         delete_options.validate(options)
         call = replace(call, delete_options=options)
+        call.annotate_dry_run()
         is_guarded = bool(options.preconditions and options.preconditions.resourceVersion)
         for _ in range(_ATTEMPTS):
             pod = await self._get_pod(call)
