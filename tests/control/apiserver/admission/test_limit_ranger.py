@@ -96,7 +96,7 @@ def test_minimum_and_maximum_are_enforced(kind, parts, containers, why):
 
 
 @scenario
-async def test_pvc_above_the_limit_range_maximum_is_rejected_but_existing_pvc_can_be_patched():
+async def test_pvc_above_the_limit_range_maximum_is_rejected_unless_it_is_being_deleted():
     claim = {
         "metadata": {"name": "c"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "5Gi"}}},
@@ -105,7 +105,10 @@ async def test_pvc_above_the_limit_range_maximum_is_rejected_but_existing_pvc_ca
         await made.create("persistentvolumeclaims", claim)
         bounds = {"min": {"storage": "1Gi"}, "max": {"storage": "2Gi"}}
         await made.create("limitranges", limit_range("PersistentVolumeClaim", **bounds))
-        await made.patch("persistentvolumeclaims", "c", {"metadata": {"labels": {"a": "b"}}})
+        with pytest.raises(StatusError, match="maximum storage usage"):
+            await made.patch("persistentvolumeclaims", "c", {"metadata": {"labels": {"a": "b"}}})
+        await made.call("delete", "persistentvolumeclaims", "c")
+        await made.patch("persistentvolumeclaims", "c", {"metadata": {"finalizers": None}})
         with pytest.raises(StatusError) as caught:
             await made.create("persistentvolumeclaims", claim | {"metadata": {"name": "d"}})
         assert caught.value.message == (

@@ -142,3 +142,7 @@ def test_privileged_init_and_ephemeral_containers_violate_baseline():
     assert violations_of("baseline", spec) == [
         'privileged (containers "i", "e" must not set securityContext.privileged=true)'
     ]
+
+
+def test_restricted_allows_image_volumes():
+    assert violations_of("restricted", GOOD | {"volumes": [{"name": "v", "image": {"reference": "model:1"}}]}) == []

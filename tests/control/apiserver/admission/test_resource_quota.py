@@ -185,3 +185,11 @@ def test_scoped_quota_applies_only_to_pods_that_match_its_scopes(scope, inside, 
             await made.create("pods", outside)
 
     main()
+
+
+@scenario
+async def test_events_are_not_charged():
+    async with cluster() as made:
+        await limit(made, {"count/events": "0"})
+        await made.create("events", {"metadata": {"name": "a"}, "involvedObject": {"namespace": "default"}})
+        assert await used(made) == {"count/events": "0"}

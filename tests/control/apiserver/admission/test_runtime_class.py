@@ -38,3 +38,15 @@ async def test_pod_gets_overhead_and_scheduling_constraints_from_its_runtime_cla
         ):
             found = await refusal(made.create("pods", pod_document("q", spec=more)))
             assert found.message == f'pods "q" is forbidden: {why}'
+
+
+@scenario
+async def test_overhead_is_compared_by_value_and_tolerations_are_merged():
+    everything = [{"operator": "Exists"}]
+    fields = {"handler": "h", "overhead": {"podFixed": {"memory": "1Gi"}}, "scheduling": {"tolerations": everything}}
+    own = {"overhead": {"memory": "1073741824"}, "tolerations": [{"key": "vm", "operator": "Exists"}]}
+    async with cluster() as made:
+        await made.create("runtimeclasses", {"metadata": {"name": "vm"}} | fields)
+        pod = await made.create("pods", pod_document("p", spec={"runtimeClassName": "vm"} | own))
+        assert pod["spec"]["overhead"] == {"memory": "1Gi"}
+        assert pod["spec"]["tolerations"] == everything

@@ -29,17 +29,21 @@ class LimitRanger(AdmissionPlugin):
                 _apply_default_resources(document, limits)
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
-        """Checks new pods, resized pods and claims. Values that an update does not change are not checked."""
-        is_pod = attributes.resource.group_resource == "pods"
+        """Checks new pods, resized pods and PVCs. As upstream, this includes the values that an update keeps."""
+        if _is_being_deleted(attributes):
+            return
+        limit_errors = _pod_limit_errors if attributes.resource.group_resource == "pods" else _claim_limit_errors
         for limits in await attributes.reader.list("limitranges", attributes.namespace):
             messages: list[str] = []
             for item in limits.get("spec", {}).get("limits", ()):
-                old = attributes.old or {}
-                messages += (
-                    _pod_limit_errors(item, document, old) if is_pod else _claim_limit_errors(item, document, old)
-                )
+                messages += limit_errors(item, document)
             if errors := list(dict.fromkeys(messages)):
                 raise attributes.forbidden_error(errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]")
+
+
+def _is_being_deleted(attributes: AdmissionAttributes) -> bool:
+    """Whether the object is exempt, so that it can lose its finalizers."""
+    return attributes.old is not None and "deletionTimestamp" in attributes.old["metadata"]
 
 
 def _apply_default_resources(pod: Document, limits: Document) -> None:
@@ -64,8 +68,8 @@ def _apply_default_resources(pod: Document, limits: Document) -> None:
         annotations[ANNOTATION] = f"LimitRanger plugin set: {'; '.join(notes)}"
 
 
-def _pod_limit_errors(item: Document, pod: Document, old: Document) -> list[str]:
-    spec, before = pod.get("spec", {}), old.get("spec", {})
+def _pod_limit_errors(item: Document, pod: Document) -> list[str]:
+    spec = pod.get("spec", {})
     rules: list[tuple[str, _Rule]] = [
         ("min", _min_constraint_error),
         ("max", _max_constraint_error),
@@ -74,27 +78,19 @@ def _pod_limit_errors(item: Document, pod: Document, old: Document) -> list[str]
     errors: list[str] = []
     if item.get("type") == "Pod":
         amounts = [pod_requests_or_limits(spec, part) for part in ("requests", "limits")]
-        was = [pod_requests_or_limits(before, part) for part in ("requests", "limits")] if before else None
-        errors += _constraint_errors(item, rules, amounts, was)
+        errors += _constraint_errors(item, rules, amounts)
     if item.get("type") == "Container":
         for part in ("containers", "initContainers"):
-            old_containers = {each.get("name"): each for each in before.get(part, ())}
             for container in spec.get(part, ()):
-                was = (
-                    _requests_and_limits(old_containers[container.get("name")])
-                    if container.get("name") in old_containers
-                    else None
-                )
-                errors += _constraint_errors(item, rules, _requests_and_limits(container), was)
+                errors += _constraint_errors(item, rules, _requests_and_limits(container))
     return errors
 
 
-def _claim_limit_errors(item: Document, claim: Document, old: Document) -> list[str]:
+def _claim_limit_errors(item: Document, claim: Document) -> list[str]:
     if item.get("type") != "PersistentVolumeClaim":
         return []
     amounts = [_requests_and_limits(claim.get("spec", {}))[0], {}]
-    was = [_requests_and_limits(old["spec"])[0], {}] if old else None
-    return _constraint_errors(item, [("min", _min_constraint_error), ("max", _max_request_error)], amounts, was)
+    return _constraint_errors(item, [("min", _min_constraint_error), ("max", _max_request_error)], amounts)
 
 
 def _requests_and_limits(holder: Document) -> list[Amounts]:
@@ -102,14 +98,11 @@ def _requests_and_limits(holder: Document) -> list[Amounts]:
     return [resources.get("requests", {}), resources.get("limits", {})]
 
 
-def _constraint_errors(
-    item: Document, rules: Iterable[tuple[str, _Rule]], amounts: list[Amounts], was: list[Amounts] | None
-) -> list[str]:
+def _constraint_errors(item: Document, rules: Iterable[tuple[str, _Rule]], amounts: list[Amounts]) -> list[str]:
     messages = []
     for part, rule in rules:
         for name, bound in sorted(item.get(part, {}).items()):
-            if was is None or any(now.get(name) != before.get(name) for now, before in zip(amounts, was, strict=True)):
-                messages.append(rule(item["type"], name, bound, *amounts))
+            messages.append(rule(item["type"], name, bound, *amounts))
     return [error for error in messages if error]
 
 

@@ -24,8 +24,16 @@ SYSCTLS = {
     32: "net.ipv4.tcp_rmem net.ipv4.tcp_wmem",
 }
 SELINUX_TYPES = {0: "container_t container_init_t container_kvm_t", 31: "container_engine_t"}
-_VOLUMES = frozenset(
-    ["configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "persistentVolumeClaim", "projected", "secret"]
+_VOLUMES = (
+    "configMap",
+    "csi",
+    "downwardAPI",
+    "emptyDir",
+    "ephemeral",
+    "image",
+    "persistentVolumeClaim",
+    "projected",
+    "secret",
 )
 _APPARMOR = "container.apparmor.security.beta.kubernetes.io/"
 _SECCOMP_POD = "seccomp.security.alpha.kubernetes.io/pod"

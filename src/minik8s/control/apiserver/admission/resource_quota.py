@@ -167,7 +167,7 @@ def _can_increase_usage(document: Document, attributes: AdmissionAttributes) -> 
     if not attributes.namespace or attributes.verb == "delete":
         return False
     if attributes.verb == "create":
-        return not subresource
+        return not subresource and resource.group_resource != "events"  # As upstream, quotas ignore Events.
     match resource.group, resource.plural:
         case "", "pods":
             # A pod that gets a deadline moves to the quotas of the scope Terminating.

@@ -1,6 +1,8 @@
 """The admission plugin RuntimeClass: sets overhead, node selector and tolerations of pods from their RuntimeClass."""
 
 from minik8s.api.documents import Document
+from minik8s.api.syntax.quantity import parse
+from minik8s.control.apiserver.admission.pod_toleration_restriction import merge_tolerations
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 
 _MISMATCH = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"
@@ -17,7 +19,7 @@ class RuntimeClass(AdmissionPlugin):
         runtime_class = await _get_runtime_class(spec, attributes)
         overhead = (runtime_class.get("overhead") or {}).get("podFixed")
         if overhead is not None:
-            if spec.get("overhead", overhead) != overhead:
+            if _amounts(spec.get("overhead", overhead)) != _amounts(overhead):
                 raise attributes.forbidden_error(_MISMATCH)
             spec["overhead"] = dict(overhead)
         scheduling = runtime_class.get("scheduling") or {}
@@ -30,19 +32,25 @@ class RuntimeClass(AdmissionPlugin):
                 )
         if scheduling.get("nodeSelector"):
             spec["nodeSelector"] = own | scheduling["nodeSelector"]
-        if missing := [each for each in scheduling.get("tolerations", ()) if each not in spec.get("tolerations", [])]:
-            spec["tolerations"] = spec.get("tolerations", []) + missing
+        tolerations = spec.get("tolerations", []) + scheduling.get("tolerations", [])
+        if "scheduling" in runtime_class and tolerations:
+            spec["tolerations"] = merge_tolerations(tolerations)
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Checks that no other plugin or webhook has changed the overhead."""
         spec = document.get("spec", {})
         overhead = ((await _get_runtime_class(spec, attributes)).get("overhead") or {}).get("podFixed")
-        if overhead is not None and spec.get("overhead") != overhead:
+        if overhead is not None and _amounts(spec.get("overhead", {})) != _amounts(overhead):
             raise attributes.forbidden_error(_MISMATCH)
         if overhead is None and "overhead" in spec:
             raise attributes.forbidden_error(
                 "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead"
             )
+
+
+def _amounts(quantities: Document) -> Document:
+    """Returns quantities as numbers, so that `1Gi` equals `1073741824`."""
+    return {name: parse(text) for name, text in quantities.items()}
 
 
 async def _get_runtime_class(spec: Document, attributes: AdmissionAttributes) -> Document:

@@ -6,10 +6,10 @@ The apiserver adds to a quota's usage in the transaction of the write it admits.
 includes every write up to the quota's own revision. So the controller waits for its caches to reach that revision, and
 its patch fails if the quota has changed since; then it counts again.
 
-Custom resources and Events are not watched here: the controller lists those that a quota limits, and recounts them more
-often. A cluster has several Events for each pod, and hardly any quota limits them. So are the kinds whose informer is
-refused. As upstream, a kind that cannot be listed keeps its last usage, and the others are counted. A list that takes
-long is left to a second key of the quota, so that the first one stays free for the deletions of pods.
+Events are not counted, as upstream. Custom resources are not watched here: the controller lists those that a quota
+limits, and recounts them more often. It does the same for the kinds whose informer is refused. As upstream, a kind
+that cannot be listed keeps its last usage, and the others are counted. A list that takes long is left to a second key
+of the quota, so that the first one stays free for the deletions of pods.
 """
 
 import asyncio
@@ -231,8 +231,8 @@ class ResourceQuotaController:
         return RoutineDelay(_CUSTOM_RESYNC_S if lists else _RESYNC_S)
 
     def _unwatched_kinds(self, quota: ResourceQuota) -> list[Kind[Any]]:
-        """Returns the kinds without an informer that a quota limits: Events and custom resources."""
-        kinds: list[Kind[Any]] = [EVENTS] if _quota_limits_kind(quota, EVENTS) else []
+        """Returns the kinds without an informer that a quota limits: custom resources."""
+        kinds: list[Kind[Any]] = []
         for name in quota.spec.hard or {}:
             definition = self._definitions.get(name.removeprefix("count/"))
             kind = kind_of(definition) if definition is not None else None
@@ -265,8 +265,8 @@ class ResourceQuotaController:
 
 
 def _may_have_slow_lists(quota: ResourceQuota) -> bool:
-    """Whether a quota limits Events, or a kind of a group that may be a custom one."""
-    return any(name == "count/events" or (name.startswith("count/") and "." in name) for name in quota.spec.hard or {})
+    """Whether a quota limits a kind of a group that may be a custom one."""
+    return any(name.startswith("count/") and "." in name for name in quota.spec.hard or {})
 
 
 def _namespace_index_keys(obj: ObjectWithMetadata) -> Iterable[str]:

@@ -224,13 +224,17 @@ async def test_policies_use_their_parameters(case):
             await client.create("configmaps", CONFIG_MAP)
 
 
-@world
-async def test_unknown_parameter_kind_is_reported(api, client):
+@pytest.mark.parametrize("reference", [None, {"name": "a", "parameterNotFoundAction": "Allow"}])
+@scenario
+async def test_unknown_parameter_kind_is_reported(reference):
     definition = policy("params == null", paramKind={"apiVersion": "x.example.com/v1", "kind": "Limit"})
-    reference = {"name": "a", "parameterNotFoundAction": "Allow"}
-    await install(api, definition, paramRef=reference)
-    error = await refused(client.create("configmaps", CONFIG_MAP))
-    assert "failed to configure binding: paramKind kind `x.example.com/v1, Kind=Limit` not known" in error.message
+    async with local_api() as api:
+        await install(api, definition, paramRef=reference)
+        error = await refused(Client(api).create("configmaps", CONFIG_MAP))
+    assert error.message.endswith(
+        "ValidatingAdmissionPolicy 'p' denied request: failed to configure policy: "
+        "failed to find resource referenced by paramKind: 'x.example.com/v1, Kind=Limit'"
+    )
 
 
 @world

@@ -81,8 +81,7 @@ class PolicyRound:
     def record_failure(self, case: PolicyEvaluation, why: str) -> None:
         """Records a failure, unless its policy ignores failures."""
         if not case.policy.ignores_failure:
-            names = f"policy '{case.policy.name}' with binding '{case.binding.name}'"
-            self.failures.append(Cause("", f"{names} denied request: {why}"))
+            self.failures.append(Cause("", f"policy {case.names} denied request: {why}"))
 
 
 class MutatingPolicies:

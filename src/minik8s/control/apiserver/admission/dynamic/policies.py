@@ -84,6 +84,9 @@ class AdmissionPolicyBinding(msgspec.Struct, frozen=True):
     spec: Document
 
 
+_NO_BINDING = AdmissionPolicyBinding("", {})  # for the failure of a policy itself
+
+
 def parse_binding(document: Document) -> AdmissionPolicyBinding:
     """Parses a policy binding."""
     return AdmissionPolicyBinding(document["metadata"]["name"], document.get("spec", {}))
@@ -97,7 +100,14 @@ class PolicyEvaluation(msgspec.Struct, frozen=True):
     version: Resource  # in which the policy sees the request
     namespace: Document | None
     params: Document | None = None
-    failure: str = ""  # why the binding is misconfigured
+    failure: str = ""  # why the policy or the binding is misconfigured
+
+    @property
+    def names(self) -> str:
+        """The names of the policy and the binding, as a denial has them."""
+        if self.binding is _NO_BINDING:
+            return f"'{self.policy.name}'"
+        return f"'{self.policy.name}' with binding '{self.binding.name}'"
 
     async def conditions_match(self, scope: RequestCelEvaluator) -> bool:
         """Whether the request meets the match conditions. Raises CelError, also if the policy does not compile."""
@@ -133,12 +143,18 @@ class PolicyMatcher(msgspec.Struct, frozen=True):
         if version is None:
             return
         namespace = await matching.request_namespace(attributes)
+        try:
+            param_resource = self._find_param_resource(policy)
+        except LookupError as error:
+            failure = f"failed to configure policy: {error}"
+            yield PolicyEvaluation(policy, _NO_BINDING, version, namespace, failure=failure)
+            return
         for binding in bindings:
             limits = binding.spec.get("matchResources")
             if limits and await _match_resource_version(limits, document, attributes, served) is None:
                 continue
             try:
-                params = await self._resolve_params(policy, binding, attributes)
+                params = await self._resolve_params(param_resource, binding, attributes)
             except BindingMisconfigured as error:
                 yield PolicyEvaluation(
                     policy, binding, version, namespace, failure=f"failed to configure binding: {error}"
@@ -157,18 +173,25 @@ class PolicyMatcher(msgspec.Struct, frozen=True):
         scope.define_variables(case.policy.variables)
         return scope
 
+    def _find_param_resource(self, policy: AdmissionPolicy) -> Resource | None:
+        """Returns the resource of a policy's paramKind, or None if it has none. Raises LookupError."""
+        param_kind = policy.spec.get("paramKind")
+        if not param_kind:
+            return None
+        group, _, version = param_kind.get("apiVersion", "").rpartition("/")
+        kind = param_kind.get("kind", "")
+        resource = self.served.find_by_kind(group, version, kind)
+        if resource is None:
+            raise LookupError(f"failed to find resource referenced by paramKind: '{group}/{version}, Kind={kind}'")
+        return resource
+
     async def _resolve_params(
-        self, policy: AdmissionPolicy, binding: AdmissionPolicyBinding, attributes: AdmissionAttributes
+        self, resource: Resource | None, binding: AdmissionPolicyBinding, attributes: AdmissionAttributes
     ) -> Sequence[Document | None]:
         """Returns the parameter objects, or [None] if no parameters are declared. Raises BindingMisconfigured."""
-        kind, reference = policy.spec.get("paramKind"), binding.spec.get("paramRef")
-        if not kind or not reference:
+        reference = binding.spec.get("paramRef")
+        if not resource or not reference:
             return [None]
-        group, _, version = kind.get("apiVersion", "").rpartition("/")
-        resource = self.served.find_by_kind(group, version, kind.get("kind", ""))
-        if resource is None:
-            shown = f"{kind.get('apiVersion', '')}, Kind={kind.get('kind', '')}"
-            raise BindingMisconfigured(f"paramKind kind `{shown}` not known")
         namespace = reference.get("namespace", "")
         if resource.namespaced and not namespace:
             namespace = attributes.namespace

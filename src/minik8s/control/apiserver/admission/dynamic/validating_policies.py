@@ -224,8 +224,7 @@ def _apply_validation_actions(
 
 
 def _policy_denial_error(verdict: _FailedValidation, attributes: AdmissionAttributes) -> StatusError:
-    policy, binding = verdict.case.policy.name, verdict.case.binding.name
-    message = f"ValidatingAdmissionPolicy '{policy}' with binding '{binding}' denied request: {verdict.message}"
+    message = f"ValidatingAdmissionPolicy {verdict.case.names} denied request: {verdict.message}"
     refusal = attributes.forbidden_error(message, [Cause("", message)])
     refusal.reason = verdict.reason or "Invalid"
     refusal.code = REASON_CODES.get(refusal.reason, 422)
