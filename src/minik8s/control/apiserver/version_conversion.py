@@ -18,8 +18,9 @@ from minik8s.api.request import JSON, Request, Response
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
 from minik8s.control.apiserver.resource import CustomKindDetails, Resource, VersionConversion
-from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry, RelatedObjectWrite
+from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry
 from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject
+from minik8s.control.apiserver.storage.transactions import RelatedObjectWrite
 
 _encode = msgspec.json.Encoder().encode
 _decode = msgspec.json.Decoder().decode

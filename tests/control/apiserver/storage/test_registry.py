@@ -11,12 +11,12 @@ from minik8s.control.apiserver.storage.registry import (
     ObjectChangedSinceRead,
     Registry,
     RelatedObjectChanged,
-    RelatedObjectWrite,
     UniqueValueTaken,
     to_status_error,
 )
 from minik8s.control.apiserver.storage.store import StoreError
 from minik8s.control.apiserver.storage.stored_object import key_prefix, object_key
+from minik8s.control.apiserver.storage.transactions import RelatedObjectWrite
 from minik8s.wire.etcd.rpc_pb2 import CompactionRequest
 from tests.control.apiserver.faultystores import LOST_AFTER, LOST_BEFORE, FaultyStore
 from tests.control.apiserver.harness import local_store, scenario

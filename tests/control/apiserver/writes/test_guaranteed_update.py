@@ -232,7 +232,7 @@ async def test_concurrent_puts_of_missing_endpoints_all_succeed():
 
 @scenario
 async def test_patch_in_slow_admission_does_not_block_other_writes_and_is_retried_after_them(monkeypatch):
-    monkeypatch.setattr(write_queue, "_FIRST_S", 0.01)
+    monkeypatch.setattr(write_queue, "_FIRST_TURN_S", 0.01)
     async with local_core() as core:
         client = Client(core.api)
         await client.create("configmaps", {"metadata": {"name": "a"}, "data": {"x": "1"}})

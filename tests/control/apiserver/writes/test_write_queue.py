@@ -44,7 +44,7 @@ async def test_cancelled_writer_leaves_the_queue():
 
 @scenario
 async def test_slow_writer_loses_its_turn_and_gets_a_longer_time_limit_on_retry(monkeypatch):
-    monkeypatch.setattr(write_queue, "_FIRST_S", 0.001)
+    monkeypatch.setattr(write_queue, "_FIRST_TURN_S", 0.001)
     queue = WriteQueues()
     async with queue.writer_for_key(b"a") as slow:
         async with queue.writer_for_key(b"a"):
@@ -53,7 +53,7 @@ async def test_slow_writer_loses_its_turn_and_gets_a_longer_time_limit_on_retry(
             await asyncio.sleep(0)
             assert not again.done()
         await again
-        assert slow._limit_s == 0.001 * 4**2
+        assert slow._turn_s == 0.001 * 4**2
 
 
 @scenario

@@ -26,8 +26,8 @@ from minik8s.control.apiserver.admission import limited_resources
 from minik8s.control.apiserver.admission.limited_resources import LimitedResource
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.resources.resourcequota import RESOURCEQUOTAS
-from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
 from minik8s.control.apiserver.storage.stored_object import object_key
+from minik8s.control.apiserver.storage.transactions import RelatedObjectWrite
 from minik8s.kit.time.clock import Clock
 
 

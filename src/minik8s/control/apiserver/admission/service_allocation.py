@@ -20,7 +20,6 @@ from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resources.servicecidr import is_allocatable_address, service_networks
 from minik8s.control.apiserver.rules.clusterips import (
-    FAMILIES,
     addresses_to_allocate,
     default_ip_families,
 )
@@ -39,52 +38,47 @@ class ServiceAddressAllocator(AdmissionPlugin):
 
     def __init__(self, *, service_cidr: str, random: Random, node_ports: range = NODE_PORTS) -> None:
         """`service_cidr` is one range, or two of different IP families, separated by a comma."""
-        self._networks = {FAMILIES[network.version == 6]: network for network in parse_ranges(service_cidr)}
+        networks = parse_ranges(service_cidr)
+        self._networks = {f"IPv{network.version}": network for network in networks}  # by IP family
         # The first address of the first range belongs to the Service `kubernetes`, even while that is missing.
-        self._own_address = next(iter(self._networks.values())).network_address + 1
+        self._own_address = networks[0].network_address + 1
         self._random = random
         self._node_ports = node_ports
 
     async def prepare(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Runs on create and update. Raises StatusError Invalid for conflicting fields and for values out of range."""
-        old = attributes.old
-        spec, old_spec = document["spec"], (old or {}).get("spec", {})
-        set_ip_families = partial(default_ip_families, document, old, tuple(self._networks))
-        if causes := await run_in_thread_if_large(
-            attributes.resource, attributes.size_bytes, partial(validate_until_cause_limit, set_ip_families)
-        ):
-            raise _invalid_service_error(attributes, causes)
+        old_spec = attributes.old.get("spec", {}) if attributes.old else {}
+        await self._set_ip_families(document, attributes)
         await self._allocate_cluster_ips(document, old_spec, attributes)
-        taken = _used_node_ports(spec) | _taken_node_ports(attributes)
-        causes = (
-            self._allocate_node_ports_on_update(document, old_spec, taken)
-            if old
-            else self._fill_node_ports(document, taken)
-        )
+        self._allocate_node_ports(document, old_spec, attributes)
+
+    async def _set_ip_families(self, service: Document, attributes: AdmissionAttributes) -> None:
+        set_ip_families = partial(default_ip_families, service, attributes.old, tuple(self._networks))
+        with_cause_limit = partial(validate_until_cause_limit, set_ip_families)
+        causes = await run_in_thread_if_large(attributes.resource, attributes.size_bytes, with_cause_limit)
         if causes:
             raise _invalid_service_error(attributes, causes)
-        if needs_health_check_node_port(document) and not (old and needs_health_check_node_port(old)):
-            self._allocate_health_check_port(spec, taken)
 
     async def _allocate_cluster_ips(
         self, service: Document, old_spec: Document, attributes: AdmissionAttributes
     ) -> None:
         """Sets the cluster IPs that the Service lacks, and checks those that an update adds."""
-        new = addresses_to_allocate(service, old_spec)
-        if not new:
+        indices = addresses_to_allocate(service, old_spec)
+        if not indices:
             return
         spec = service["spec"]
         cidrs = await attributes.reader.list("servicecidrs")
         addresses = list(spec.get("clusterIPs", ()))
         addresses += [""] * (len(spec["ipFamilies"]) - len(addresses))
-        for index in new:
+        for index in indices:
             networks = service_networks(cidrs, self._networks[spec["ipFamilies"][index]])
             if not addresses[index]:
                 addresses[index] = self._pick_free_ip(networks, attributes)
             elif why := await self._cluster_ip_error(addresses[index], networks, attributes):
                 why = f"failed to allocate IP {addresses[index]}: {why}"
                 raise _invalid_service_error(attributes, [invalid("spec.clusterIPs", addresses, why)])
-        spec["clusterIP"], spec["clusterIPs"] = addresses[0], addresses
+        spec["clusterIP"] = addresses[0]
+        spec["clusterIPs"] = addresses
 
     @staticmethod
     async def _cluster_ip_error(text: str, networks: Iterable[Network], attributes: AdmissionAttributes) -> str:
@@ -99,15 +93,16 @@ class ServiceAddressAllocator(AdmissionPlugin):
     def _pick_free_ip(self, networks: list[Network], attributes: AdmissionAttributes) -> str:
         """Returns a random address that is not known to be taken. Raises StatusError InternalError."""
         for network in self._random.sample(networks, len(networks)):
-            address_of = type(network.network_address)
+            address_type = type(network.network_address)
             bands = _split_into_bands(_host_numbers(network), step=16, lower_size_max=256)
-            number = self._pick_free_number(bands, partial(self._is_ip_taken, address_of, attributes.taken_values))
+            is_taken = partial(self._is_ip_taken, address_type, attributes.taken_values)
+            number = self._pick_free_number(bands, is_taken)
             if number is not None:
-                return str(address_of(number))
+                return str(address_type(number))
         raise errors.internal(f'failed to allocate a serviceIP for Service "{attributes.name}": range is full')
 
-    def _is_ip_taken(self, address_of: type[IPv4Address | IPv6Address], taken: frozenset[str], number: int) -> bool:
-        address = address_of(number)
+    def _is_ip_taken(self, address_type: type[IPv4Address | IPv6Address], taken: frozenset[str], number: int) -> bool:
+        address = address_type(number)
         return address == self._own_address or f"serviceips/{address}" in taken
 
     def _pick_free_number(self, bands: Iterable[range], is_taken: Callable[[int], bool]) -> int | None:
@@ -119,25 +114,36 @@ class ServiceAddressAllocator(AdmissionPlugin):
                     return number
         return None
 
-    def _fill_node_ports(self, service: Document, taken: set[int]) -> list[Cause]:
-        """Sets the node ports of a new Service. As upstream, ports with one number but different protocols share
-        one.
-        """
+    def _allocate_node_ports(self, service: Document, old_spec: Document, attributes: AdmissionAttributes) -> None:
+        old = attributes.old
+        taken = _used_node_ports(service["spec"]) | _taken_node_ports(attributes)
+        if old:
+            causes = self._allocate_node_ports_on_update(service, old_spec, taken)
+        else:
+            causes = self._allocate_node_ports_on_create(service, taken)
+        if causes:
+            raise _invalid_service_error(attributes, causes)
+        had_health_check_port = old and needs_health_check_node_port(old)
+        if needs_health_check_node_port(service) and not had_health_check_port:
+            self._allocate_health_check_port(service["spec"], taken)
+
+    def _allocate_node_ports_on_create(self, service: Document, taken: set[int]) -> list[Cause]:
+        """Sets missing node ports. As upstream, ports with one number but different protocols share a node port."""
         spec = service["spec"]
         if spec["type"] not in _WITH_NODE_PORTS:
             return []
-        ports, wants_all = spec.get("ports", []), wants_node_ports(service)
+        ports = spec.get("ports", [])
+        # Both have node ports by the port of the Service. The first one for each port counts.
         requested = {port.get("port"): port["nodePort"] for port in reversed(ports) if port.get("nodePort")}
-        assigned: dict[int, int] = {}  # by the port of the Service
+        assigned: dict[int, int] = {}
         allocated: set[int] = set()
         for index, port in enumerate(ports):
             service_port = port.get("port", 0)
             if not port.get("nodePort"):
-                if not wants_all:
+                if not wants_node_ports(service):
                     continue
-                port["nodePort"] = (
-                    assigned.get(service_port) or requested.get(service_port) or self._allocate_node_port(taken)
-                )
+                shared = assigned.get(service_port) or requested.get(service_port)
+                port["nodePort"] = shared or self._allocate_node_port(taken)
             number = port["nodePort"]
             if number != assigned.get(service_port):
                 if number in allocated or number not in self._node_ports:
@@ -164,7 +170,8 @@ class ServiceAddressAllocator(AdmissionPlugin):
         return invalid(path, number, self._port_out_of_range_message())
 
     def _port_out_of_range_message(self) -> str:
-        first, last = self._node_ports[0], self._node_ports[-1]
+        first = self._node_ports[0]
+        last = self._node_ports[-1]
         return f"provided port is not in the valid range. The range of valid ports is {first}-{last}"
 
     def _allocate_health_check_port(self, spec: Document, taken: set[int]) -> None:
@@ -197,7 +204,9 @@ def _split_into_bands(numbers: range, *, step: int, lower_size_max: int) -> tupl
     As upstream, the lower band is left to clients that choose a value themselves, until the upper one is full.
     """
     size = numbers.stop - numbers.start
-    lower_size = min(max(_LOWER_BAND_MIN, size // step), lower_size_max) if size > _LOWER_BAND_MIN else 0
+    lower_size = 0
+    if size > _LOWER_BAND_MIN:
+        lower_size = min(max(_LOWER_BAND_MIN, size // step), lower_size_max)
     return numbers[lower_size:], numbers[:lower_size]
 
 

@@ -41,7 +41,7 @@ class Authenticator(msgspec.Struct, frozen=True):
     front_proxy: RequestAuthenticator | None = None
     certificates: RequestAuthenticator | None = None
     impersonation: Impersonation | None = None
-    audiences: tuple[str, ...] = msgspec.field(default=())  # accepted audiences of tokens
+    audiences: tuple[str, ...] = ()  # accepted audiences of tokens
     is_anonymous_allowed: bool = True
     anonymous_paths: Collection[str] = ()  # paths that are open to anonymous requests; empty: all
     closing: Sequence[Callable[[], Awaitable[None]]] = ()  # called when the API server stops
@@ -49,46 +49,53 @@ class Authenticator(msgspec.Struct, frozen=True):
     async def authenticate(self, credentials: RequestCredentials) -> User:
         """Returns the caller of a request. Raises StatusError Unauthorized."""
         reasons = []
-        for reader in (self.front_proxy, self.certificates):
+        for method in (self.front_proxy, self.certificates):
             try:
-                if reader and (user := reader.authenticate(credentials)):
+                if method and (user := method.authenticate(credentials)):
                     return user.with_authenticated_group()
-            except InvalidCredentials as refused:  # As upstream: other credentials of the request may be valid.
-                reasons.append(str(refused))
+            except InvalidCredentials as error:  # As upstream: other credentials of the request may be valid.
+                reasons.append(str(error))
         token = bearer_token(credentials)
         if token is not None:
             try:
-                return (await self.review_token(token)).user
-            except InvalidCredentials as refused:
-                reasons.append(str(refused))
+                verified = await self.review_token(token)
+                return verified.user
+            except InvalidCredentials as error:
+                reasons.append(str(error))
         if reasons:
             log.info("unable to authenticate the request", error=", ".join(reasons))
             raise unauthorized()
-        is_anonymous_path = not self.anonymous_paths or credentials.path in self.anonymous_paths
-        if not (self.is_anonymous_allowed and is_anonymous_path):
+        if not self._allows_anonymous(credentials.path):
             raise unauthorized()
         return ANONYMOUS
 
+    async def review_token(self, token: str, audiences: Sequence[str] = ()) -> VerifiedToken:
+        """Returns the user of a token for any of `audiences`, by default those of this API.
+
+        Raises InvalidCredentials.
+        """
+        reasons = []
+        for method in self.tokens:
+            try:
+                verified = await method.authenticate(token, tuple(audiences) or self.audiences)
+            except InvalidCredentials as error:
+                reasons.append(str(error))
+                continue
+            if verified:
+                return VerifiedToken(verified.user.with_authenticated_group(), verified.audiences)
+        raise InvalidCredentials(", ".join(reasons))  # Without reasons, no method recognized the token.
+
     async def impersonate(self, attributes: Attributes, credentials: RequestCredentials) -> Attributes:
         """Returns the caller's attributes with the user whom they act as. Raises StatusError Forbidden, BadRequest."""
-        return await self.impersonation.apply(attributes, credentials) if self.impersonation else attributes
+        if self.impersonation is None:
+            return attributes
+        return await self.impersonation.apply(attributes, credentials)
 
     async def close(self) -> None:
         """Closes the connections to webhooks."""
         for close in self.closing:
             await close()
 
-    async def review_token(self, token: str, audiences: Sequence[str] = ()) -> VerifiedToken:
-        """Returns the user of a token for any of `audiences`, by default those of this API. Raises
-        InvalidCredentials.
-        """
-        reasons = []
-        for reader in self.tokens:
-            try:
-                verified = await reader.authenticate(token, tuple(audiences) or self.audiences)
-            except InvalidCredentials as refused:
-                reasons.append(str(refused))
-                continue
-            if verified:
-                return VerifiedToken(verified.user.with_authenticated_group(), verified.audiences)
-        raise InvalidCredentials(", ".join(reasons))  # Without reasons, no reader recognized the token.
+    def _allows_anonymous(self, path: str) -> bool:
+        is_open_path = not self.anonymous_paths or path in self.anonymous_paths
+        return self.is_anonymous_allowed and is_open_path

@@ -4,11 +4,10 @@ As upstream, members of system:masters may do everything in all modes.
 """
 
 from collections.abc import Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from minik8s.api.rbac_rules import ParsedPolicyRule
 from minik8s.control.apiserver.request.authorization import (
-    NO_OPINION,
     Attributes,
     AuthorizationResult,
     Authorizer,
@@ -20,11 +19,19 @@ MASTERS = "system:masters"
 _ALLOW = AuthorizationResult(Decision.ALLOW)
 
 
+class UserRules(NamedTuple):
+    """What a user may do in a namespace, as `kubectl auth can-i --list` shows it."""
+
+    rules: list[ParsedPolicyRule]
+    errors: list[str]
+    is_complete: bool  # A webhook cannot list its rules.
+
+
 class AuthorizationMode(Authorizer, Protocol):
     """An authorizer that can also list the permissions of a user."""
 
-    async def rules_for(self, user: User, namespace: str, /) -> tuple[list[ParsedPolicyRule], list[str], bool]:
-        """Returns (rules of a user in a namespace, errors, whether the list is complete)."""
+    async def rules_for(self, user: User, namespace: str, /) -> UserRules:
+        """Returns the rules of a user in a namespace."""
         ...
 
     async def close(self) -> None:
@@ -45,32 +52,29 @@ class AuthorizerChain:
         """Returns the decision about a request."""
         if MASTERS in attributes.user.groups:
             return _ALLOW
-        reasons, errors = [], []
+        reasons = []
+        errors = []
         for authorizer in self._authorizers:
-            verdict = await authorizer.authorize(attributes)
-            if verdict.decision is not Decision.NO_OPINION:
-                return verdict
-            if verdict.reason:
-                reasons.append(verdict.reason)
-            if verdict.error:
-                errors.append(verdict.error)
-        return (
-            AuthorizationResult(Decision.NO_OPINION, ", ".join(reasons), ", ".join(errors))
-            if reasons or errors
-            else NO_OPINION
-        )
+            result = await authorizer.authorize(attributes)
+            if result.decision is not Decision.NO_OPINION:
+                return result
+            if result.reason:
+                reasons.append(result.reason)
+            if result.error:
+                errors.append(result.error)
+        return AuthorizationResult(Decision.NO_OPINION, reason=", ".join(reasons), error=", ".join(errors))
 
-    async def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str], bool]:
-        """Returns (known rules of a user in a namespace, errors, whether the list is complete)."""
+    async def rules_for(self, user: User, namespace: str) -> UserRules:
+        """Returns the rules that all authorizers know for a user in a namespace."""
         rules: list[ParsedPolicyRule] = []
         errors: list[str] = []
         is_complete = True
         for authorizer in self._authorizers:
-            authorizer_rules, authorizer_errors, has_all_rules = await authorizer.rules_for(user, namespace)
-            rules += authorizer_rules
-            errors += authorizer_errors
-            is_complete = is_complete and has_all_rules
-        return rules, errors, is_complete
+            listed = await authorizer.rules_for(user, namespace)
+            rules += listed.rules
+            errors += listed.errors
+            is_complete = is_complete and listed.is_complete
+        return UserRules(rules, errors, is_complete)
 
     async def close(self) -> None:
         """Closes the authorizers."""
@@ -85,10 +89,11 @@ class AlwaysAllowAuthorizer:
         """Allows the request."""
         return _ALLOW
 
-    async def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str], bool]:
+    async def rules_for(self, user: User, namespace: str) -> UserRules:
         """Returns rules for all verbs and resources."""
         all_resources = ParsedPolicyRule(verbs=("*",), groups=("*",), resources=("*",))
-        return [all_resources, ParsedPolicyRule(verbs=("*",), urls=("*",))], [], True
+        all_urls = ParsedPolicyRule(verbs=("*",), urls=("*",))
+        return UserRules([all_resources, all_urls], errors=[], is_complete=True)
 
     async def close(self) -> None:
         """Does nothing."""
@@ -101,9 +106,9 @@ class AlwaysDenyAuthorizer:
         """Does not allow the request."""
         return AuthorizationResult(Decision.NO_OPINION, "Everything is forbidden.")
 
-    async def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str], bool]:
+    async def rules_for(self, user: User, namespace: str) -> UserRules:
         """Returns no rules."""
-        return [], [], True
+        return UserRules([], errors=[], is_complete=True)
 
     async def close(self) -> None:
         """Does nothing."""

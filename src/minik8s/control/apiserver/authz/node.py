@@ -5,8 +5,8 @@ further, because it sees the objects. As upstream, this authorizer allows a requ
 """
 
 from minik8s.api import rbac_rules as rules
-from minik8s.api.rbac_rules import ParsedPolicyRule
 from minik8s.control.apiserver.authz.bootstrap_policy import node_rules
+from minik8s.control.apiserver.authz.chain import UserRules
 from minik8s.control.apiserver.authz.node_graph import NodeGraph
 from minik8s.control.apiserver.request.authorization import NO_OPINION, Attributes, AuthorizationResult, Decision
 from minik8s.control.apiserver.request.users import User
@@ -68,11 +68,11 @@ class NodeAuthorizer:
                 return self._authorize_pod(node, intent)
         return _ALLOW if any(rule.allows(intent) for rule in self._rules) else NO_OPINION
 
-    async def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str], bool]:
+    async def rules_for(self, user: User, namespace: str) -> UserRules:
         """Returns no rules, because those of a node cannot be listed."""
         if node_name_of_user(user) is None:
-            return [], [], True
-        return [], ["node authorizer does not support user rule resolution"], False
+            return UserRules([], errors=[], is_complete=True)
+        return UserRules([], errors=["node authorizer does not support user rule resolution"], is_complete=False)
 
     async def close(self) -> None:
         """Does nothing."""

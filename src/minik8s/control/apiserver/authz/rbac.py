@@ -12,6 +12,7 @@ import msgspec
 from minik8s.api import rbac_rules as rules
 from minik8s.api.rbac_rules import ParsedPolicyRule, PolicyRule
 from minik8s.control.apiserver.authz.cache_changes import CacheChangeNotifier
+from minik8s.control.apiserver.authz.chain import UserRules
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.reads.watchers import CachedObject
 from minik8s.control.apiserver.request.authorization import (
@@ -188,10 +189,11 @@ class RbacAuthorizer:
             AuthorizationResult(Decision.NO_OPINION, f"RBAC: {join_error_messages(errors)}") if errors else NO_OPINION
         )
 
-    async def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str], bool]:
+    async def rules_for(self, user: User, namespace: str) -> UserRules:
         """Returns all rules of a user in a namespace, and errors for missing roles."""
         self.policy.apply_pending_changes()
-        return *self.policy.rules_for(user, namespace), True
+        rules, errors = self.policy.rules_for(user, namespace)
+        return UserRules(rules, errors, is_complete=True)
 
     async def close(self) -> None:
         """Does nothing."""

@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from minik8s.api.errors import StatusError
-from minik8s.api.rbac_rules import ParsedPolicyRule
 from minik8s.api.syntax.selectors import field_selector_terms, parse_label_selector
+from minik8s.control.apiserver.authz.chain import UserRules
 from minik8s.control.apiserver.request.authorization import Attributes, AuthorizationResult, Decision
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import KubeconfigWebhook, WebhookConfig, WebhookUnavailable
@@ -59,9 +59,9 @@ class WebhookAuthorizer:
             self._results.put(question, verdict, ttl_s)
         return verdict
 
-    async def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str], bool]:
+    async def rules_for(self, user: User, namespace: str) -> UserRules:
         """Returns no rules, because a webhook cannot list them."""
-        return [], ["webhook authorizer does not support user rule resolution"], False
+        return UserRules([], errors=["webhook authorizer does not support user rule resolution"], is_complete=False)
 
     async def close(self) -> None:
         """Closes the connections."""

@@ -1,6 +1,6 @@
 """Deployment: runs replicas of a pod template, and replaces them gradually when the template changes.
 
-Defines its defaults, validation and table columns.
+`DEPLOYMENTS`, at the end, has all that the API server knows about the kind. The functions above it are its hooks.
 """
 
 from typing import Any
@@ -16,7 +16,6 @@ from minik8s.control.apiserver.rules.podwarnings import make_template_warnings_h
 from minik8s.control.apiserver.rules.replicastatus import replica_status_validator
 from minik8s.control.apiserver.table_columns import AGE, NAME, SELECTOR, Column, template_columns
 
-_QUARTER = "25%"
 _validate_status = replica_status_validator(
     counts=(
         "observedGeneration",
@@ -41,14 +40,15 @@ def _set_defaults(deployment: Document) -> None:
     strategy = spec.setdefault("strategy", {})
     strategy["type"] = strategy.get("type") or "RollingUpdate"
     if strategy["type"] == "RollingUpdate":
-        rolling = strategy.setdefault("rollingUpdate", {})
-        rolling.setdefault("maxUnavailable", _QUARTER)
-        rolling.setdefault("maxSurge", _QUARTER)
+        rolling_update = strategy.setdefault("rollingUpdate", {})
+        rolling_update.setdefault("maxUnavailable", "25%")
+        rolling_update.setdefault("maxSurge", "25%")
 
 
 def _validate(deployment: Document) -> list[Cause]:
     spec = deployment["spec"]
-    causes = validate_workload(spec) + _validate_strategy(spec["strategy"], "spec.strategy")
+    causes = validate_workload(spec)
+    causes += _validate_strategy(spec["strategy"], "spec.strategy")
     causes += validate_non_negative("spec.revisionHistoryLimit", spec["revisionHistoryLimit"])
     deadline = spec["progressDeadlineSeconds"]
     causes += validate_non_negative("spec.progressDeadlineSeconds", deadline)
@@ -63,14 +63,18 @@ def _validate_strategy(strategy: Document, path: str) -> list[Cause]:
         return [forbidden(f"{path}.rollingUpdate", why)] if "rollingUpdate" in strategy else []
     if strategy["type"] != "RollingUpdate":
         return [not_supported(path, strategy, ("Recreate", "RollingUpdate"))]
-    rolling, causes = strategy["rollingUpdate"], []
-    unavailable, surge = rolling["maxUnavailable"], rolling["maxSurge"]
-    causes += validate_int_or_percent(unavailable, f"{path}.rollingUpdate.maxUnavailable", limit=100)
-    causes += validate_int_or_percent(surge, f"{path}.rollingUpdate.maxSurge")
-    if is_zero(unavailable) and is_zero(surge):
+    return _validate_rolling_update(strategy["rollingUpdate"], f"{path}.rollingUpdate")
+
+
+def _validate_rolling_update(rolling_update: Document, path: str) -> list[Cause]:
+    max_unavailable = rolling_update["maxUnavailable"]
+    max_surge = rolling_update["maxSurge"]
+    causes = validate_int_or_percent(max_unavailable, f"{path}.maxUnavailable", limit=100)
+    causes += validate_int_or_percent(max_surge, f"{path}.maxSurge")
+    if is_zero(max_unavailable) and is_zero(max_surge):
         # No pod could ever be replaced.
         why = "may not be 0 when `maxSurge` is 0"
-        causes.append(invalid(f"{path}.rollingUpdate.maxUnavailable", unavailable, why))
+        causes.append(invalid(f"{path}.maxUnavailable", max_unavailable, why))
     return causes
 
 
@@ -81,7 +85,8 @@ def _prepare_for_update(new: Document, old: Document) -> None:
 
 
 def _table_cells(deployment: Document, now_s: float) -> list[Any]:
-    spec, status = deployment.get("spec", {}), deployment.get("status", {})
+    spec = deployment.get("spec", {})
+    status = deployment.get("status", {})
     return [
         f"{status.get('readyReplicas', 0)}/{spec.get('replicas', 0)}",
         status.get("updatedReplicas", 0),

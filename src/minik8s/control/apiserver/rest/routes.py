@@ -35,28 +35,37 @@ class RequestInfo(msgspec.Struct, frozen=True):
     unserved: Callable[[], StatusError] | None = None
 
 
+class _ResourcePath(msgspec.Struct):
+    """The parts of a path below a group version."""
+
+    group: str
+    version: str
+    verb: str = ""  # `watch` or `proxy`, in the older form of these requests
+    namespace: str = ""
+    resource: str = ""
+    name: str = ""
+    subresource: str = ""
+    has_more_segments: bool = False
+
+
 def request_info(method: str, path: str, query: Mapping[str, str]) -> RequestInfo:
     """Returns what a request asks for."""
-    api_path = _split_api_path(path)
-    if api_path is None:
+    parts = _parse_resource_path(path)
+    if parts is None:
         return RequestInfo(Attributes(ANONYMOUS, method.lower(), path=path))
-    group, version, segments = api_path
-    path_verb = segments.pop(0) if segments[0] in _VERBS_IN_PATHS else ""
-    namespace = ""
-    if len(segments) > 2 and segments[0] == "namespaces" and segments[2] not in _NAMESPACE_SUBRESOURCES:
-        namespace, segments = segments[1], segments[2:]
-    resource, name, subresource = (*segments, "", "", "")[:3]
-    if path_verb == "proxy":
-        subresource = ""
-    verb = path_verb or _VERBS.get(method, "")  # As upstream: other methods need a rule for all verbs.
-    request = Request(verb, group, version, resource, namespace, name, subresource, query, b"", JSON)
-    if verb == "get" and not name:
+    verb = parts.verb or _VERBS.get(method, "")  # As upstream: other methods need a rule for all verbs.
+    subresource = "" if parts.verb == "proxy" else parts.subresource
+    request = Request(
+        verb, parts.group, parts.version, parts.resource, parts.namespace, parts.name, subresource, query, b"", JSON
+    )
+    if verb == "get" and not parts.name:
         request = replace(request, verb="watch" if request.options.watch else "list")
-    elif verb == "delete" and not name:
+    elif verb == "delete" and not parts.name:
         request = replace(request, verb="deletecollection")
     # As upstream, selectors do not count for authorization if the verb is in the path.
-    attributes = attributes_from_request(ANONYMOUS, replace(request, query={}) if path_verb else request)
-    return RequestInfo(attributes, request, _unserved_error(method, path_verb, segments))
+    to_authorize = replace(request, query={}) if parts.verb else request
+    attributes = attributes_from_request(ANONYMOUS, to_authorize)
+    return RequestInfo(attributes, request, _unserved_error(method, parts))
 
 
 def parse(method: str, path: str, query: Mapping[str, str]) -> Request | None:
@@ -66,35 +75,60 @@ def parse(method: str, path: str, query: Mapping[str, str]) -> Request | None:
 
 def group_version(path: str) -> str | None:
     """Returns the group and version of a path, as `v1` or `apps/v1`, or None."""
-    segments = path.strip("/").split("/")
-    if segments[0] == "api" and len(segments) > 1:
-        return segments[1]
-    return "/".join(segments[1:3]) if segments[0] == "apis" and len(segments) > 2 else None
+    match _segments(path):
+        case ["api", version, *_]:
+            return version
+        case ["apis", group, version, *_]:
+            return f"{group}/{version}"
+    return None
 
 
 def is_builtin_group_path(path: str) -> bool:
     """Whether a path is in a built-in API group, for which a 404 response is a Status document."""
-    segments = path.strip("/").split("/")
-    return len(segments) > 1 and (segments[0] == "api" or (segments[0] == "apis" and is_builtin_group(segments[1])))
+    match _segments(path):
+        case ["api", _, *_]:
+            return True
+        case ["apis", group, *_]:
+            return is_builtin_group(group)
+    return False
 
 
-def _unserved_error(method: str, path_verb: str, segments: list[str]) -> Callable[[], StatusError] | None:
-    """Returns what makes the error, if no built-in or custom resource has such a route. `steps` begin with its name."""
-    if path_verb:
-        if path_verb == "proxy" or len(segments) > 2:
+def _parse_resource_path(path: str) -> _ResourcePath | None:
+    """Returns None if the path does not belong to a resource."""
+    match _segments(path):
+        case ["api", version, *rest] if rest:
+            parts = _ResourcePath("", version)
+        case ["apis", group, version, *rest] if rest:
+            parts = _ResourcePath(group, version)
+        case _:
+            return None
+    if rest[0] in _VERBS_IN_PATHS:
+        parts.verb = rest.pop(0)
+    match rest:
+        case ["namespaces", namespace, resource, *_] if resource not in _NAMESPACE_SUBRESOURCES:
+            parts.namespace = namespace
+            rest = rest[2:]
+    remaining = iter(rest)
+    parts.resource = next(remaining, "")
+    parts.name = next(remaining, "")
+    parts.subresource = next(remaining, "")
+    parts.has_more_segments = next(remaining, None) is not None
+    return parts
+
+
+def _unserved_error(method: str, parts: _ResourcePath) -> Callable[[], StatusError] | None:
+    """Returns what makes the error, if no built-in or custom resource has such a route."""
+    if parts.verb:
+        if parts.verb == "proxy" or parts.subresource or parts.has_more_segments:
             return errors.unknown_path
         return None if _VERBS.get(method) == "get" else errors.method_not_allowed
-    is_proxy = len(segments) > 2 and segments[2] == "proxy"  # After `proxy` follows the path for the backend.
-    if len(segments) > 3 and not is_proxy:
+    is_proxy = parts.subresource == "proxy"  # After `proxy` follows the path for the backend.
+    if parts.has_more_segments and not is_proxy:
         return errors.unknown_path
-    return None if method in _VERBS or (is_proxy and method == "OPTIONS") else errors.method_not_allowed
+    if method in _VERBS or (is_proxy and method == "OPTIONS"):
+        return None
+    return errors.method_not_allowed
 
 
-def _split_api_path(path: str) -> tuple[str, str, list[str]] | None:
-    """Returns the group, the version and the remaining path segments (at least one), or None."""
-    segments = path.strip("/").split("/")
-    if len(segments) > 2 and segments[0] == "api":
-        return "", segments[1], segments[2:]
-    if len(segments) > 3 and segments[0] == "apis":
-        return segments[1], segments[2], segments[3:]
-    return None
+def _segments(path: str) -> list[str]:
+    return path.strip("/").split("/")

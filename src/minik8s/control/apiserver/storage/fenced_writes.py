@@ -38,7 +38,7 @@ class ExactlyOnceWriter:
         self._rng = rng
         self._known_revision = known_revision
         self._settle_timeout_s = settle_timeout_s
-        self._fence = 0  # the revision of the fence, as last seen; 0 while the key does not exist
+        self._fence_revision = 0  # as last seen; 0 while the key does not exist
 
     async def commit(self, txn: rpc.TxnRequest) -> rpc.TxnResponse:
         """Executes a transaction. If it succeeds, the response may have nothing but its revision.
@@ -52,40 +52,43 @@ class ExactlyOnceWriter:
         backoff: Backoff | None = None
         deadline_s = 0.0
         while True:
-            guard.mod_revision, since = self._fence, self._known_revision()
+            guard.mod_revision = self._fence_revision
+            since = self._known_revision()
             try:
                 response = await self._store.txn(txn)
             except StoreError as error:
                 if error.is_out_of_space and (revision := await self._find_write_beyond_quota(txn, since, error)):
-                    return rpc.TxnResponse(succeeded=True, header={"revision": revision})
+                    return _success_at(revision)
                 if not error.is_outcome_unknown:
                     raise
                 loop = asyncio.get_running_loop()
-                if backoff is None:
-                    backoff, deadline_s = self._make_backoff(), loop.time() + self._settle_timeout_s
+                if backoff is None:  # The time limit begins with the first lost response.
+                    backoff = self._make_backoff()
+                    deadline_s = loop.time() + self._settle_timeout_s
                 else:
                     await sleep(backoff.next_delay_s())
                 if revision := await self._resolve_unknown_outcome(txn, since, deadline_s, error):
-                    return rpc.TxnResponse(succeeded=True, header={"revision": revision})
+                    return _success_at(revision)
                 if loop.time() >= deadline_s:
                     raise
                 continue
             if response.succeeded:
                 return response
-            self._fence = _key_revision(response.responses.pop())
-            if self._fence == guard.mod_revision:
+            self._fence_revision = _key_revision(response.responses.pop())
+            if self._fence_revision == guard.mod_revision:  # The fence held, so a condition of the caller has failed.
                 return response
 
     async def _resolve_unknown_outcome(
         self, txn: rpc.TxnRequest, since: int, deadline_s: float, cause: StoreError
     ) -> int:
         """Returns the revision of a transaction that was sent after revision `since`; 0 if it will never have one."""
+        guard = txn.compare[-1]  # the condition that `commit` has added
         backoff = self._make_backoff()
         try:
             async with asyncio.timeout_at(deadline_s):
                 while True:
                     try:
-                        until = await self._fence_off_pending_write(txn.compare[-1], since)
+                        until = await self._fence_off_pending_write(guard, since)
                         return await self._find_commit_revision(txn, since, until)
                     except StoreError as error:
                         if error.was_sent and not error.is_outcome_unknown:
@@ -93,6 +96,49 @@ class ExactlyOnceWriter:
                     await sleep(backoff.next_delay_s())
         except (TimeoutError, StoreError):
             raise _unknown_outcome_error(cause.text) from cause
+
+    async def _fence_off_pending_write(self, guard: rpc.Compare, since: int) -> int:
+        """Makes `guard` false for ever, unless another write has. Returns a revision from which on it is false."""
+        txn = rpc.TxnRequest(compare=[guard])
+        txn.success.add(request_put={"key": FENCE_KEY, "value": b"%d" % guard.mod_revision})
+        txn.failure.add(request_range={"key": FENCE_KEY})
+        response = await self._store.txn(txn)
+        if response.header.revision < since:  # The write could be anywhere in a history that was not searched.
+            raise _unknown_outcome_error("it was restored to an earlier revision")
+        if response.succeeded:
+            self._fence_revision = response.header.revision
+        else:
+            self._fence_revision = _key_revision(response.responses[0])
+        return self._fence_revision or response.header.revision
+
+    async def _find_commit_revision(self, txn: rpc.TxnRequest, since: int, until: int) -> int:
+        """Returns the revision between `since` and `until` at which a transaction was executed, or 0.
+
+        Deletions leave no value, so one of another client that removed the same state of the object counts as well.
+        """
+        key = txn.compare[0].key
+        expected = txn.compare[0].mod_revision
+        operation = txn.success[0]
+        # The batches overlap by one revision, because a write shows as a difference between two neighbours.
+        for first in range(max(since, 1), until, _READS_MAX - 1):
+            revisions = range(first, min(first + _READS_MAX, until + 1))
+            mod_revisions = await self._read_mod_revisions(key, revisions)
+            for revision, (before, after) in zip(revisions[1:], pairwise(mod_revisions), strict=True):
+                if before != expected or after == expected:
+                    continue
+                if operation.HasField("request_delete_range"):
+                    return 0 if after else revision
+                response = await self._store.range(rpc.RangeRequest(key=key, revision=revision))
+                kvs = response.kvs
+                if kvs and kvs[0].value == operation.request_put.value:
+                    return revision
+        return 0
+
+    async def _read_mod_revisions(self, key: bytes, revisions: range) -> list[int]:
+        """Returns the revision that a key had at each of these revisions of the store; 0 where it did not exist."""
+        reads = [{"request_range": {"key": key, "revision": revision, "keys_only": True}} for revision in revisions]
+        response = await self._store.txn(rpc.TxnRequest(success=reads))
+        return [_key_revision(read) for read in response.responses]
 
     async def _find_write_beyond_quota(self, txn: rpc.TxnRequest, since: int, cause: StoreError) -> int:
         """Returns the revision of a transaction that failed for lack of space, or 0.
@@ -105,39 +151,12 @@ class ExactlyOnceWriter:
         except StoreError:
             raise _unknown_outcome_error(cause.text) from cause
 
-    async def _fence_off_pending_write(self, guard: rpc.Compare, since: int) -> int:
-        """Makes `guard` false for ever, unless another write has. Returns a revision from which on it is false."""
-        txn = rpc.TxnRequest(compare=[guard])
-        txn.success.add(request_put={"key": FENCE_KEY, "value": b"%d" % guard.mod_revision})
-        txn.failure.add(request_range={"key": FENCE_KEY})
-        response = await self._store.txn(txn)
-        if response.header.revision < since:  # The write could be anywhere in a history that was not searched.
-            raise _unknown_outcome_error("it was restored to an earlier revision")
-        self._fence = fence = response.header.revision if response.succeeded else _key_revision(response.responses[0])
-        return fence or response.header.revision
-
-    async def _find_commit_revision(self, txn: rpc.TxnRequest, since: int, until: int) -> int:
-        """Returns the revision between `since` and `until` at which a transaction was executed, or 0.
-
-        Deletions leave no value, so one of another client that removed the same state of the object counts as well.
-        """
-        key, expected, operation = txn.compare[0].key, txn.compare[0].mod_revision, txn.success[0]
-        for first in range(max(since, 1), until, _READS_MAX - 1):
-            revisions = range(first, min(first + _READS_MAX, until + 1))
-            reads = [{"request_range": {"key": key, "revision": revision, "keys_only": True}} for revision in revisions]
-            states = map(_key_revision, (await self._store.txn(rpc.TxnRequest(success=reads))).responses)
-            for revision, (before, after) in zip(revisions[1:], pairwise(states), strict=True):
-                if before != expected or after == expected:
-                    continue
-                if operation.HasField("request_delete_range"):
-                    return 0 if after else revision
-                kvs = (await self._store.range(rpc.RangeRequest(key=key, revision=revision))).kvs
-                if kvs and kvs[0].value == operation.request_put.value:
-                    return revision
-        return 0
-
     def _make_backoff(self) -> Backoff:
         return Backoff(self._rng, first_s=0.02, max_s=0.1)
+
+
+def _success_at(revision: int) -> rpc.TxnResponse:
+    return rpc.TxnResponse(succeeded=True, header={"revision": revision})
 
 
 def _unknown_outcome_error(why: str) -> errors.StatusError:

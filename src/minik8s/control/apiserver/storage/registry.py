@@ -1,8 +1,10 @@
 """Reads and writes objects in the store, with optimistic concurrency.
 
-Called by the write pipeline and `reader`; calls `store`, and `fenced_writes` to execute each write exactly once.
-`stored_object` defines keys and values. If the outcome of a write stays unknown, because the store has no leader, the
-client gets 504 Timeout, never success or failure.
+There are no locks: a write succeeds only if the object still has the revision that was read (`transactions`).
+`fenced_writes` executes it exactly once. If its outcome stays unknown, because the store has no leader, the client gets
+504 Timeout, never success or failure.
+
+Called by the write pipeline and `reader`. `stored_object` defines keys and values.
 """
 
 import random
@@ -17,7 +19,6 @@ from minik8s.control.apiserver.storage.fenced_writes import ExactlyOnceWriter
 from minik8s.control.apiserver.storage.recent_objects import RecentObjectCache
 from minik8s.control.apiserver.storage.store import Store, StoreError
 from minik8s.control.apiserver.storage.stored_object import (
-    CLAIMS,
     ROOT,
     RevisionGuard,
     StoredObject,
@@ -25,12 +26,15 @@ from minik8s.control.apiserver.storage.stored_object import (
     prefix_end,
     stored_from_key_value,
 )
+from minik8s.control.apiserver.storage.transactions import (
+    ObjectWrite,
+    RelatedObjectWrite,
+    add_revision_guard,
+    build_txn,
+    unique_value_key,
+)
 from minik8s.control.apiserver.storage.write_outcome import note_write_refused, note_write_sent
 from minik8s.wire.etcd import rpc_pb2 as rpc
-
-_WRITE_ID_HEX_DIGITS = 16
-# etcd allows 128 operations in a transaction. A nested one may have as many as the outer one leaves.
-_CLAIMS_PER_TXN = 64
 
 
 class ListPage(msgspec.Struct, frozen=True):
@@ -39,15 +43,6 @@ class ListPage(msgspec.Struct, frozen=True):
     items: list[StoredObject]
     revision: int  # the requested revision, or that of the store
     remaining: int  # keys after this page
-
-
-class RelatedObjectWrite(msgspec.Struct, frozen=True):
-    """Another object that a write replaces in the same transaction, provided that it is still at `revision`."""
-
-    key: bytes
-    revision: int
-    document: Document
-    claim: str = ""  # the unique value that a new object records; it is taken if the object exists
 
 
 class RelatedObjectChanged(Exception):
@@ -68,24 +63,6 @@ class UniqueValueTaken(Exception):
     def __init__(self, names: Sequence[str]) -> None:
         super().__init__(f"already claimed: {', '.join(names)}")
         self.names = tuple(names)
-
-
-class _Write(msgspec.Struct, frozen=True):
-    """Everything that one transaction does, except for the new value of the object."""
-
-    key: bytes
-    revision: int  # that the object must have; 0 if it must not exist
-    lease: int = 0
-    acquire: Sequence[str] = ()
-    release: Sequence[str] = ()
-    also_write: Sequence[RelatedObjectWrite] = ()
-    also_delete: Sequence[bytes] = ()
-    guards: Sequence[RevisionGuard] = ()
-
-    @property
-    def has_many_claims(self) -> bool:
-        """Whether the unique values are too many to have a condition and an operation each."""
-        return len(self.acquire) + len(self.release) > _CLAIMS_PER_TXN
 
 
 async def _never_compress(key: bytes, value: bytes) -> bytes | None:
@@ -122,6 +99,91 @@ class Registry:
         response = await self._read_range(rpc.RangeRequest(key=key, limit=1))
         return stored_from_key_value(response.kvs[0]) if response.kvs else None
 
+    async def create(
+        self,
+        key: bytes,
+        document: Document,
+        *,
+        lease: int = 0,
+        acquire: Iterable[str] = (),
+        also_write: Sequence[RelatedObjectWrite] = (),
+        guards: Sequence[RevisionGuard] = (),
+    ) -> StoredObject:
+        """Creates an object, and returns it.
+
+        The object takes the unique values in `acquire`. The objects in `guards` must be unchanged.
+        Raises ObjectChangedSinceRead if it exists, UniqueValueTaken, RelatedObjectChanged.
+        """
+        value = self._encode(document)
+        write = ObjectWrite(key, revision=0, lease=lease, acquire=tuple(acquire), also_write=also_write, guards=guards)
+        revision = await self._put(write, value)
+        return self._recent.record_write(StoredObject(key, value, revision, created=revision, version=1))
+
+    async def update(
+        self,
+        old: StoredObject,
+        document: Document,
+        *,
+        lease: int = 0,
+        acquire: Iterable[str] = (),
+        release: Iterable[str] = (),
+        also_write: Sequence[RelatedObjectWrite] = (),
+        also_delete: Iterable[bytes] = (),
+        guards: Sequence[RevisionGuard] = (),
+    ) -> StoredObject:
+        """Replaces `old` by `document`, and returns the new object.
+
+        The object takes the unique values in `acquire`, and frees those in `release`. The objects at the keys in
+        `also_delete` are deleted. Raises ObjectChangedSinceRead, UniqueValueTaken, RelatedObjectChanged.
+        """
+        value = self._encode(document)
+        write = ObjectWrite(
+            old.key,
+            old.revision,
+            lease=lease,
+            acquire=tuple(acquire),
+            release=tuple(release),
+            also_write=also_write,
+            also_delete=tuple(also_delete),
+            guards=guards,
+        )
+        revision = await self._put(write, value)
+        return self._recent.record_write(StoredObject(old.key, value, revision, old.created, old.version + 1))
+
+    async def delete(
+        self,
+        old: StoredObject,
+        *,
+        release: Iterable[str] = (),
+        also_delete: Iterable[bytes] = (),
+        guards: Sequence[RevisionGuard] = (),
+    ) -> int:
+        """Deletes `old`, and the objects at the keys in `also_delete`. Returns the revision.
+
+        Raises ObjectChangedSinceRead, RelatedObjectChanged.
+        """
+        write = ObjectWrite(
+            old.key, old.revision, release=tuple(release), also_delete=tuple(also_delete), guards=guards
+        )
+        revision = await self._execute(write, None)
+        self._recent.record_deletion(old.key, revision)
+        return revision
+
+    async def create_all(self, documents: Mapping[bytes, Document]) -> bool:
+        """Creates up to 128 objects by their keys in one transaction.
+
+        Returns False, and creates none, if one of them exists. If the outcome is unknown, it raises StatusError; the
+        caller may then try again.
+        """
+        txn = rpc.TxnRequest()
+        for key, document in documents.items():
+            add_revision_guard(txn, key, 0)
+            txn.success.add(request_put={"key": key, "value": self._encode(document)})
+        try:
+            return bool((await self.store.txn(txn)).succeeded)
+        except StoreError as error:
+            raise to_status_error(error) from error
+
     async def get_recent(self, key: bytes) -> StoredObject | None:
         """Returns the newest or a recent state of an object.
 
@@ -154,84 +216,7 @@ class Registry:
         response = await self._read_range(rpc.RangeRequest(key=ROOT, limit=1, keys_only=True))
         return response.header.revision
 
-    async def create(
-        self,
-        key: bytes,
-        document: Document,
-        *,
-        lease: int = 0,
-        acquire: Iterable[str] = (),
-        also_write: Sequence[RelatedObjectWrite] = (),
-        guards: Sequence[RevisionGuard] = (),
-    ) -> StoredObject:
-        """Creates an object, and returns it. Raises ObjectChangedSinceRead if it exists, UniqueValueTaken,
-        RelatedObjectChanged.
-
-        The object takes the unique values in `acquire`. The objects in `guards` must be unchanged.
-        """
-        value = self._encode(document)
-        write = _Write(key, 0, lease, acquire=tuple(acquire), also_write=also_write, guards=guards)
-        revision = await self._put(write, value)
-        return self._recent.record_write(StoredObject(key, value, revision, created=revision, version=1))
-
-    async def create_all(self, documents: Mapping[bytes, Document]) -> bool:
-        """Creates up to 128 objects by their keys in one transaction.
-
-        Returns False, and creates none, if one of them exists. If the outcome is unknown, it raises StatusError; the
-        caller may then try again.
-        """
-        txn = rpc.TxnRequest()
-        for key, document in documents.items():
-            _add_revision_guard(txn, key, 0)
-            txn.success.add(request_put={"key": key, "value": self._encode(document)})
-        try:
-            return bool((await self.store.txn(txn)).succeeded)
-        except StoreError as error:
-            raise to_status_error(error) from error
-
-    async def update(
-        self,
-        old: StoredObject,
-        document: Document,
-        *,
-        lease: int = 0,
-        acquire: Iterable[str] = (),
-        release: Iterable[str] = (),
-        also_write: Sequence[RelatedObjectWrite] = (),
-        also_delete: Iterable[bytes] = (),
-        guards: Sequence[RevisionGuard] = (),
-    ) -> StoredObject:
-        """Replaces `old` by `document`, and returns the new object. Raises ObjectChangedSinceRead, UniqueValueTaken,
-        RelatedObjectChanged.
-
-        The object takes the unique values in `acquire`, and frees those in `release`. The objects at the keys in
-        `also_delete` are deleted.
-        """
-        value = self._encode(document)
-        write = _Write(
-            old.key, old.revision, lease, tuple(acquire), tuple(release), also_write, tuple(also_delete), guards
-        )
-        revision = await self._put(write, value)
-        return self._recent.record_write(StoredObject(old.key, value, revision, old.created, old.version + 1))
-
-    async def delete(
-        self,
-        old: StoredObject,
-        *,
-        release: Iterable[str] = (),
-        also_delete: Iterable[bytes] = (),
-        guards: Sequence[RevisionGuard] = (),
-    ) -> int:
-        """Deletes `old`, and the objects at the keys in `also_delete`. Returns the revision.
-
-        Raises ObjectChangedSinceRead, RelatedObjectChanged.
-        """
-        write = _Write(old.key, old.revision, release=tuple(release), also_delete=tuple(also_delete), guards=guards)
-        revision = await self._execute(write, None)
-        self._recent.record_deletion(old.key, revision)
-        return revision
-
-    async def _put(self, write: _Write, value: bytes) -> int:
+    async def _put(self, write: ObjectWrite, value: bytes) -> int:
         """As `_execute`, but tries again with a compressed value if the store refuses this one as too large."""
         try:
             return await self._execute(write, value)
@@ -241,9 +226,9 @@ class Registry:
                 raise
         return await self._execute(write, compressed)
 
-    async def _execute(self, write: _Write, value: bytes | None) -> int:
+    async def _execute(self, write: ObjectWrite, value: bytes | None) -> int:
         """Writes the object, or deletes it if `value` is None. Returns the revision."""
-        txn = _build_txn(write, value)
+        txn = build_txn(write, value)
         related_values = [self._encode(related.document) for related in write.also_write]
         for related, related_value in zip(write.also_write, related_values, strict=True):
             txn.success.add(request_put={"key": related.key, "value": related_value})
@@ -264,10 +249,11 @@ class Registry:
 
         Raises UniqueValueTaken.
         """
-        first, end = _unique_value_key(min(claims)), _unique_value_key(max(claims)) + b"\0"
+        first = unique_value_key(min(claims))
+        end = unique_value_key(max(claims)) + b"\0"
         response = await self._read_range(rpc.RangeRequest(key=first, range_end=end, keys_only=True))
         existing_keys = {kv.key for kv in response.kvs}
-        if taken := [claim for claim in claims if _unique_value_key(claim) in existing_keys]:
+        if taken := [claim for claim in claims if unique_value_key(claim) in existing_keys]:
             raise UniqueValueTaken(taken)
         next_revision = response.header.revision + 1
         return rpc.Compare(
@@ -289,14 +275,17 @@ class Registry:
         self, objects: Sequence[RevisionGuard | RelatedObjectWrite], response: rpc.TxnResponse
     ) -> None:
         """Records the state of other objects that a rejected transaction returned, so that a retry uses it."""
-        for related_write, read in zip(reversed(objects), reversed(response.responses), strict=False):
+        # Their reads are the last ones of the transaction.
+        for related, read in zip(reversed(objects), reversed(response.responses), strict=False):
             if kvs := read.response_range.kvs:
                 self._recent.record_write(stored_from_key_value(kvs[0]))
             else:
-                self._recent.record_deletion(related_write.key, response.header.revision)
+                self._recent.record_deletion(related.key, response.header.revision)
 
     def _encode(self, document: Document) -> bytes:
-        return encode(document, f"{self._rng.getrandbits(4 * _WRITE_ID_HEX_DIGITS):0{_WRITE_ID_HEX_DIGITS}x}")
+        """Returns the value for the store. Its random write ID tells it from the value of every other write."""
+        write_id = f"{self._rng.getrandbits(64):016x}"
+        return encode(document, write_id)
 
     async def _read_range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
         try:
@@ -316,75 +305,31 @@ class Registry:
         return response
 
 
-def _build_txn(write: _Write, value: bytes | None) -> rpc.TxnRequest:
-    """Returns the transaction of a write, without the new values of related objects.
-
-    If it fails, it returns the keys of its conditions: the object, its unique values, related objects and guards.
-    """
-    txn = rpc.TxnRequest()  # Filled in place, because protobuf copies submessages.
-    _require_revision(txn, write.key, write.revision)
-    if value is None:
-        txn.success.add(request_delete_range={"key": write.key})
-    else:
-        txn.success.add(request_put={"key": write.key, "value": value, "lease": write.lease})
-    if write.acquire or write.release:
-        _add_claims(txn, write)
-    for related in write.also_write:
-        _require_revision(txn, related.key, related.revision)
-    for guard in write.guards:
-        _require_revision(txn, guard.key, guard.revision)
-    for key in write.also_delete:
-        txn.success.add(request_delete_range={"key": key})
-    return txn
-
-
-def _add_claims(txn: rpc.TxnRequest, write: _Write) -> None:
-    """Adds the operations that take and free unique values; many of them in nested transactions."""
-    acquired, released = map(_unique_value_key, write.acquire), map(_unique_value_key, write.release)
-    operations = [rpc.RequestOp(request_put={"key": key, "value": write.key}) for key in acquired]
-    operations += [rpc.RequestOp(request_delete_range={"key": key}) for key in released]
-    if write.has_many_claims:
-        for start in range(0, len(operations), _CLAIMS_PER_TXN):
-            txn.success.add(request_txn={"success": operations[start : start + _CLAIMS_PER_TXN]})
-        return
-    txn.success.extend(operations)
-    for claim in write.acquire:
-        _require_revision(txn, _unique_value_key(claim), 0)
-
-
-def _require_revision(txn: rpc.TxnRequest, key: bytes, revision: int) -> None:
-    """Adds the condition that a key is at `revision`, and lets the transaction return the key if it fails."""
-    _add_revision_guard(txn, key, revision)
-    txn.failure.add(request_range={"key": key})
-
-
-def _add_revision_guard(txn: rpc.TxnRequest, key: bytes, revision: int) -> None:
-    """Adds the condition that a key is at `revision` (0: absent) to a transaction."""
-    txn.compare.add(key=key, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL, mod_revision=revision)
-
-
-def _unique_value_key(claim: str) -> bytes:
-    return ROOT + f"{CLAIMS}{claim}".encode()
-
-
 def _current_object(response: rpc.TxnResponse) -> StoredObject | None:
     kvs = response.responses[0].response_range.kvs
     return stored_from_key_value(kvs[0]) if kvs else None
 
 
-def _failed_txn_error(write: _Write, response: rpc.TxnResponse) -> Exception:
+def _failed_txn_error(write: ObjectWrite, response: rpc.TxnResponse) -> Exception:
     """Returns the exception for a failed transaction: ObjectChangedSinceRead, UniqueValueTaken or RelatedObjectChanged.
 
     For a new object, unique values come first, because upstream allocates them before it looks for the object.
     """
     current = _current_object(response)
-    is_expected = (current.revision if current else 0) == write.revision
-    if is_expected or not write.revision:
-        claims = [*(() if write.has_many_claims else write.acquire), *(related.claim for related in write.also_write)]
-        reads = zip(claims, response.responses[1:], strict=False)  # Further responses belong to the guards.
-        if taken := [claim for claim, read in reads if claim and read.response_range.kvs]:
-            return UniqueValueTaken(sorted(set(taken)))
-    return RelatedObjectChanged() if is_expected else ObjectChangedSinceRead(current)
+    current_revision = current.revision if current else 0
+    is_unchanged = current_revision == write.revision
+    is_create = write.revision == 0
+    if (is_unchanged or is_create) and (taken := _taken_unique_values(write, response)):
+        return UniqueValueTaken(taken)
+    return RelatedObjectChanged() if is_unchanged else ObjectChangedSinceRead(current)
+
+
+def _taken_unique_values(write: ObjectWrite, response: rpc.TxnResponse) -> list[str]:
+    """Returns the unique values whose keys or records a failed transaction has found."""
+    claims = [] if write.has_many_claims else list(write.acquire)
+    claims += [related.claim for related in write.also_write]
+    reads = zip(claims, response.responses[1:], strict=False)  # The object comes before them, and the guards after.
+    return sorted({claim for claim, read in reads if claim and read.response_range.kvs})
 
 
 def is_too_large(error: StatusError) -> bool:

@@ -29,7 +29,7 @@ from minik8s.control.apiserver.request.users import SERVER
 from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Resource
-from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
+from minik8s.control.apiserver.storage.transactions import RelatedObjectWrite
 from minik8s.control.apiserver.writes import metadata, preparation, validation
 from minik8s.control.apiserver.writes.definition_guard import guard_by_definition
 from minik8s.kit.time.clock import Clock, timestamp
@@ -164,9 +164,9 @@ class AdmissionPipeline:
 
         Raises StatusError if it may not be created any more.
         """
-        if not admitted.upon:
+        if not admitted.guards:
             return
-        admitted.upon.clear()
+        admitted.guards.clear()
         with admitted.attach_warnings_to_errors():
             if admitted.resource.custom:
                 await guard_by_definition(admitted)
@@ -208,8 +208,8 @@ class AdmissionPipeline:
             subresource=request.subresource,
             user_name=call.user.name,
             groups=call.user.groups,
-            uid=getattr(call.user, "uid", ""),
-            extra=getattr(call.user, "extra", None) or {},
+            uid=call.user.uid,
+            extra=call.user.extra,
             old=old,
             dry_run=call.is_dry_run,
             reader=self._reader,

@@ -25,36 +25,6 @@ class DeletionDecision(msgspec.Struct, frozen=True):
     is_changed: bool = False
 
 
-def delete_option_warnings(resource: Resource, options: DeleteOptions) -> list[str]:
-    """Returns warnings about options that the client may not have intended."""
-    is_silent = options.propagationPolicy is None and options.orphanDependents is None
-    return [resource.orphan_warning] if resource.orphan_warning and is_silent else []
-
-
-def should_respond_202_accepted(options: DeleteOptions) -> bool:
-    """Whether the response is 202 if the object still exists. As upstream, only with `orphanDependents: false`."""
-    return options.orphanDependents is False
-
-
-def check_preconditions(resource: Resource, document: Document, options: DeleteOptions) -> None:
-    """Raises StatusError Conflict if the object does not match the preconditions of the request."""
-    preconditions, metadata = options.preconditions, document["metadata"]
-    if preconditions is None:
-        return
-    if preconditions.uid is not None and preconditions.uid != metadata["uid"]:
-        why = (
-            f"the UID in the precondition ({preconditions.uid}) does not match the UID in record ({metadata['uid']}). "
-            "The object might have been deleted and then recreated"
-        )
-        raise errors.conflict(resource.kind, resource.group, metadata["name"], why)
-    if preconditions.resourceVersion is not None and preconditions.resourceVersion != metadata["resourceVersion"]:
-        why = (
-            f"the ResourceVersion in the precondition ({preconditions.resourceVersion}) does not match the "
-            f"ResourceVersion in record ({metadata['resourceVersion']}). The object might have been modified"
-        )
-        raise errors.conflict(resource.kind, resource.group, metadata["name"], why)
-
-
 def decide_deletion(resource: Resource, document: Document, options: DeleteOptions, now_s: float) -> DeletionDecision:
     """Returns the effect of a delete request on an object."""
     if "deletionTimestamp" not in document["metadata"]:
@@ -64,7 +34,8 @@ def decide_deletion(resource: Resource, document: Document, options: DeleteOptio
     grace_s = _grace_period_s(resource, document, options)
     finalizers = _finalizers_for_policy(resource, metadata.get("finalizers") or [], options)
     is_deleting = "deletionTimestamp" in metadata
-    if is_deleting and 0 < metadata.get("deletionGracePeriodSeconds", 0) <= grace_s:
+    current_grace_s = metadata.get("deletionGracePeriodSeconds", 0)
+    if is_deleting and 0 < current_grace_s <= grace_s:  # A grace period that has begun can only get shorter.
         return DeletionDecision(document)
     if not finalizers and not resource.spec_finalizers(document) and grace_s == 0:
         return DeletionDecision(_final_object_state(resource, document, now_s), is_gone=True)
@@ -74,7 +45,7 @@ def decide_deletion(resource: Resource, document: Document, options: DeleteOptio
         del marked["metadata"]["finalizers"]
     if not is_deleting:
         _mark_for_deletion(marked, now_s, grace_s)
-    elif grace_s < metadata.get("deletionGracePeriodSeconds", 0):
+    elif grace_s < current_grace_s:
         _shorten_grace_period(marked["metadata"], grace_s, now_s)
     resource.on_terminate(marked)
     return DeletionDecision(marked, is_changed=not is_deleting or marked != document)
@@ -89,6 +60,37 @@ def is_ready_for_removal(resource: Resource, document: Document) -> bool:
         and not metadata.get("deletionGracePeriodSeconds")
         and not resource.spec_finalizers(document)
     )
+
+
+def delete_option_warnings(resource: Resource, options: DeleteOptions) -> list[str]:
+    """Returns warnings about options that the client may not have intended."""
+    lacks_policy = options.propagationPolicy is None and options.orphanDependents is None
+    return [resource.orphan_warning] if resource.orphan_warning and lacks_policy else []
+
+
+def should_respond_202_accepted(options: DeleteOptions) -> bool:
+    """Whether the response is 202 if the object still exists. As upstream, only with `orphanDependents: false`."""
+    return options.orphanDependents is False
+
+
+def check_preconditions(resource: Resource, document: Document, options: DeleteOptions) -> None:
+    """Raises StatusError Conflict if the object does not match the preconditions of the request."""
+    preconditions = options.preconditions
+    metadata = document["metadata"]
+    if preconditions is None:
+        return
+    if preconditions.uid is not None and preconditions.uid != metadata["uid"]:
+        why = (
+            f"the UID in the precondition ({preconditions.uid}) does not match the UID in record ({metadata['uid']}). "
+            "The object might have been deleted and then recreated"
+        )
+        raise errors.conflict(resource.kind, resource.group, metadata["name"], why)
+    if preconditions.resourceVersion is not None and preconditions.resourceVersion != metadata["resourceVersion"]:
+        why = (
+            f"the ResourceVersion in the precondition ({preconditions.resourceVersion}) does not match the "
+            f"ResourceVersion in record ({metadata['resourceVersion']}). The object might have been modified"
+        )
+        raise errors.conflict(resource.kind, resource.group, metadata["name"], why)
 
 
 def _final_object_state(resource: Resource, document: Document, now_s: float) -> Document:
@@ -126,10 +128,12 @@ def _grace_period_s(resource: Resource, document: Document, options: DeleteOptio
     """Returns the grace period that the object has after the request."""
     if resource.grace_period_s is None:
         return 0
-    metadata, requested_s = document["metadata"], options.gracePeriodSeconds
+    metadata = document["metadata"]
+    requested_s = options.gracePeriodSeconds
     if "deletionTimestamp" in metadata:  # Only a shorter period in the request changes the one that has begun.
-        current_s = metadata.get("deletionGracePeriodSeconds", 0)
-        grace_s: int = current_s if requested_s is None or not current_s else min(requested_s, current_s)
+        grace_s: int = metadata.get("deletionGracePeriodSeconds", 0)
+        if grace_s and requested_s is not None:
+            grace_s = min(requested_s, grace_s)
     else:
         grace_s = resource.grace_period_s(document, requested_s)
     return 1 if grace_s < 0 else grace_s  # as upstream: a negative grace is the shortest one

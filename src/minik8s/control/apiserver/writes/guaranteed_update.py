@@ -69,14 +69,15 @@ class GuaranteedUpdate:
         """
         if call.is_dry_run:  # A dry run does not conflict with other writers.
             return await self._run_attempts(call, attempt, None)
-        async with self._write_queues.writer_for_key(_object_key(call)) as turn:
-            return await self._run_attempts(call, attempt, turn)
+        async with self._write_queues.writer_for_key(_object_key(call)) as writer:
+            return await self._run_attempts(call, attempt, writer)
 
     async def _run_attempts(
-        self, call: WriteCall, attempt: Callable[[StoredObject], Awaitable[Response]], turn: QueuedWriter | None
+        self, call: WriteCall, attempt: Callable[[StoredObject], Awaitable[Response]], writer: QueuedWriter | None
     ) -> Response:
-        registry, key = self.registry_for_resource(call.resource), _object_key(call)
-        stored = await self._get_readable_recent_object(call) if turn else None
+        registry = self.registry_for_resource(call.resource)
+        key = _object_key(call)
+        stored = await self._get_readable_recent_object(call) if writer else None
         is_newest = stored is None  # whether the object was read from the store during this request
         stored = stored or _require_object(call, await registry.get(key))
         while True:
@@ -91,13 +92,14 @@ class GuaranteedUpdate:
             except StatusError as error:
                 if is_newest or error.code > _INTERNAL_ERROR:
                     raise
+                # The error may be due to an outdated object, so it only counts for the newest one.
                 newest = _require_object(call, await registry.get(key))
                 if newest.revision == stored.revision:
                     raise
                 stored = newest
             is_newest = True
-            if turn and turn.is_over:
-                await turn.wait_for_turn()
+            if writer and writer.is_over:  # Its turn has timed out, so it queues again.
+                await writer.wait_for_turn()
                 stored = _require_object(call, await registry.get(key))
 
     async def _get_readable_recent_object(self, call: WriteCall) -> StoredObject | None:
@@ -164,7 +166,8 @@ class DocumentCopyPerAttempt(Generic[T]):
 
     def take(self) -> T:
         """Returns a copy that is not used elsewhere."""
-        copy, self._prepared = self._prepared, None
+        copy = self._prepared
+        self._prepared = None
         return self._make() if copy is None else copy
 
 

@@ -8,8 +8,8 @@ import random
 from collections.abc import Iterable
 
 from minik8s.control.apiserver.resource import ClusterUniqueValue
-from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
 from minik8s.control.apiserver.storage.stored_object import object_key
+from minik8s.control.apiserver.storage.transactions import RelatedObjectWrite
 from minik8s.control.apiserver.writes import metadata
 from minik8s.kit.data.json_tree import deep_copy
 
@@ -18,16 +18,18 @@ def ip_address_objects_to_create(
     claims: Iterable[ClusterUniqueValue], *, now: str, rng: random.Random
 ) -> list[RelatedObjectWrite]:
     """Returns the objects to create for new unique values."""
-    rewrites = []
+    writes = []
     for claim in claims:
         if claim.record:
-            resource, document = claim.record[0], deep_copy(claim.record[1])
+            resource, template = claim.record
+            document = deep_copy(template)
             metadata.set_creation_metadata(resource, document, now=now, rng=rng)
             key = object_key(resource, "", document["metadata"]["name"])
-            rewrites.append(RelatedObjectWrite(key, 0, document, claim.name))
-    return rewrites
+            writes.append(RelatedObjectWrite(key, revision=0, document=document, claim=claim.name))
+    return writes
 
 
 def ip_address_keys_to_delete(claims: Iterable[ClusterUniqueValue]) -> list[bytes]:
     """Returns the keys of the objects to delete for unique values that are freed."""
-    return [object_key(claim.record[0], "", claim.record[1]["metadata"]["name"]) for claim in claims if claim.record]
+    records = [claim.record for claim in claims if claim.record]
+    return [object_key(resource, "", document["metadata"]["name"]) for resource, document in records]

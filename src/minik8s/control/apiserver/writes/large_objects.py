@@ -19,7 +19,8 @@ _PROTOBUF_BYTES_MAX = 1536 * 1024  # etcd's default limit for a request
 
 async def compress_if_protobuf_fits(key: bytes, value: bytes) -> bytes | None:
     """Returns the compressed value, or None if the object would be too large for kube-apiserver as well."""
-    if b"." in key.removeprefix(ROOT).partition(b"/")[0]:  # Kinds with a group in their keys are JSON upstream, too.
+    first_segment, _, _ = key.removeprefix(ROOT).partition(b"/")
+    if b"." in first_segment:  # Kinds with a group in their keys are JSON upstream, too.
         return None
     if len(value) >= store_values.JSON_BYTES_MAX:
         return None
@@ -27,7 +28,9 @@ async def compress_if_protobuf_fits(key: bytes, value: bytes) -> bytes | None:
 
 
 def _compress_if_protobuf_fits(value: bytes) -> bytes | None:
-    head = msgspec.json.decode(value)
-    if not is_known_message(message_name(head["apiVersion"], head["kind"])):
+    document = msgspec.json.decode(value)
+    if not is_known_message(message_name(document["apiVersion"], document["kind"])):
         return None
-    return store_values.compress(value) if len(protobuf_responses.from_json(value)) <= _PROTOBUF_BYTES_MAX else None
+    if len(protobuf_responses.from_json(value)) > _PROTOBUF_BYTES_MAX:
+        return None
+    return store_values.compress(value)

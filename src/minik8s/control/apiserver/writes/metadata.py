@@ -19,6 +19,7 @@ from minik8s.kit.data.json_tree import is_same_json
 AFTER_ADMISSION = " after mutating admission happens"  # in the warning about repeated owners
 _EXTENSION_GROUPS = ("apiextensions.k8s.io", "apiregistration.k8s.io")
 _SUFFIX_LENGTH = 5
+_PREFIX_LENGTH_MAX = 63 - _SUFFIX_LENGTH  # A generated name fits into a DNS label.
 _COLLECTIONS = ("labels", "annotations", "finalizers", "ownerReferences")
 _SYSTEM_FIELDS = ("uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink")
 _SERVER_OWNED = (*_SYSTEM_FIELDS, "generation", "resourceVersion")
@@ -71,7 +72,7 @@ def set_creation_metadata(resource: Resource, document: Document, *, now: str, r
     for name in _SERVER_OWNED:
         metadata.pop(name, None)
     if (prefix := metadata.get("generateName")) and not metadata.get("name"):
-        metadata["name"] = prefix[: 63 - _SUFFIX_LENGTH] + ids.random_name_suffix(rng, _SUFFIX_LENGTH)
+        metadata["name"] = prefix[:_PREFIX_LENGTH_MAX] + ids.random_name_suffix(rng, _SUFFIX_LENGTH)
     metadata["uid"] = ids.new_uuid(rng)
     metadata["creationTimestamp"] = now
     if resource.has_generation:
@@ -125,14 +126,14 @@ def drop_repeated_owners(document: Document, *, when: str = "") -> str:
     owners = document["metadata"].get("ownerReferences")
     if not owners or len(owners) == 1:
         return ""
-    again = duplicate_indices(owners)
-    if not again:
+    duplicates = duplicate_indices(owners)
+    if not duplicates:
         return ""
-    document["metadata"]["ownerReferences"] = [owner for place, owner in enumerate(owners) if place not in again]
+    document["metadata"]["ownerReferences"] = [owner for index, owner in enumerate(owners) if index not in duplicates]
+    uids = ", ".join(owners[index].get("uid", "") for index in sorted(duplicates))
     return (
         f".metadata.ownerReferences contains duplicate entries{when}; API server dedups owner references in 1.20+, "
-        "and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: "
-        + ", ".join(owners[place].get("uid", "") for place in sorted(again))
+        f"and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: {uids}"
     )
 
 
@@ -180,15 +181,17 @@ def generate_name_exhausted_error(resource: Resource, prefix: str) -> errors.Sta
 def drop_empty_fields(document: Document) -> None:
     """Removes empty fields, as upstream's encoder does."""
     metadata = document["metadata"]
-    for name in [name for name in _COLLECTIONS if name in metadata and not metadata[name]]:
-        del metadata[name]
+    for name in _COLLECTIONS:
+        if name in metadata and not metadata[name]:
+            del metadata[name]
 
 
 def bump_generation(new: Document, old: Document, *, is_custom: bool = False) -> None:
     """Increments the generation if anything except metadata and status has changed."""
     if "generation" not in old["metadata"]:
         return
-    before, after = _without_metadata_and_status(old), _without_metadata_and_status(new)
+    before = _without_metadata_and_status(old)
+    after = _without_metadata_and_status(new)
     # A field of a custom object may change its type, from 1 to true.
     if before != after or (is_custom and not is_same_json(before, after)):
         new["metadata"]["generation"] = old["metadata"]["generation"] + 1
@@ -208,14 +211,19 @@ def metadata_errors(resource: Resource, document: Document, old: Document | None
             causes.append(invalid("metadata.generateName", prefix, why))
         if why := resource.validate_name(name):
             causes.append(invalid("metadata.name", name, why))
-    if old is not None and "deletionTimestamp" in old["metadata"]:
-        before = set(old["metadata"].get("finalizers") or ())
-        if added := [each for each in metadata.get("finalizers") or [] if each not in before]:
-            listed = ", ".join(json.dumps(each) for each in added)
-            why = "no new finalizers can be added if the object is being deleted, found new finalizers"
-            message = f"Forbidden: {why} []string{{{listed}}}"
-            causes.append(Cause("FieldValueForbidden", message, "metadata.finalizers"))
+    elif "deletionTimestamp" in old["metadata"]:
+        causes += _new_finalizer_errors(metadata, old["metadata"])
     return causes
+
+
+def _new_finalizer_errors(metadata: Document, old_metadata: Document) -> list[Cause]:
+    old_finalizers = set(old_metadata.get("finalizers") or ())
+    added = [finalizer for finalizer in metadata.get("finalizers") or [] if finalizer not in old_finalizers]
+    if not added:
+        return []
+    listed = ", ".join(map(json.dumps, added))
+    why = "no new finalizers can be added if the object is being deleted, found new finalizers"
+    return [Cause("FieldValueForbidden", f"Forbidden: {why} []string{{{listed}}}", "metadata.finalizers")]
 
 
 def _mask_trailing_dash(prefix: str) -> str:

@@ -34,11 +34,11 @@ from minik8s.control.apiserver.storage.registry import (
     ObjectChangedSinceRead,
     Registry,
     RelatedObjectChanged,
-    RelatedObjectWrite,
     UniqueValueTaken,
     is_too_large,
 )
 from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
+from minik8s.control.apiserver.storage.transactions import RelatedObjectWrite
 from minik8s.control.apiserver.writes import deletion, metadata, object_updates, preparation
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.guaranteed_update import AttemptAgain, GuaranteedUpdate, sending_write
@@ -48,7 +48,7 @@ from minik8s.control.apiserver.writes.unique_values import TakenValues
 from minik8s.kit.data.json_tree import is_same_json
 from minik8s.kit.time.clock import Clock, timestamp
 
-_NAME_GUESSES = 8  # attempts to find a free generated name, as upstream
+_NAME_ATTEMPTS_MAX = 8  # to find a free generated name, as upstream
 
 _encode = msgspec.json.Encoder().encode
 
@@ -60,7 +60,16 @@ class _NewObject(msgspec.Struct, frozen=True):
 
     document: Document
     warnings: Sequence[str]
-    has_revision: bool
+    has_resource_version: bool  # in a POST, which the store refuses
+
+
+class _UpdatedObject(msgspec.Struct, frozen=True):
+    """An update that is ready for admission."""
+
+    old: Document
+    new: Document
+    requested_values: Sequence[ClusterUniqueValue]  # the addresses and node ports that the client has chosen
+    warnings: Sequence[str]
 
 
 class WritePipeline:
@@ -84,161 +93,28 @@ class WritePipeline:
 
     async def create(self, call: WriteCall, view: SubresourceView = OBJECT) -> Response:
         """Handles a POST to a collection. Raises StatusError AlreadyExists, Invalid, Forbidden, BadRequest."""
-        return await self._create_object(call, view, partial(object_updates.object_to_create, call, view), is_post=True)
-
-    async def _create_object(
-        self, call: WriteCall, view: SubresourceView, decode: Callable[[], ChangedObject], *, is_post: bool = False
-    ) -> Response:
-        """Creates an object, in several attempts if a generated name or a picked address is taken.
-
-        Calls `decode` for a new copy of the object before each attempt, because attempts modify it.
-        """
-        resource = call.resource
-        taken, name_guesses = TakenValues(self._registry), 0
-        while True:
-            new = await _decode_request_body(call, partial(self._decode_new_object, call, decode))
-            try:
-                return await self._attempt_create(call, view, new, taken, is_post=is_post)
-            except UniqueValueTaken as collision:
-                await taken.learn_from_collision(collision, resource, new.document, resource.claims(decode().document))
-            except ObjectChangedSinceRead:
-                new_metadata = new.document["metadata"]
-                name_guesses += 1
-                if name_guesses == _NAME_GUESSES:
-                    raise metadata.generate_name_exhausted_error(
-                        resource, new_metadata.get("generateName", "")
-                    ) from None
-
-    def _decode_new_object(self, call: WriteCall, decode: Callable[[], ChangedObject]) -> _NewObject:
-        changed = decode()
-        document = changed.document
-        has_revision = bool(metadata.parse_resource_version(document))
-        metadata.drop_system_fields(document)
-        preparation.set_defaults(call, document, None, timestamp(self._clock))
-        self._update_managed_fields(call, None, [], document, changed)
-        return _NewObject(document, changed.warnings, has_revision)
-
-    async def _attempt_create(
-        self, call: WriteCall, view: SubresourceView, new: _NewObject, taken: TakenValues, *, is_post: bool
-    ) -> Response:
-        """Admits and stores an object.
-
-        Raises ObjectChangedSinceRead if its generated name is taken, UniqueValueTaken, StatusError.
-        """
-        resource, request, document = call.resource, call.request, new.document
-        admitted = await self._admission.admit(
-            call, document, None, view, new.warnings, size_bytes=len(request.body), taken_values=taken.names
-        )
-        resource.default_stored(document)
-        warnings = tuple(admitted.warnings)
-        claims = resource.claims(document)
-        key = object_key(resource, request.namespace, document["metadata"]["name"])
-        registry = self._updates.registry_for_resource(resource)
-
-        async def write(charges: Sequence[RelatedObjectWrite]) -> Response:
-            if call.is_dry_run:
-                if existing := await registry.get(key):
-                    raise ObjectChangedSinceRead(existing)
-                dry_run_result = await version_conversion.round_trip_through_storage(resource, document)
-                return Response(_encode(view.read(dry_run_result)), code=201, warnings=warnings)
-            if is_post and new.has_revision:
-                raise metadata.resource_version_on_create_error()
-            stored = await registry.create(
-                key,
-                document,
-                lease=await self._leases.lease_for(resource),
-                acquire=[claim.name for claim in claims],
-                also_write=[*charges, *self._ip_address_records(claims)],
-                guards=admitted.upon,
-            )
-            add_revision_annotation(request.annotations, stored.revision)
-            body = stored.body if view.shows_whole_object else _encode(view.read(stored.document()))
-            return Response(body, stored.revision, 201, warnings)
-
-        try:
-            return await self._commit(call, document, admitted, write)
-        except ObjectChangedSinceRead as existing:
-            if admitted.is_name_generated:
-                raise
-            error = _already_exists_error(resource, document["metadata"]["name"], existing.current)
-            error.warnings = warnings
-            raise error from None
-
-    async def _commit(
-        self,
-        call: WriteCall,
-        document: Document,
-        admitted: AdmissionAttributes,
-        write: Callable[[Sequence[RelatedObjectWrite]], Awaitable[Response]],
-    ) -> Response:
-        """Calls `write` with the quotas' new usage, until the objects that it depends on stand still.
-
-        Webhooks and policies do not run again.
-        """
-        while True:
-            try:
-                async with self._admission.charge_quota(document, admitted) as charges:
-                    return await write(charges)
-            except RelatedObjectChanged:
-                await self._admission.renew_guards(admitted)
-            except StatusError as error:
-                # As upstream, an object that is too large loses its managedFields, except in an apply.
-                is_dispensable = "managedFields" in document["metadata"] and not options.is_apply(call.request)
-                if not (is_too_large(error) and is_dispensable):
-                    error.warnings = tuple(admitted.warnings)
-                    raise
-                del document["metadata"]["managedFields"]
+        decode = partial(object_updates.object_to_create, call, view)
+        return await self._create_object(call, view, decode, is_post=True)
 
     async def update(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a PUT of an object or subresource. For some kinds it creates a missing object."""
         change = await _decode_request_body(call, partial(object_updates.make_replace_change, call, view))
         if call.request.subresource or not call.resource.allows_create_on_update:
             return await self._update_with_retries(call, view, change)
-        creating = replace(call, request=replace(call.request, verb="create"))
-        decode = partial(object_updates.object_to_create, creating, view, is_replacement=True)
+        decode = partial(object_updates.object_to_create, _as_create(call), view, is_replacement=True)
         return await self._update_or_create(call, view, change, decode)
 
     async def patch(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a PATCH of an object or subresource."""
         if options.is_apply(call.request):
             return await self._server_side_apply(call, view)
-        return await self._update_with_retries(
-            call, view, await _decode_request_body(call, partial(object_updates.make_patch_change, call, view))
-        )
-
-    async def _server_side_apply(self, call: WriteCall, view: SubresourceView) -> Response:
-        """Handles a server-side apply, which creates a missing object."""
-        change = await _decode_request_body(
-            call, partial(object_updates.ServerSideApplyChange, call, view, timestamp(self._clock))
-        )
-        if call.request.subresource:
-            return await self._update_with_retries(call, view, change)
-        return await self._update_or_create(call, view, change, partial(change, None, []))
-
-    async def _update_or_create(
-        self, call: WriteCall, view: SubresourceView, change: Change, decode: Callable[[], ChangedObject]
-    ) -> Response:
-        """Changes an object, or creates it if it does not exist. Retries if others delete or create it meanwhile."""
-        name = call.request.name
-        creating = replace(call, request=replace(call.request, verb="create"))
-        while True:
-            try:
-                return await self._update_with_retries(call, view, change)
-            except StatusError as error:
-                if error.reason != "NotFound" or error.name != name:
-                    raise
-            await call.may_create()
-            try:
-                return await self._create_object(creating, view, decode)
-            except StatusError as error:
-                if error.reason != "AlreadyExists" or error.name != name:
-                    raise
+        change = await _decode_request_body(call, partial(object_updates.make_patch_change, call, view))
+        return await self._update_with_retries(call, view, change)
 
     async def bind(self, call: WriteCall) -> Response:
         """Handles a POST to pods/binding. Raises StatusError Conflict if the pod is already bound."""
-        response = await self._update_with_retries(
-            call, OBJECT, object_updates.make_binding_change(call, timestamp(self._clock))
-        )
+        change = object_updates.make_binding_change(call, timestamp(self._clock))
+        response = await self._update_with_retries(call, OBJECT, change)
         return Response(_encode(success_status(code=201)), response.revision, 201, response.warnings)
 
     async def admit_connect(self, call: WriteCall, options: Document) -> list[str]:
@@ -253,41 +129,128 @@ class WritePipeline:
 
         `is_admitted`: admission has already run.
         """
-        delete_request = call.delete_options
-        assert delete_request
+        delete_options = call.delete_options
+        assert delete_options
 
         async def attempt(stored: StoredObject) -> Response:
             old = stored.document()
-            deletion.check_preconditions(call.resource, old, delete_request)
-            warnings = [] if is_admitted else await self._admission.admit_without_validation(call, {}, old)
-            decision = deletion.decide_deletion(call.resource, old, delete_request, self._clock.now_s())
+            deletion.check_preconditions(call.resource, old, delete_options)
+            warnings = deletion.delete_option_warnings(call.resource, delete_options)
+            if not is_admitted:
+                warnings += await self._admission.admit_without_validation(call, {}, old)
+            decision = deletion.decide_deletion(call.resource, old, delete_options, self._clock.now_s())
             response = await self._execute_deletion(call, stored, decision)
-            code = 200 if decision.is_gone or not deletion.should_respond_202_accepted(delete_request) else 202
-            return replace(
-                response,
-                code=code,
-                warnings=(*deletion.delete_option_warnings(call.resource, delete_request), *warnings),
-            )
+            is_accepted = not decision.is_gone and deletion.should_respond_202_accepted(delete_options)
+            return replace(response, code=202 if is_accepted else 200, warnings=tuple(warnings))
 
         return await self._updates.retry_on_conflict(call, attempt)
 
-    async def _execute_deletion(
-        self, call: WriteCall, stored: StoredObject, decision: deletion.DeletionDecision
+    async def _create_object(
+        self, call: WriteCall, view: SubresourceView, decode: Callable[[], ChangedObject], *, is_post: bool = False
     ) -> Response:
-        if decision.is_gone:
-            revision = stored.revision if call.is_dry_run else await self._updates.remove(call, stored)
-            if call.resource.returns_deleted:
-                decision.document["metadata"]["resourceVersion"] = str(revision)
-                return Response(_encode(decision.document), revision)
-            return Response(_encode(success_status(call.resource, stored.document())), revision)
-        if not decision.is_changed:
-            return await self._updates.respond_to_no_op_write(call, stored)
+        """Creates an object, in several attempts if a generated name or a picked address is taken.
+
+        Calls `decode` for a new copy of the object before each attempt, because attempts modify it.
+        """
+        resource = call.resource
+        taken = TakenValues(self._registry)
+        name_attempts = 0
+        while True:
+            new = await _decode_request_body(call, partial(self._decode_new_object, call, decode, is_post=is_post))
+            try:
+                return await self._attempt_create(call, view, new, taken)
+            except UniqueValueTaken as collision:
+                requested_values = resource.claims(decode().document)
+                await taken.learn_from_collision(collision, resource, new.document, requested_values)
+            except ObjectChangedSinceRead:
+                name_attempts += 1
+                if name_attempts == _NAME_ATTEMPTS_MAX:
+                    prefix = new.document["metadata"].get("generateName", "")
+                    raise metadata.generate_name_exhausted_error(resource, prefix) from None
+
+    def _decode_new_object(self, call: WriteCall, decode: Callable[[], ChangedObject], *, is_post: bool) -> _NewObject:
+        changed = decode()
+        document = changed.document
+        has_resource_version = is_post and bool(metadata.parse_resource_version(document))
+        metadata.drop_system_fields(document)
+        preparation.set_defaults(call, document, None, timestamp(self._clock))
+        self._update_managed_fields(call, None, [], document, changed)
+        return _NewObject(document, changed.warnings, has_resource_version)
+
+    async def _attempt_create(
+        self, call: WriteCall, view: SubresourceView, new: _NewObject, taken: TakenValues
+    ) -> Response:
+        """Admits and stores an object.
+
+        Raises ObjectChangedSinceRead if its generated name is taken, UniqueValueTaken, StatusError.
+        """
+        document = new.document
+        admitted = await self._admission.admit(
+            call, document, None, view, new.warnings, size_bytes=len(call.request.body), taken_values=taken.names
+        )
+        call.resource.default_stored(document)
+        with admitted.attach_warnings_to_errors():
+            write = partial(self._write_new_object, call, new, admitted)
+            try:
+                response = await self._commit(call, document, admitted, write)
+            except ObjectChangedSinceRead as existing:
+                if admitted.is_name_generated:
+                    raise
+                raise _already_exists_error(call.resource, document["metadata"]["name"], existing.current) from None
+        return _response_in_view(response, view, admitted)
+
+    async def _write_new_object(
+        self, call: WriteCall, new: _NewObject, admitted: AdmissionAttributes, charges: Sequence[RelatedObjectWrite]
+    ) -> Response:
+        resource = call.resource
+        document = new.document
+        key = object_key(resource, call.request.namespace, document["metadata"]["name"])
+        registry = self._updates.registry_for_resource(resource)
         if call.is_dry_run:
-            return Response(_encode(decision.document), stored.revision)
-        with sending_write():
-            terminating = await self._updates.registry_for_resource(call.resource).update(stored, decision.document)
-        add_revision_annotation(call.request.annotations, terminating.revision)
-        return Response(terminating.body, terminating.revision)
+            if existing := await registry.get(key):
+                raise ObjectChangedSinceRead(existing)
+            dry_run_result = await version_conversion.round_trip_through_storage(resource, document)
+            return Response(_encode(dry_run_result), code=201)
+        if new.has_resource_version:
+            raise metadata.resource_version_on_create_error()
+        claims = resource.claims(document)
+        stored = await registry.create(
+            key,
+            document,
+            lease=await self._leases.lease_for(resource),
+            acquire=[claim.name for claim in claims],
+            also_write=[*charges, *self._ip_address_records(claims)],
+            guards=admitted.guards,
+        )
+        add_revision_annotation(call.request.annotations, stored.revision)
+        return Response(stored.body, stored.revision, code=201)
+
+    async def _server_side_apply(self, call: WriteCall, view: SubresourceView) -> Response:
+        """Handles a server-side apply, which creates a missing object."""
+        parse = partial(object_updates.ServerSideApplyChange, call, view, timestamp(self._clock))
+        change = await _decode_request_body(call, parse)
+        if call.request.subresource:
+            return await self._update_with_retries(call, view, change)
+        apply_to_nothing = partial(change, old=None, entries=[])
+        return await self._update_or_create(call, view, change, apply_to_nothing)
+
+    async def _update_or_create(
+        self, call: WriteCall, view: SubresourceView, change: Change, decode: Callable[[], ChangedObject]
+    ) -> Response:
+        """Changes an object, or creates it if it does not exist. Retries if others delete or create it meanwhile."""
+        name = call.request.name
+        while True:
+            try:
+                return await self._update_with_retries(call, view, change)
+            except StatusError as error:
+                if error.reason != "NotFound" or error.name != name:
+                    raise
+            await call.may_create()
+            try:
+                return await self._create_object(_as_create(call), view, decode)
+            except StatusError as error:
+                if error.reason != "AlreadyExists" or error.name != name:
+                    raise
 
     async def _update_with_retries(self, call: WriteCall, view: SubresourceView, change: Change) -> Response:
         """Computes the new object from the stored one, and replaces it."""
@@ -303,24 +266,18 @@ class WritePipeline:
         """
         resource = call.resource
         size_bytes = max(len(call.request.body), len(stored.value))
-        old, new, requested, warnings = await run_in_thread_if_large(
-            resource, size_bytes, partial(self._compute_change, call, change, stored)
-        )
+        update = await run_in_thread_if_large(resource, size_bytes, partial(self._compute_change, call, change, stored))
         admitted = await self._admission.admit(
-            call, new, old, view, warnings, size_bytes=size_bytes, taken_values=taken.names
+            call, update.new, update.old, view, update.warnings, size_bytes=size_bytes, taken_values=taken.names
         )
         try:
-            response = await self._replace_if_changed(call, stored, old, new, admitted)
+            response = await self._replace_if_changed(call, stored, update.old, update.new, admitted)
         except UniqueValueTaken as collision:
-            await taken.learn_from_collision(collision, resource, new, requested)
+            await taken.learn_from_collision(collision, resource, update.new, update.requested_values)
             raise AttemptAgain from None
-        body = response.body if view.shows_whole_object else _encode(view.read(msgspec.json.decode(response.body)))
-        return replace(response, body=body, warnings=tuple(admitted.warnings))
+        return _response_in_view(response, view, admitted)
 
-    def _compute_change(
-        self, call: WriteCall, change: Change, stored: StoredObject
-    ) -> tuple[Document, Document, Sequence[ClusterUniqueValue], Sequence[str]]:
-        """Returns the object before and after a change, the unique values that the client requests, and warnings."""
+    def _compute_change(self, call: WriteCall, change: Change, stored: StoredObject) -> _UpdatedObject:
         resource = call.resource
         old = stored.document()
         entries = old["metadata"].pop("managedFields", [])
@@ -328,10 +285,10 @@ class WritePipeline:
         new = changed.document
         if call.request.verb == "update":
             metadata.check_uid_precondition(resource, new, old)
-        requested = resource.claims(new)
+        requested_values = resource.claims(new)
         preparation.set_defaults(call, new, old, timestamp(self._clock))
         self._update_managed_fields(call, old, entries, new, changed)
-        return old, new, requested, changed.warnings
+        return _UpdatedObject(old, new, requested_values, changed.warnings)
 
     async def _replace_if_changed(
         self, call: WriteCall, stored: StoredObject, old: Document, new: Document, admitted: AdmissionAttributes
@@ -359,7 +316,8 @@ class WritePipeline:
             return Response(_encode(new), revision)
         before = {claim.name: claim for claim in resource.claims(old)}
         after = {claim.name: claim for claim in resource.claims(new)}
-        acquired, released = sorted(after.keys() - before.keys()), sorted(before.keys() - after.keys())
+        acquired = sorted(after.keys() - before.keys())
+        released = sorted(before.keys() - after.keys())
         lease = await self._leases.lease_for(resource)
         with sending_write():
             written = await self._updates.registry_for_resource(resource).update(
@@ -373,6 +331,49 @@ class WritePipeline:
             )
         add_revision_annotation(call.request.annotations, written.revision)
         return Response(written.body, written.revision)
+
+    async def _execute_deletion(
+        self, call: WriteCall, stored: StoredObject, decision: deletion.DeletionDecision
+    ) -> Response:
+        if decision.is_gone:
+            revision = stored.revision if call.is_dry_run else await self._updates.remove(call, stored)
+            if call.resource.returns_deleted:
+                decision.document["metadata"]["resourceVersion"] = str(revision)
+                return Response(_encode(decision.document), revision)
+            return Response(_encode(success_status(call.resource, stored.document())), revision)
+        if not decision.is_changed:
+            return await self._updates.respond_to_no_op_write(call, stored)
+        if call.is_dry_run:
+            return Response(_encode(decision.document), stored.revision)
+        with sending_write():
+            terminating = await self._updates.registry_for_resource(call.resource).update(stored, decision.document)
+        add_revision_annotation(call.request.annotations, terminating.revision)
+        return Response(terminating.body, terminating.revision)
+
+    async def _commit(
+        self,
+        call: WriteCall,
+        document: Document,
+        admitted: AdmissionAttributes,
+        write: Callable[[Sequence[RelatedObjectWrite]], Awaitable[Response]],
+    ) -> Response:
+        """Calls `write` with the quotas' new usage, until the objects that it depends on stand still.
+
+        Webhooks and policies do not run again.
+        """
+        while True:
+            try:
+                async with self._admission.charge_quota(document, admitted) as charges:
+                    return await write(charges)
+            except RelatedObjectChanged:
+                await self._admission.renew_guards(admitted)
+            except StatusError as error:
+                # As upstream, an object that is too large loses its managedFields, except in an apply.
+                may_drop_managed_fields = "managedFields" in document["metadata"] and not options.is_apply(call.request)
+                if not (is_too_large(error) and may_drop_managed_fields):
+                    error.warnings = tuple(admitted.warnings)
+                    raise
+                del document["metadata"]["managedFields"]
 
     def _ip_address_records(self, claims: Iterable[ClusterUniqueValue]) -> list[RelatedObjectWrite]:
         return ip_address_objects_to_create(claims, now=timestamp(self._clock), rng=self._rng)
@@ -408,6 +409,19 @@ async def _decode_request_body(call: WriteCall, read: Callable[[], T]) -> T:
     return await run_in_thread_if_large(call.resource, len(call.request.body), read)
 
 
+def _as_create(call: WriteCall) -> WriteCall:
+    """Returns the call of a PUT or an apply whose object does not exist."""
+    return replace(call, request=replace(call.request, verb="create"))
+
+
+def _response_in_view(response: Response, view: SubresourceView, admitted: AdmissionAttributes) -> Response:
+    """Returns a written object as the version or subresource of the request shows it, with the warnings."""
+    body = response.body
+    if not view.shows_whole_object:
+        body = _encode(view.read(msgspec.json.decode(body)))
+    return replace(response, body=body, warnings=tuple(admitted.warnings))
+
+
 def success_status(resource: Resource | None = None, document: Document | None = None, *, code: int = 0) -> Document:
     """Returns the Status for a successful request without an object in its response."""
     status: Document = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}
@@ -426,5 +440,5 @@ def success_status(resource: Resource | None = None, document: Document | None =
 
 
 def _already_exists_error(resource: Resource, name: str, existing: StoredObject | None) -> StatusError:
-    is_going = existing is not None and "deletionTimestamp" in existing.document()["metadata"]
-    return errors.already_exists(resource.plural, resource.group, name, is_going=is_going)
+    is_terminating = existing is not None and "deletionTimestamp" in existing.document()["metadata"]
+    return errors.already_exists(resource.plural, resource.group, name, is_going=is_terminating)

@@ -9,7 +9,6 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.documents import Document
-from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import required, validate_one_of
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
 from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
@@ -107,16 +106,35 @@ class PodBinding(msgspec.Struct):
 
 def bind_pod_to_node(pod: Document, binding: PodBinding, now: str) -> Document:
     """Returns the pod with the node of a Binding. Raises StatusError Conflict if it already has a node."""
-    node = binding.target.name
-    name = pod["metadata"]["name"]
-    causes = validate_one_of("target.kind", binding.target.kind, ("Node", ""))
-    causes = [Cause(cause.reason, cause.message.replace('""', '"<empty>"'), cause.field) for cause in causes]
-    if not node:
+    _check_target(binding.target)
+    _check_pod_can_be_bound(pod, binding)
+    new = deep_copy(pod)
+    new["spec"]["nodeName"] = binding.target.name
+    for field, added in (("labels", binding.metadata.labels), ("annotations", binding.metadata.annotations)):
+        if added:
+            new["metadata"][field] = new["metadata"].get(field, {}) | added
+    status = new.setdefault("status", {})
+    status.pop("nominatedNodeName", None)  # as upstream since 1.35: it has a node now
+    other_conditions = [condition for condition in status.get("conditions", ()) if condition["type"] != "PodScheduled"]
+    scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": now}
+    status["conditions"] = [*other_conditions, scheduled]
+    return new
+
+
+def _check_target(target: BindingTarget) -> None:
+    """Raises StatusError if the target is no node. As upstream, it has the code 500, and no reason."""
+    causes = validate_one_of("target.kind", target.kind, ("Node", ""))
+    if not target.name:
         causes.append(required("target.name"))
-    if causes:
-        messages = [f"{cause.field}: {cause.message}" for cause in causes]
-        # As upstream: 500, without a reason.
-        raise errors.StatusError("", messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]", code=500)
+    if not causes:
+        return
+    message = ", ".join(f"{cause.field}: {cause.message}" for cause in causes)
+    message = message.replace('""', '"<empty>"')
+    raise errors.StatusError("", message if len(causes) == 1 else f"[{message}]", code=500)
+
+
+def _check_pod_can_be_bound(pod: Document, binding: PodBinding) -> None:
+    name = pod["metadata"]["name"]
     for title, expected, actual in (
         ("UID", binding.metadata.uid, pod["metadata"].get("uid")),
         ("ResourceVersion", binding.metadata.resourceVersion, pod["metadata"].get("resourceVersion")),
@@ -130,14 +148,3 @@ def bind_pod_to_node(pod: Document, binding: PodBinding, now: str) -> Document:
         raise errors.conflict("pods/binding", "", name, f"pod {name} has non-empty .spec.schedulingGates")
     if bound := pod.get("spec", {}).get("nodeName"):
         raise errors.conflict("pods/binding", "", name, f'pod {name} is already assigned to node "{bound}"')
-    new = deep_copy(pod)
-    new["spec"]["nodeName"] = node
-    for field, added in (("labels", binding.metadata.labels), ("annotations", binding.metadata.annotations)):
-        if added:
-            new["metadata"][field] = new["metadata"].get(field, {}) | added
-    status = new.setdefault("status", {})
-    status.pop("nominatedNodeName", None)  # as upstream since 1.35: it has a node now
-    other_conditions = [condition for condition in status.get("conditions", ()) if condition["type"] != "PodScheduled"]
-    scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": now}
-    status["conditions"] = [*other_conditions, scheduled]
-    return new

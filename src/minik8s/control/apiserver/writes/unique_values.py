@@ -1,7 +1,7 @@
 """Decides what follows when a write asks for an address or a node port that another object holds.
 
 Used by `pipeline`. Admission first picks values at random, without a read. After a collision, it runs again and knows
-all values of that sort that are taken. So it collides again only with a write that is made at the same time.
+all values of that range that are taken. So it collides again only with a write that is made at the same time.
 """
 
 from collections.abc import Sequence
@@ -43,11 +43,20 @@ class TakenValues:
         if self._collisions == ATTEMPTS_MAX:
             raise errors.internal(f"no free address or node port was found in {ATTEMPTS_MAX} attempts") from None
         self.names |= set(collision.names)
-        for sort, prefix in dict(map(_sort_and_key_prefix, claims)).items():
-            self.names |= {f"{sort}/{name}" for name in await self._registry.list_names(prefix)}
+        key_prefixes = {_range_name(claim): _key_prefix_of_range(claim) for claim in claims}
+        for range_name, prefix in key_prefixes.items():
+            values = await self._registry.list_names(prefix)
+            self.names |= {f"{range_name}/{value}" for value in values}
 
 
-def _sort_and_key_prefix(claim: ClusterUniqueValue) -> tuple[str, bytes]:
-    """Returns the sort of a value, and where those in use are listed. Clients can create records without a claim."""
-    sort = claim.name.partition("/")[0]
-    return sort, key_prefix(claim.record[0]) if claim.record else ROOT + f"{CLAIMS}{sort}/".encode()
+def _range_name(claim: ClusterUniqueValue) -> str:
+    """Returns `serviceips` or `servicenodeports`."""
+    return claim.name.partition("/")[0]
+
+
+def _key_prefix_of_range(claim: ClusterUniqueValue) -> bytes:
+    """Returns where the values in use are listed. Clients can create an IPAddress that has no claim."""
+    if claim.record:
+        resource, _ = claim.record
+        return key_prefix(resource)
+    return ROOT + f"{CLAIMS}{_range_name(claim)}/".encode()

@@ -9,8 +9,8 @@ import asyncio
 from types import TracebackType
 from weakref import WeakValueDictionary
 
-_FIRST_S = 1.0
-_LONGER = 4  # factor for the next turn of a writer that lost a conflict after its turn
+_FIRST_TURN_S = 1.0
+_TURN_GROWTH = 4  # factor for the next turn of a writer that lost a conflict after its turn
 
 
 class WriteQueues:
@@ -29,7 +29,7 @@ class QueuedWriter:
 
     def __init__(self, lock: asyncio.Lock) -> None:
         self._lock = lock
-        self._limit_s = _FIRST_S
+        self._turn_s = _FIRST_TURN_S
         self._timer: asyncio.TimerHandle | None = None
         self.is_over = True
 
@@ -46,8 +46,8 @@ class QueuedWriter:
         """Waits for the turn. After a turn that timed out, the next one is longer."""
         await self._lock.acquire()
         self.is_over = False
-        self._timer = asyncio.get_running_loop().call_later(self._limit_s, self._end_turn)
-        self._limit_s *= _LONGER
+        self._timer = asyncio.get_running_loop().call_later(self._turn_s, self._end_turn)
+        self._turn_s *= _TURN_GROWTH
 
     def _end_turn(self) -> None:
         if not self.is_over:
