@@ -15,6 +15,7 @@ import tempfile
 from pathlib import Path
 
 from minik8s.cluster.processes.process_identity import Process, find_process, stop_processes, wait_for_exit
+from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.teardown import stop_cluster
 
@@ -60,6 +61,7 @@ def clean(run: str, grace_s: float) -> list[str]:
 
 
 def _end_cluster(directory: Path) -> None:
+    skip_grace_periods(directory)
     stop_cluster(directory)
     if Path(tempfile.gettempdir()) in directory.parents:
         place = directory.parent if directory.parent.name.startswith("m8s-") else directory

@@ -16,6 +16,8 @@ import pytest
 import yaml
 
 from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.processes.leftover_resources import find_container_processes
+from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.status import collect_cluster_status
 from minik8s.cluster.teardown import stop_cluster
 from tests.e2e.harness import MINIK8S, ROOT, Cluster, interpreter_of_anyone, run, strays
@@ -301,3 +303,46 @@ def test_two_clusters_run_side_by_side_in_one_kubeconfig(replicated: Cluster) ->
         stop_cluster(other.directory)
     replicated.kubectl("config", "use-context", "minik8s-one")
     replicated.kubectl("get", "nodes")
+
+
+DATABASE = """
+apiVersion: v1
+kind: Pod
+metadata: {name: db}
+spec:
+  terminationGracePeriodSeconds: 45
+  volumes: [{name: data, hostPath: {path: "DATA"}}]
+  containers:
+  - name: c
+    image: none
+    volumeMounts: [{name: data, mountPath: /data}]
+    command:
+    - sh
+    - -c
+    - |
+      cd "$CONTAINER_ROOT/data"
+      trap '' HUP
+      trap 'trap "" TERM; until [ -e may-save ]; do sleep 0.1; done; touch saved; exit' TERM
+      touch ready
+      while :; do sleep 1000 & wait; done
+"""
+
+
+def test_pod_saves_its_data_although_all_processes_are_told_to_end_at_once(small: Cluster, tmp_path: Path) -> None:
+    small.up(*SMALL)
+    small.kubectl("apply", "-f", "-", stdin=DATABASE.replace("DATA", str(tmp_path)))
+    wait_until((tmp_path / "ready").exists)
+    state = read_state(small.directory)
+    components = {task.process for task in state.tasks if task.process}
+    for process in (state.supervisor, *components, *find_container_processes(small.directory)):
+        process.kill(signal.SIGTERM)
+        process.kill(signal.SIGHUP)  # as systemd ends a login
+    notes = []
+
+    def let_pod_save(note: str) -> None:
+        notes.append(note)
+        (tmp_path / "may-save").touch()
+
+    stop_cluster(small.directory, report=let_pod_save)
+    assert notes == ["waiting up to 45 s for container c of pod default/db to stop"]
+    assert (tmp_path / "saved").exists()

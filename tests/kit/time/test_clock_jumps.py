@@ -9,6 +9,7 @@ import pytest
 
 from minik8s.client.workqueue import WorkQueue
 from minik8s.cluster.processes.process_identity import find_process, uptime_s
+from minik8s.kit.process.run import run_until_signalled
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import LoopClock
 from minik8s.kit.time.clock_jumps import WallClockDeadline, follow_clock_jumps
@@ -54,3 +55,18 @@ def test_uptime_of_a_process_is_positive_on_a_machine_that_has_slept_before(monk
     with monkeypatch.context() as patches:
         patches.setattr(time, "monotonic", lambda: 0.0)
         assert uptime_s(find_process(os.getpid())) > 0
+
+
+@pytest.mark.long
+def test_process_of_a_component_notices_that_the_machine_has_slept(monkeypatch):
+    real_time = time.time
+
+    async def component() -> None:
+        queue = WorkQueue(random.Random(0))
+        queue.add_after("daily", 86400)
+        await asyncio.sleep(0)
+        with monkeypatch.context() as patches:
+            patches.setattr(time, "time", lambda: real_time() + 86400)
+            await asyncio.wait_for(queue.get(), 30)
+
+    assert run_until_signalled("sleeper", component, asyncio.new_event_loop) == 0

@@ -11,6 +11,7 @@ import pytest
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.pods.cri_configs import sandbox_config
 from minik8s.node.kubelet.runtime.cri import CriError
+from minik8s.node.runtime.engines import ENGINES
 from minik8s.node.runtime.engines.engine import EngineContainerSpec, EngineOptions
 from minik8s.node.runtime.engines.oci.sandbox import OciSandbox
 from minik8s.node.runtime.engines.process import ProcessEngine
@@ -19,6 +20,7 @@ from minik8s.node.runtime.service import RuntimeService
 from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
+from tests.clocks import HandClock
 from tests.node.kubelet.factories import api_pod
 from tests.node.runtime.process import runtime_in_process
 from tests.waiting import until
@@ -240,3 +242,21 @@ def test_exec_does_not_enter_a_process_that_has_reused_the_pid_of_the_program(tm
     bundle = EngineContainerSpec("c", tmp_path, cri.ContainerConfig(), "s", POD)
     with pytest.raises(CriCallError, match="is not running"):
         engine.exec_spec(bundle, ["true"], has_terminal=False)
+
+
+def test_runtime_follows_a_clock_that_is_set_back_unless_the_step_is_tiny(tmp_path):
+    async def main() -> None:
+        clock = HandClock(9000.0)
+        state = RuntimeStateStore(tmp_path)
+        engine = ENGINES["fake"](state, EngineOptions(), clock)
+        service = RuntimeService(engine, state, None, clock=clock, rng=random.Random(0))
+        engine.set_pod_cidr("127.77.1.0/24")
+        config = cri.PodSandboxConfig(metadata=cri.PodSandboxMetadata(name="web", uid="u"))
+        sandbox = await service.run_pod_sandbox(cri.RunPodSandboxRequest(config=config))
+        request = cri.PodSandboxStatusRequest(pod_sandbox_id=sandbox.pod_sandbox_id)
+        clock.at_s = 8999.5
+        assert service.pod_sandbox_status(request).timestamp == 9000e9
+        clock.at_s = 1800.0
+        assert service.pod_sandbox_status(request).timestamp == 1800e9
+
+    asyncio.run(main())
