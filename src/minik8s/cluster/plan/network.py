@@ -20,8 +20,6 @@ from minik8s.kit.machine.routes import LINK_PREFIX
 from minik8s.kit.rootless.userspace_network import LINK
 
 SWITCH = "switch"
-# A user's PATH often lacks the directories for root.
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 def host_interface_name(cluster: Cluster) -> str:

@@ -14,10 +14,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.search_paths import SYSTEM_PATH
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import rootless_namespaces
 
-SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _TIMEOUT_S = 60.0
 _LINKS = "link add br0 type bridge\nlink add near type veth peer name far\nlink set near master br0\n"
 _RULES = """table ip trial {

@@ -14,9 +14,10 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.search_paths import SYSTEM_PATH
 from minik8s.kit.machine import firewall
 from minik8s.kit.machine.cgroups import read_cgroup_facts
-from minik8s.kit.machine.container_trial import SYSTEM_PATH, container_error
+from minik8s.kit.machine.container_trial import container_error
 from minik8s.kit.rootless import cgroup_delegation, id_mappings, probe_user_namespaces, userspace_network
 
 PACKAGES = {

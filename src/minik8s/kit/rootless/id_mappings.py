@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.search_paths import SYSTEM_PATH
 
 PROGRAMS = {"uid": "newuidmap", "gid": "newgidmap"}
 SUBORDINATE_ID_MIN = 100_000  # as for useradd
@@ -23,7 +24,6 @@ ROOT_ONLY_REMEDY = (
     "or pull the image again"
 )
 _GRANTS = {"uid": Path("/etc/subuid"), "gid": Path("/etc/subgid")}
-_SBIN_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 
 Span = tuple[int, int, int]
 """A range of IDs: the first ID in the namespace, the first ID outside, and the number of IDs."""
@@ -94,8 +94,9 @@ def has_only_root() -> bool:
 def add_sbin_to_path() -> None:
     """Adds the sbin directories to PATH. Ordinary users often lack them, and so does root after su or in cron."""
     path = os.environ.get("PATH") or os.defpath
-    if not path.endswith(_SBIN_PATH):
-        os.environ["PATH"] = f"{path}:{_SBIN_PATH}"
+    sbin = ":".join(directory for directory in SYSTEM_PATH.split(":") if directory.endswith("/sbin"))
+    if not path.endswith(sbin):
+        os.environ["PATH"] = f"{path}:{sbin}"
 
 
 def user_name_of(uid: int) -> str:

@@ -17,6 +17,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.search_paths import SYSTEM_PATH
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
@@ -49,7 +50,7 @@ from minik8s.node.runtime.engines.program_privileges import RuntimeUser, decide_
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.engines.writable_layer import DiskUsage, disk_usage_of_changed_files
 from minik8s.node.runtime.errors import failed_precondition, invalid_argument, operation_failed, unimplemented
-from minik8s.node.runtime.images.host_programs import SYSTEM_PATH, with_system_directories
+from minik8s.node.runtime.images.host_programs import with_system_directories
 from minik8s.node.runtime.images.stub_image_service import StubImageService, image_id
 from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources, NamespaceMode, PodSandboxConfig, SecurityProfile

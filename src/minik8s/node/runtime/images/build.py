@@ -19,6 +19,7 @@ from typing import BinaryIO
 import msgspec
 
 from minik8s.kit.linux import durable_files
+from minik8s.kit.linux.search_paths import IMAGE_PATH
 from minik8s.node.runtime.errors import invalid_argument
 from minik8s.node.runtime.images.manifest import (
     CONFIG,
@@ -33,7 +34,6 @@ from minik8s.node.runtime.images.manifest import (
 )
 from minik8s.node.runtime.images.reference import parse_reference
 
-_SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _TOOL_TIMEOUT_S = 30
 _LIBRARY = re.compile(r"(/\S+) \(0x")
 _MERGED = ("bin", "sbin", "lib", "lib64")  # symbolic links to the directories in /usr, as in Linux distributions
@@ -111,9 +111,7 @@ def build_image(output: Path, name: str, items: Sequence[HostPathInImage], comma
 def _image_path_env_value(items: Sequence[HostPathInImage]) -> str:
     """Returns the PATH of the image: the usual directories, and those of its programs."""
     programs = [item for item in items if item.source.is_file() and os.access(item.source, os.X_OK)]
-    return ":".join(
-        dict.fromkeys([*_SEARCH_PATH.split(":"), *(str(Path("/", item.target).parent) for item in programs)])
-    )
+    return ":".join(dict.fromkeys([*IMAGE_PATH.split(":"), *(str(Path("/", item.target).parent) for item in programs)]))
 
 
 def _add_image_files(tar: tarfile.TarFile, items: Sequence[HostPathInImage]) -> None:

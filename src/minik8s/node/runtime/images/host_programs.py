@@ -14,9 +14,8 @@ from typing import Self
 import msgspec
 
 from minik8s.api.syntax import image_names
+from minik8s.kit.linux.search_paths import SYSTEM_PATH
 from minik8s.node.runtime.images.image import ImageConfig
-
-SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 COMMAND = "minik8s.io/command"
 """The image annotation with the first word of the container's command; "" if the image determines the command."""

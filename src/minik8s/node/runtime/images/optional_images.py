@@ -6,9 +6,10 @@ Our kubelet passes the container's command with each image. For other clients ev
 from collections.abc import Callable
 
 from minik8s.kit.data.bounded_cache import BoundedCache
+from minik8s.kit.linux.search_paths import SYSTEM_PATH
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images import host_programs
-from minik8s.node.runtime.images.host_programs import SYSTEM_PATH, FirstWord, ProgramChoice
+from minik8s.node.runtime.images.host_programs import FirstWord, ProgramChoice
 from minik8s.node.runtime.images.image import ImageConfig
 from minik8s.node.runtime.images.service import ImageService
 from minik8s.node.runtime.images.stub_image_service import IMAGES_MAX, StubImageService

@@ -22,6 +22,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.search_paths import SYSTEM_PATH
 from minik8s.kit.machine.cgroups import read_cgroup_facts
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
@@ -52,7 +53,7 @@ from minik8s.node.runtime.engines.oci.bundle import cgroup_path, make_bundle, st
 from minik8s.node.runtime.engines.oci.cni import CniError
 from minik8s.node.runtime.engines.oci.network import CniNetworkManager
 from minik8s.node.runtime.engines.oci.resources import render_resources
-from minik8s.node.runtime.engines.oci.runc import PATH, Runc, check_program, find_program, last_logged_error
+from minik8s.node.runtime.engines.oci.runc import Runc, check_program, find_program, last_logged_error
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
 from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
 from minik8s.node.runtime.engines.process_records import read_process_identity
@@ -200,7 +201,9 @@ class OciEngine:
                 self._store.release_image(self._image_holder_name(f"{bundle.id}.{number}"))
 
     async def start(self, bundle: EngineContainerSpec) -> ShimmedProgram:
-        task = ExecSpec(self._runtime_for(bundle).run_command_line(bundle.id, bundle.home), bundle.home, {"PATH": PATH})
+        task = ExecSpec(
+            self._runtime_for(bundle).run_command_line(bundle.id, bundle.home), bundle.home, {"PATH": SYSTEM_PATH}
+        )
         program = None
         try:
             await uncancellable_threads.run_to_completion(self._mount_root, bundle)
@@ -222,7 +225,7 @@ class OciEngine:
         self._commands += 1
         pid_file = bundle.home / f"command-{self._commands}"
         command = self._runtime_for(bundle).exec_command_line(bundle.id, argv, pid_file, has_terminal=has_terminal)
-        return ExecSpec(command, bundle.home, {"PATH": PATH}, pid_file)
+        return ExecSpec(command, bundle.home, {"PATH": SYSTEM_PATH}, pid_file)
 
     def terminate(self, bundle: EngineContainerSpec) -> bool:
         if program := _init_pid(bundle.home):

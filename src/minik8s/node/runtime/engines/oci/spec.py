@@ -10,6 +10,7 @@ from typing import Protocol
 import msgspec
 
 from minik8s.api.documents import Document
+from minik8s.kit.linux.search_paths import IMAGE_PATH
 from minik8s.node.runtime.cdi import NO_PERMISSIONS
 from minik8s.node.runtime.engines.oci import capabilities
 from minik8s.node.runtime.engines.oci.mounts import OciSpecMounts
@@ -18,7 +19,7 @@ from minik8s.node.runtime.engines.oci.users import ProcessUser
 from minik8s.node.runtime.errors import invalid_argument
 from minik8s.wire.cri.api_pb2 import ContainerConfig
 
-PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+PATH = f"PATH={IMAGE_PATH}"
 
 
 class ImageConfig(Protocol):

@@ -11,10 +11,10 @@ from pathlib import Path
 
 from minik8s.api.documents import Document
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.search_paths import SYSTEM_PATH
 from minik8s.node.runtime.engines.oci.cni import CniError
 from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PluginResult, PodAddress, parse_plugin_result
 
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _SIOCGIFHWADDR = 0x8927
 
 
@@ -114,7 +114,13 @@ def enable_ip_forwarding(addresses: Iterable[PodAddress]) -> None:
 
 def _run_ip(*arguments: str, input_text: str = "", cwd: Path | None = None) -> "subprocess.CompletedProcess[str]":
     return subprocess.run(
-        ["ip", *arguments], input=input_text, capture_output=True, text=True, env={"PATH": PATH}, cwd=cwd, check=False
+        ["ip", *arguments],
+        input=input_text,
+        capture_output=True,
+        text=True,
+        env={"PATH": SYSTEM_PATH},
+        cwd=cwd,
+        check=False,
     )
 
 
