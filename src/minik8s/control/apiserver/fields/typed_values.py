@@ -1,8 +1,11 @@
 """Operations on typed values for server-side apply: list the fields of a configuration, merge, and remove fields. Pure.
 
-Called by `apply`. As the walkers of sigs.k8s.io/structured-merge-diff/typed, based on `topology`.
+Called by `apply`. As the walkers of sigs.k8s.io/structured-merge-diff/typed, based on `topology`. A path element
+names a child in a FieldSet: `f:image` is a field, `k:{"name":"web"}` an item with keys, and `v:80` an item of a set.
 """
 
+import json
+from collections import deque
 from typing import Any
 
 from minik8s.control.apiserver.fields.field_set import SELF, FieldSet, format_path_element
@@ -16,6 +19,8 @@ from minik8s.control.apiserver.fields.topology import (
     ObjectTopology,
 )
 
+_Path = tuple[str, ...]  # of path elements
+
 
 class SchemaMismatch(Exception):
     """A configuration does not match the schema of its kind. The message lists each field, as upstream."""
@@ -27,105 +32,113 @@ def to_field_set(node: Node, value: Any, *, strict: bool = True) -> FieldSet:
     Fields of objects count only by their content. Raises SchemaMismatch for unknown fields, wrong types and repeated
     elements, unless `strict` is False, as for objects that are already stored.
     """
-    errors: list[str] = []
-    fields = _descendant_field_set(node, value, (), errors if strict else None)
-    if errors:
-        raise SchemaMismatch(errors[0] if len(errors) == 1 else "errors:\n  " + "\n  ".join(errors))
+    walker = _FieldSetWalker(is_stored=not strict)
+    fields = walker.fields_below(node, value, ())
+    if strict and len(walker.errors) == 1:
+        raise SchemaMismatch(walker.errors[0])
+    if strict and walker.errors:
+        raise SchemaMismatch("\n  ".join(["errors:", *walker.errors]))
     return fields or {}
 
 
-_Path = tuple[str, ...]  # of path elements
+class _FieldSetWalker:
+    """Collects the fields of a value. It skips the parts that do not match the schema, and notes them in `errors`."""
 
+    def __init__(self, *, is_stored: bool) -> None:
+        self._is_stored = is_stored
+        self.errors: list[str] = []
 
-def _descendant_field_set(node: Node, value: Any, path: _Path, errors: list[str] | None) -> FieldSet | None:
-    """Returns the fields below a value, without the value itself; None if it is owned as a whole."""
-    if isinstance(node, DeducedTopology):
-        return _descendant_field_set(ANYTHING, value, path, errors) if isinstance(value, dict) else None
-    if value is None:
-        return None
-    if isinstance(node, AtomicTopology):
-        if errors is not None and (wrong := _type_mismatch_error(node.form, value)):
-            errors.append(f"{_format_path(path)}: {wrong}")
-        return None
-    if isinstance(node, ObjectTopology):
-        return _object_field_set(node, value, path, errors)
-    return _list_field_set(node, value, path, errors)
-
-
-def _object_field_set(node: ObjectTopology, value: Any, path: _Path, errors: list[str] | None) -> FieldSet | None:
-    if not isinstance(value, dict):
-        if errors is not None:
-            errors.append(f"{_format_path(path)}: expected map, got {_format_as_go_value(value)}")
-        return None
-    fields: FieldSet = {}
-    for name, item in value.items():
-        element = "f:" + name
-        declared = node.declared_fields.get(name)
-        below = declared or node.rest
-        if below is None:
-            if errors is not None:
-                errors.append(f"{_format_path((*path, element))}: field not declared in schema")
-            continue
-        inner = _descendant_field_set(below, item, (*path, element), errors)
-        if name in node.hidden:
-            continue
-        is_member = inner is None or item == {} or declared is None
-        if inner:
-            fields[element] = {SELF: {}} | inner if is_member else inner
-        elif is_member:
-            fields[element] = {}
-    return fields
-
-
-def _list_field_set(node: ListTopology, value: Any, path: _Path, errors: list[str] | None) -> FieldSet | None:
-    if not isinstance(value, list):
-        if errors is not None:
-            errors.append(f"{_format_path(path)}: expected list, got {_format_as_go_value(value)}")
-        return None
-    if not value and errors is None:
-        return None  # An empty list is null in Go, which counts as a value.
-    fields: FieldSet = {}
-    for index, item in enumerate(value):
-        try:
-            element = node.path_element(item)
-        except MissingListKey as error:
-            if errors is not None:
-                errors.append(f"{_format_path(path)}: element {index}: {error}")
-            continue
-        if element in fields and errors is not None:
-            errors.append(f"{_format_path(path)}: duplicate entries for key {format_path_element(element)}")
-        inner = _descendant_field_set(node.item, item, (*path, element), errors)
-        fields[element] = {SELF: {}} | inner if inner else {}
-    return fields
-
-
-def _format_path(path: _Path) -> str:
-    return "".join(map(format_path_element, path))
-
-
-def _type_mismatch_error(form: str, value: Any) -> str | None:
-    """Returns what is wrong with a value that is owned as a whole, or None."""
-    match form:
-        case "string" if not isinstance(value, str):
-            expected = "string"
-        case "numeric" if isinstance(value, bool) or not isinstance(value, int | float):
-            expected = "numeric (int or float)"
-        case "boolean" if not isinstance(value, bool):
-            expected = "boolean"
-        case "list" if not isinstance(value, list):
-            expected = "list"
-        case "map" if not isinstance(value, dict):
-            expected = "map"
-        case "scalar" if isinstance(value, dict | list):
-            expected = "scalar"
-        case _:
+    def fields_below(self, node: Node, value: Any, path: _Path) -> FieldSet | None:
+        """Returns the fields below a value, without the value itself; None if it is owned as a whole."""
+        if value is None:
             return None
-    return f"expected {expected}, got {_format_as_go_value(value)}"
+        if isinstance(node, AtomicTopology):
+            if not self._is_stored and not _has_form(value, node.form):
+                self._note_wrong_type(path, node.form, value)
+            return None
+        if isinstance(node, ObjectTopology):
+            return self._object_fields(node, value, path)
+        if isinstance(node, ListTopology):
+            return self._list_fields(node, value, path)
+        # Without a schema, only the keys of a map have owners of their own.
+        return self._object_fields(ANYTHING, value, path) if isinstance(value, dict) else None
+
+    def _object_fields(self, node: ObjectTopology, value: Any, path: _Path) -> FieldSet | None:
+        if not isinstance(value, dict):
+            self._note_wrong_type(path, "map", value)
+            return None
+        fields: FieldSet = {}
+        for name, child in value.items():
+            element = "f:" + name
+            declared_node = node.declared_fields.get(name)
+            child_node = declared_node or node.rest
+            if child_node is None:
+                self._note_error((*path, element), "field not declared in schema")
+                continue
+            child_fields = self.fields_below(child_node, child, (*path, element))
+            if name in node.hidden:
+                continue
+            is_leaf = child_fields is None or child == {}
+            is_map_key = declared_node is None
+            if is_leaf or is_map_key:
+                fields[element] = _with_self(child_fields)
+            elif child_fields:
+                fields[element] = child_fields
+        return fields
+
+    def _list_fields(self, node: ListTopology, value: Any, path: _Path) -> FieldSet | None:
+        if not isinstance(value, list):
+            self._note_wrong_type(path, "list", value)
+            return None
+        if self._is_stored and not value:
+            return None  # Go stores an empty list as null, which counts as a value.
+        fields: FieldSet = {}
+        for index, item in enumerate(value):
+            try:
+                element = node.path_element(item)
+            except MissingListKey as error:
+                self._note_error(path, f"element {index}: {error}")
+                continue
+            if element in fields:
+                self._note_error(path, f"duplicate entries for key {format_path_element(element)}")
+            item_fields = self.fields_below(node.item, item, (*path, element))
+            fields[element] = _with_self(item_fields)
+        return fields
+
+    def _note_wrong_type(self, path: _Path, form: str, value: object) -> None:
+        expected = "numeric (int or float)" if form == "numeric" else form
+        self._note_error(path, f"expected {expected}, got {_format_as_go_value(value)}")
+
+    def _note_error(self, path: _Path, message: str) -> None:
+        field = "".join(map(format_path_element, path))
+        self.errors.append(f"{field}: {message}")
 
 
-def _format_as_go_value(value: Any) -> str:
-    shown = {True: "true", False: "false"}.get(value) if isinstance(value, bool) else None
-    return f"&value.valueUnstructured{{Value:{shown or repr(value).replace(chr(39), chr(34))}}}"
+def _with_self(fields_below: FieldSet | None) -> FieldSet:
+    """Returns the set of a value and the fields below it. A leaf needs no mark to be a member."""
+    return {SELF: {}} | fields_below if fields_below else {}
+
+
+def _has_form(value: object, form: str) -> bool:
+    match form:
+        case "string":
+            return isinstance(value, str)
+        case "numeric":
+            return isinstance(value, int | float) and not isinstance(value, bool)
+        case "boolean":
+            return isinstance(value, bool)
+        case "list":
+            return isinstance(value, list)
+        case "map":
+            return isinstance(value, dict)
+        case "scalar":
+            return not isinstance(value, dict | list)
+    return True
+
+
+def _format_as_go_value(value: object) -> str:
+    text = json.dumps(value) if isinstance(value, bool) else repr(value).replace("'", '"')
+    return "&value.valueUnstructured{Value:" + text + "}"
 
 
 def merge(node: Node, live: Any, config: Any) -> Any:
@@ -133,94 +146,109 @@ def merge(node: Node, live: Any, config: Any) -> Any:
 
     As upstream, a null or an empty list replaces only a value that is owned as a whole.
     """
+    if isinstance(node, AtomicTopology) or not live:
+        return config
     if config is None:
-        return None if isinstance(node, AtomicTopology) or not live or not isinstance(live, dict | list) else live
+        return live if isinstance(live, dict | list) else None
     if isinstance(node, DeducedTopology):
         node = ANYTHING
     if isinstance(node, ObjectTopology) and isinstance(live, dict) and isinstance(config, dict):
         merged = dict(live)
-        for name, item in config.items():
-            merged[name] = merge(node.child_topology(name), live[name], item) if name in live else item
+        for name, child in config.items():
+            merged[name] = merge(node.child_topology(name), live.get(name), child)
         return merged
-    if isinstance(node, ListTopology) and isinstance(live, list) and isinstance(config, list) and live:
-        return _merge_items(node, live, config)
+    if isinstance(node, ListTopology) and isinstance(live, list) and isinstance(config, list):
+        return _merge_lists(node, live, config)
     return config
 
 
-def _merge_items(node: ListTopology, live: list[Any], config: list[Any]) -> list[Any]:
-    """Merges two lists: elements of the configuration in its order, the others at their place in the live list."""
+def _merge_lists(node: ListTopology, live: list[Any], config: list[Any]) -> list[Any]:
+    """Merges two lists: the live list [a, x, b] and the configuration [a, new, b] give [a, x, new, b].
+
+    The items of the configuration keep its order. The others keep their place in the live list, even duplicates.
+    """
     try:
-        configured = {node.path_element(item): item for item in config}
-        here = [node.path_element(item) for item in live]
+        config_items = {node.path_element(item): item for item in config}
+        live_entries = [(node.path_element(item), item) for item in live]
     except MissingListKey:
         return config
-    first = dict(reversed(list(zip(here, live, strict=True))))
-    shared = [element for element in configured if element in first]
-    merged: list[Any] = []
-    queue = list(configured)
-    for element, item in zip(here, live, strict=True):
-        if element not in configured:
-            merged.append(item)  # Elements that only the live list has are kept, even duplicates; as upstream.
-            continue
-        if not shared or element != shared[0]:
-            continue  # Its position is that in the configuration.
-        while queue:
-            taken = queue.pop(0)
-            merged.append(merge(node.item, first[taken], configured[taken]) if taken in first else configured[taken])
-            if taken in shared:
-                shared.remove(taken)
-            if taken == element:
-                break
-    for taken in queue:
-        merged.append(merge(node.item, first[taken], configured[taken]) if taken in first else configured[taken])
-    return merged
+    live_items = dict(reversed(live_entries))  # Of duplicates, the first one is merged.
+    merged_items = {element: merge(node.item, live_items.get(element), item) for element, item in config_items.items()}
+
+    unplaced = deque(config_items)
+    unplaced_in_both = deque(element for element in config_items if element in live_items)
+    result = []
+    for element, live_item in live_entries:
+        if element not in config_items:
+            result.append(live_item)
+        elif unplaced_in_both and element == unplaced_in_both[0]:
+            # It is this item's turn in both lists. The new items before it in the configuration come with it.
+            unplaced_in_both.popleft()
+            while (new_element := unplaced.popleft()) != element:
+                result.append(merged_items[new_element])
+            result.append(merged_items[element])
+    return result + [merged_items[element] for element in unplaced]
 
 
 def remove_fields(node: Node, value: Any, doomed: FieldSet) -> Any:
-    """Returns `value` without the fields in a set; None for a list that becomes empty.
+    """Returns `value` without the fields in the set `doomed`; None for a list that becomes empty.
 
     The result shares data with `value`.
     """
+    # As upstream, a list or map that is owned as a whole is removed as a whole.
+    if isinstance(node, AtomicTopology):
+        return None if node.form in ("list", "map") else value
     if isinstance(node, DeducedTopology):
-        node = ANYTHING if isinstance(value, dict) else AtomicTopology("list" if isinstance(value, list) else "any")
+        if not isinstance(value, dict | list):
+            return value
+        node = ANYTHING
     if isinstance(node, ObjectTopology) and isinstance(value, dict):
-        kept: dict[str, Any] = {}
-        for name, item in value.items():
-            below = doomed.get("f:" + name)
-            if below is None:
-                kept[name] = item
-            elif below and SELF not in below:
-                kept[name] = remove_fields(node.child_topology(name), item, below)
-        return {name: item for name, item in kept.items() if item is not None}
+        return _remove_from_object(node, value, doomed)
     if isinstance(node, ListTopology) and isinstance(value, list):
-        rest = []
-        for item in value:
-            try:
-                below = doomed.get(node.path_element(item))
-            except MissingListKey:
-                below = None
-            if below is None:
-                rest.append(item)
-            elif below and SELF not in below:
-                rest.append(remove_fields(node.item, item, below))
-        return rest or None
-    return value if isinstance(node, AtomicTopology) and node.form not in ("list", "map") else None
+        return _remove_from_list(node, value, doomed) or None
+    return None
+
+
+def _remove_from_object(node: ObjectTopology, value: dict[str, Any], fields: FieldSet) -> dict[str, Any]:
+    kept = {}
+    for name, child in value.items():
+        child_fields = fields.get("f:" + name)
+        if child_fields is None:
+            kept[name] = child
+        elif not _includes_self(child_fields):
+            kept[name] = remove_fields(node.child_topology(name), child, child_fields)
+    return {name: child for name, child in kept.items() if child is not None}
+
+
+def _remove_from_list(node: ListTopology, items: list[Any], fields: FieldSet) -> list[Any]:
+    kept = []
+    for item in items:
+        try:
+            item_fields = fields.get(node.path_element(item))
+        except MissingListKey:
+            item_fields = None
+        if item_fields is None:
+            kept.append(item)
+        elif not _includes_self(item_fields):
+            kept.append(remove_fields(node.item, item, item_fields))
+    return kept
+
+
+def _includes_self(fields: FieldSet) -> bool:
+    """Whether the set of a value has the value itself, and not only fields below it."""
+    return not fields or SELF in fields
 
 
 def with_parent_fields(node: Node, fields: FieldSet) -> FieldSet:
     """Adds the declared fields above the members of a set, to remove objects that become empty."""
-    if isinstance(node, DeducedTopology):
-        node = ANYTHING
-    if isinstance(node, AtomicTopology):
-        return fields
-    result: FieldSet = {}
-    for element, below in fields.items():
-        name = element[2:] if element.startswith("f:") else None
-        if isinstance(node, ListTopology):
-            inner = with_parent_fields(node.item, below) if element[0] in "kv" else below
-        else:
-            inner = with_parent_fields(node.child_topology(name), below) if name is not None else below
-        if inner and name is not None and isinstance(node, ObjectTopology) and name in node.declared_fields:
-            inner = {SELF: {}} | inner
-        result[element] = inner
+    if isinstance(node, AtomicTopology | DeducedTopology):
+        return fields  # No field is declared below these.
+    result = dict(fields)
+    for element, child_fields in fields.items():
+        if isinstance(node, ListTopology) and element.startswith(("k:", "v:")):
+            result[element] = with_parent_fields(node.item, child_fields)
+        elif isinstance(node, ObjectTopology) and element.startswith("f:"):
+            name = element.removeprefix("f:")
+            completed = with_parent_fields(node.child_topology(name), child_fields)
+            result[element] = _with_self(completed) if name in node.declared_fields else completed
     return result
