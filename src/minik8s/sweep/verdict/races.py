@@ -4,8 +4,8 @@ A run on a busy machine can end too early, and then looks like a race. So a race
 that wait for the programs to recover.
 """
 
-from collections import defaultdict
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -17,42 +17,18 @@ from minik8s.sweep.verdict.reproduction import Effect, effect_key
 
 _PREVENTED_MIN = 5
 """From this many disturbances that create a missing object, the undisturbed runs are the ones with a problem."""
+_OPPOSITE_KINDS: dict[str, str] = {
+    DifferenceKind.EXTRA: DifferenceKind.MISSING,
+    DifferenceKind.MISSING: DifferenceKind.EXTRA,
+    DifferenceKind.CHANGED: DifferenceKind.CHANGED,
+}
 
 
-def find_race_in_undisturbed_runs(found: Finding, usual_run: RunOutcome, disturbances: int) -> Finding | None:
-    """Return the race that undisturbed runs usually lose, if at least half of the disturbances prevent it.
+class HarmfulDeviation(NamedTuple):
+    """How an undisturbed run differs from the complete result. Runs with the same effect have lost the same race."""
 
-    `found` says that an object exists only if there is a disturbance. `usual_run` is an undisturbed run without it.
-    `disturbances`: how many took effect.
-    """
-    main, prevented = main_difference(found.differences), 1 + len(found.alike)
-    is_missing = main.kind == DifferenceKind.EXTRA and main.expected == "0"
-    if not is_missing or prevented < _PREVENTED_MIN or prevented * 2 < disturbances:
-        return None
-    requests = last_requests(usual_run)
-    runs, differences = found.undisturbed_runs, invert_differences(found.differences)
-    seen = runs - found.undisturbed_seen
-    return Finding(None, differences, requests, seen, runs, prevented=prevented, outcome=usual_run)
-
-
-def invert_differences(differences: Sequence[Difference]) -> list[Difference]:
-    """Return how the other result differs from this one. Differences that only one of them can have are left out."""
-    kinds = {
-        DifferenceKind.EXTRA: DifferenceKind.MISSING,
-        DifferenceKind.MISSING: DifferenceKind.EXTRA,
-        DifferenceKind.CHANGED: DifferenceKind.CHANGED,
-    }
-    return [
-        replace(each, kind=kinds[each.check], expected=each.actual, actual=each.expected)
-        for each in differences
-        if each.kind in kinds
-    ]
-
-
-def main_harmful_deviation(baseline: Baseline, run: RunOutcome) -> tuple[Effect, list[Difference]] | None:
-    """Return how an undisturbed run differs from the complete result. Numbers such as those of retries do not count."""
-    differences = [each for each in baseline.differences(run) if is_harmful(each) and not is_number_change(each)]
-    return (effect_key(main_difference(differences)), differences) if differences else None
+    effect: Effect
+    differences: list[Difference]
 
 
 def find_races(baseline: Baseline, runs: Sequence[RunOutcome], repetitions: Sequence[RunOutcome]) -> list[Finding]:
@@ -60,16 +36,68 @@ def find_races(baseline: Baseline, runs: Sequence[RunOutcome], repetitions: Sequ
 
     `baseline` is the complete result of the runs, see `Baseline`.
     """
-    suspicious = {found[0] for run in runs if (found := main_harmful_deviation(baseline, run))}
-    seen: dict[Effect, list[tuple[list[Difference], RunOutcome]]] = defaultdict(list)
+    deviations = [main_harmful_deviation(baseline, run) for run in runs]
+    suspected_effects = {deviation.effect for deviation in deviations if deviation}
+    races: dict[Effect, Finding] = {}
     for run in repetitions:
-        if (found := main_harmful_deviation(baseline, run)) and found[0] in suspicious:
-            seen[found[0]].append((found[1], run))
-    findings = []
-    for alike in seen.values():
-        differences, outcome = alike[0]
-        requests, errors = last_requests(outcome), outcome.error_log
-        findings.append(
-            Finding(None, differences, requests, len(alike), len(repetitions), outcome=outcome, errors=errors)
+        deviation = main_harmful_deviation(baseline, run)
+        if deviation is None or deviation.effect not in suspected_effects:
+            continue
+        if deviation.effect in races:
+            races[deviation.effect].seen += 1
+            continue
+        # The first run that has lost a race is its example in the report.
+        races[deviation.effect] = Finding(
+            disturbance=None,
+            differences=deviation.differences,
+            requests=last_requests(run),
+            seen=1,
+            runs=len(repetitions),
+            outcome=run,
+            errors=run.error_log,
         )
-    return findings
+    return list(races.values())
+
+
+def main_harmful_deviation(baseline: Baseline, run: RunOutcome) -> HarmfulDeviation | None:
+    """Return how an undisturbed run differs from the complete result. Numbers such as those of retries do not count."""
+    harmful = filter(is_harmful, baseline.differences(run))
+    differences = [difference for difference in harmful if not is_number_change(difference)]
+    if not differences:
+        return None
+    effect = effect_key(main_difference(differences))
+    return HarmfulDeviation(effect, differences)
+
+
+def find_race_in_undisturbed_runs(finding: Finding, usual_run: RunOutcome, disturbances: int) -> Finding | None:
+    """Return the race that undisturbed runs usually lose, if at least half of the disturbances prevent it.
+
+    For example, an operator creates a Service only if something makes it reconcile a second time. `finding` then blames
+    the disturbances for an extra Service, but the problem is that `usual_run`, an undisturbed one, lacks it.
+    `disturbances`: how many took effect.
+    """
+    difference = main_difference(finding.differences)
+    is_usually_missing = difference.kind == DifferenceKind.EXTRA and difference.expected == "0"
+    if not is_usually_missing:
+        return None
+    preventing_count = 1 + len(finding.alike)
+    if preventing_count < _PREVENTED_MIN or preventing_count < disturbances / 2:
+        return None
+    return Finding(
+        disturbance=None,
+        differences=invert_differences(finding.differences),
+        requests=last_requests(usual_run),
+        seen=finding.undisturbed_runs - finding.undisturbed_seen,
+        runs=finding.undisturbed_runs,
+        prevented=preventing_count,
+        outcome=usual_run,
+    )
+
+
+def invert_differences(differences: Sequence[Difference]) -> list[Difference]:
+    """Return how the other result differs from this one. Differences that only one of them can have are left out."""
+    inverted = []
+    for difference in differences:
+        if opposite := _OPPOSITE_KINDS.get(difference.kind):
+            inverted.append(replace(difference, kind=opposite, expected=difference.actual, actual=difference.expected))
+    return inverted
