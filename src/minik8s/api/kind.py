@@ -1,5 +1,6 @@
 """The class Kind: a resource of the API with its group, version, plural name, typed model and URL paths."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Generic, TypeVar
@@ -64,3 +65,15 @@ def resource_path(
         root += f"/namespaces/{quote(namespace, safe='')}"
     path = "/".join(part for part in (root, plural, quote(name, safe=":"), subresource) if part)
     return f"{path}?{urlencode(query, quote_via=quote)}" if query else path
+
+
+def guess_plural(kind: str) -> str:
+    """Returns the likely name of a kind's resource, for callers that cannot ask the discovery of a server."""
+    singular = kind.lower()
+    if singular == "endpoints":
+        return singular
+    if singular.endswith("s"):
+        return f"{singular}es"
+    if re.search("[^aeiou]y$", singular):
+        return f"{singular[:-1]}ies"
+    return f"{singular}s"

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable, Sequence
 
 from minik8s.api.documents import Document
+from minik8s.api.kind import guess_plural
 from minik8s.install.manifest_lookup import CRD, is_built_in_group, of_kind
 
 _NAME = "operator"
@@ -113,8 +114,7 @@ def has_schema(definition: Document) -> bool:
 def plural_forms(kind: str) -> list[str]:
     """Return the names that the resource of a kind may have: first the likeliest, and at last the singular."""
     singular = kind.lower()
-    forms = [f"{singular}s", f"{singular}es", f"{singular[:-1]}ies", singular]
-    return [forms[1] if singular.endswith("s") else forms[2] if re.search("[^aeiou]y$", singular) else forms[0], *forms]
+    return [guess_plural(kind), f"{singular}s", f"{singular}es", f"{singular[:-1]}ies", singular]
 
 
 def schemaless_definition(group: str, kind: str, plural: str, versions: Iterable[str]) -> Document:

@@ -15,6 +15,7 @@ import msgspec
 from minik8s.api import documents
 from minik8s.api.documents import Document, controller_of, status_of
 from minik8s.api.encoding.decoding import model_decoder
+from minik8s.api.kind import guess_plural
 from minik8s.api.kinds import ALL
 from minik8s.why.diagnosis import Diagnosis
 
@@ -175,13 +176,8 @@ def resource_of(document: Document) -> str:
     """Returns the resource of an object: `deployments.apps`."""
     group, slash, _ = document.get("apiVersion", "").partition("/")
     kind = ALL.get((document.get("apiVersion", ""), document["kind"]))
-    plural = kind.plural if kind else _guess_plural(document["kind"])
+    plural = kind.plural if kind else guess_plural(document["kind"])
     return f"{plural}.{group}" if slash else plural
-
-
-def _guess_plural(kind: str) -> str:
-    plural = re.sub("ss$", "ses", f"{kind.lower()}s")
-    return re.sub("(?<=[^aeiou])ys$", "ies", plural)
 
 
 def key_of(document: Document) -> Key:

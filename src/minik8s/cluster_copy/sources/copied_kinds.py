@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from minik8s.api.kind import guess_plural
 from minik8s.cluster_copy.sources.contents import SourceKind
 
 NODE = SourceKind("", "Node")
@@ -24,14 +25,9 @@ class CopiedResource(NamedTuple):
 
 
 def _resources(group: str, kinds: str, versions: str = "v1") -> list[CopiedResource]:
-    return [CopiedResource(SourceKind(group, kind), _plural(kind), tuple(versions.split())) for kind in kinds.split()]
-
-
-def _plural(kind: str) -> str:
-    name = kind.lower()
-    if name.endswith("y"):
-        return f"{name[:-1]}ies"
-    return f"{name}es" if name.endswith("ss") else f"{name.removesuffix('s')}s"
+    return [
+        CopiedResource(SourceKind(group, kind), guess_plural(kind), tuple(versions.split())) for kind in kinds.split()
+    ]
 
 
 # The kinds that change most often come last and together, so that they are read at almost the same moment.
