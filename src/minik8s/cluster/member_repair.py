@@ -9,8 +9,7 @@ directory keeps its entry meanwhile, so that an interrupted repair can be repeat
 import itertools
 import os
 import shutil
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -21,6 +20,7 @@ from minik8s.cluster.clients.store_login import StoreAccess
 from minik8s.cluster.clients.store_members import StoreAccessDenied, StoreCallError, call_any_member
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.kit.process.file_locks import is_locked
+from minik8s.kit.time.polling import poll_until
 from minik8s.wire.etcd import rpc_pb2
 
 _FIRST_STATE = "initial-cluster-state"  # With `existing` in this file, a member joins whatever its flags say.
@@ -134,7 +134,8 @@ class MemberRepair:
 
     def add_without_data(self, wait_s: float) -> Path | None:
         """Add the member again once its process has ended. Returns where its old data is now, if it had any."""
-        if not _wait_until(lambda: not is_locked(self._data_dir / "wal" / "LOCK"), wait_s):
+        lock = self._data_dir / "wal" / "LOCK"
+        if not poll_until(lambda: not is_locked(lock), timeout_s=wait_s, interval_s=_POLL_S):
             raise ClusterError(
                 f"{self._member.name} was removed, but a process still uses {self._data_dir}. If that is its "
                 "directory, stop it, and repeat this command"
@@ -160,7 +161,7 @@ class MemberRepair:
 
     def finish(self, wait_s: float) -> None:
         """Wait until the member has been started and serves. Give it back its vote, if it had one."""
-        if not _wait_until(self._promote_if_serving, wait_s):
+        if not poll_until(self._promote_if_serving, timeout_s=wait_s, interval_s=_POLL_S):
             raise ClusterError(
                 f"{self._member.name} did not catch up within {wait_s:g} s, and has no vote. See its log, and repeat "
                 "this command, perhaps with a longer --wait"
@@ -229,12 +230,3 @@ def _sync_to_disk(path: Path) -> None:
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
-
-
-def _wait_until(condition: Callable[[], bool], wait_s: float) -> bool:
-    deadline_s = time.monotonic() + wait_s
-    while not condition():
-        if time.monotonic() > deadline_s:
-            return False
-        time.sleep(_POLL_S)
-    return True

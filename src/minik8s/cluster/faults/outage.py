@@ -30,6 +30,7 @@ from minik8s.cluster.faults import fault_log
 from minik8s.cluster.faults.client_latency import WriteLatencyProbe
 from minik8s.cluster.quorum import check_quorum
 from minik8s.kit.time.clock import MachineClock, SystemClock
+from minik8s.kit.time.polling import poll_until
 from minik8s.wire.etcd import rpc_pb2
 
 PROBE_KEY = b"/minik8s/fault"
@@ -242,9 +243,5 @@ def _make_store_write_probe(opened: grpc.Channel) -> Callable[[], PendingWrite]:
 
 def wait_until(condition: Callable[[], bool], what: str) -> None:
     """Wait for a condition, for as long as members may take to recover. Raises FaultError."""
-    clock = SystemClock()
-    deadline_s = clock.monotonic_s() + SETTLE_S
-    while not condition():
-        if clock.monotonic_s() > deadline_s:
-            raise FaultError(f"waited {SETTLE_S:g} s for {what}")
-        sleep(_LOOK_EVERY_S)
+    if not poll_until(condition, timeout_s=SETTLE_S, interval_s=_LOOK_EVERY_S):
+        raise FaultError(f"waited {SETTLE_S:g} s for {what}")

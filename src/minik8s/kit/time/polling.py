@@ -1,0 +1,17 @@
+"""Waits for a condition in code that has no event loop."""
+
+from collections.abc import Callable
+from time import sleep
+
+from minik8s.kit.time.clock import MachineClock
+
+
+def poll_until(condition: Callable[[], bool], *, timeout_s: float, interval_s: float) -> bool:
+    """Returns whether the condition became true in time. It is checked at least once."""
+    clock = MachineClock()
+    deadline_s = clock.monotonic_s() + timeout_s
+    while not condition():
+        if clock.monotonic_s() > deadline_s:
+            return False
+        sleep(interval_s)
+    return True
