@@ -95,6 +95,15 @@ def test_the_words_of_a_program_stay_as_they_are_written(encoding: str, sweeps: 
     assert sweeps[0].scenario.programs == [["echo", "y", "1e3", "für"]]
 
 
+def test_arguments_keep_their_text_and_other_flags_their_values(sweeps: list[Sweep]) -> None:
+    words = ["echo", "1.30", "0644", "off", "false", "12:30", "2024-01-02", "http://web/?a=1", ".inf"]
+    Path(NAME).write_text(f"program: [{', '.join(words)}]\nstrict: yes\nchecks: 0x2")
+    sweep("--save")
+    sweep()
+    assert [started.scenario.programs for started in sweeps] == [[words]] * 2
+    assert {(started.is_strict, started.checks_version) for started in sweeps} == {(True, 2)}
+
+
 def test_a_named_file_must_exist() -> None:
     assert "there is no file a.yaml" in sweep("--config", "a.yaml", "--", "true").output
 

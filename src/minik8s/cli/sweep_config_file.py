@@ -26,6 +26,8 @@ _OF_ONE_RUN = (
 )
 """Flags that select a part of a sweep or its output. They are not saved, and are not allowed in the file."""
 _WITH_VALUES = ("set", "set-string", "set-json", "set-literal")
+_TYPES_WITHOUT_TEXT = ("boolean", "integer range")
+"""Flags of these types get YAML's value. All others get the text of the file, so that `1.30` does not become 1.3."""
 _HEADER = "# The scenario of `minik8s {}`. Each key but `program` and `accepted` is one of its flags.\n"
 
 
@@ -84,11 +86,15 @@ class SweepConfigFile:
         try:
             text = as_utf8(self.path.read_bytes())
             load_yaml(text)  # It words errors as for manifests, but would read a program's argument `y` as true.
-            document = parse_document(text) or {}
+            typed = parse_document(text)
+            document = parse_document(text, keeps_text=True) if typed else {}
         except (OSError, ValueError, RecursionError, yaml.YAMLError) as error:
             raise self._file_error(str(error)) from error
         if not isinstance(document, dict):
             raise self._file_error("expected keys with values, such as `apply: web.yaml`")
+        for key, parameter in self._parameters.items():
+            if key in document and parameter.type.name in _TYPES_WITHOUT_TEXT:
+                document[key] = typed[key]
         return document
 
     def _parse_accepted_findings(self, entries: Any) -> dict[str, str]:

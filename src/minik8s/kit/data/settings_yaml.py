@@ -8,12 +8,22 @@ import yaml
 from minik8s.kit.data.text_encoding import as_utf8
 
 
-def parse_documents(text: bytes) -> Iterator[Any]:
+class _TextLoader(yaml.CSafeLoader):
+    """Gives each scalar but null as the text that the file has."""
+
+
+for _type in ("bool", "int", "float", "timestamp"):
+    _TextLoader.add_constructor(f"tag:yaml.org,2002:{_type}", _TextLoader.construct_yaml_str)
+
+
+def parse_documents(text: bytes, *, keeps_text: bool = False) -> Iterator[Any]:
     """Yields each document. Raises yaml.YAMLError and ValueError.
 
+    `keeps_text`: scalars such as `1.30`, `0644` and `off` are strings.
     libyaml accepts the white space that kubectl does. `yaml.safe_load` refuses a tab after a colon or a value.
     """
-    loader = yaml.CSafeLoader(as_utf8(text))
+    loader_class = _TextLoader if keeps_text else yaml.CSafeLoader
+    loader = loader_class(as_utf8(text))
     try:
         while loader.check_data():
             yield loader.get_data()
@@ -21,9 +31,9 @@ def parse_documents(text: bytes) -> Iterator[Any]:
         loader.dispose()
 
 
-def parse_document(text: bytes) -> Any:
+def parse_document(text: bytes, *, keeps_text: bool = False) -> Any:
     """Returns the only document, or None for an empty text. Raises yaml.YAMLError and ValueError."""
-    first, *others = [*parse_documents(text)] or [None]
+    first, *others = [*parse_documents(text, keeps_text=keeps_text)] or [None]
     if others:
         raise yaml.YAMLError("expected a single document, but another one follows")
     return first
