@@ -89,3 +89,8 @@ def test_a_later_copy_replaces_a_file_and_keeps_the_others(root: Path) -> None:
     image = read_dockerfile(root / "Dockerfile", root)
     assert image.source_of("/op/main.py") == root / "src/main.py"
     assert image.source_of("/op/b") == image_mounts(image, [], root)[Path("/op/b")] == root / "data/b"
+
+
+def test_instructions_may_be_indented_with_tabs(tmp_path):
+    (tmp_path / "Dockerfile").write_text("FROM scratch\n\tENV A=1\n\tRUN <<END\nenv B=2\nEND\n")
+    assert read_dockerfile(tmp_path / "Dockerfile", tmp_path).variables == {"A": "1"}

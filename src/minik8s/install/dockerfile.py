@@ -22,7 +22,7 @@ _OTHER_PURPOSE = re.compile(
     r"(?i)bundle|catalog|test|e2e|devel|\bdev\b|\bci\b|tools|hack|gather|example|docs|integration|sidecar"
 )
 _VARIABLE = re.compile(r"\$(\w+)|\$\{(\w+)(?::?-([^}]*))?\}")
-_HERE_DOCUMENT = re.compile(r"""(?ms)^( *(?:RUN|COPY) [^\n]*?)<<-?["']?(\w+)["']?[^\n]*\n.*?^\t*\2$""")
+_HERE_DOCUMENT = re.compile(r"""(?ms)^([ \t]*(?:RUN|COPY)[ \t][^\n]*?)<<-?["']?(\w+)["']?[^\n]*\n.*?^\t*\2$""")
 """Its lines are no instructions, even if they begin with `from` or `env`."""
 _OF_THE_MACHINE = re.compile(r"PATH|HOME|USER|TMPDIR|LANG|LC_\w+|LD_\w+|PYTHONHOME|VIRTUAL_ENV|\w+_HOME|SSL_CERT_\w+")
 """Variables that describe the image's own installation, which the program does not use."""
@@ -105,7 +105,7 @@ def read_dockerfile(file: Path, root: Path) -> ImageContent:
     contexts = [root.resolve(), file.parent.resolve()]
     if any((file.parent / name).is_file() for name in PROJECT_FILES):
         contexts.reverse()
-    for instruction, rest in re.findall(r"(?m)^ *(\w+)[ \t]+(.+)$", re.sub(r"\\[ \t]*\n", " ", text)):
+    for instruction, rest in re.findall(r"(?m)^[ \t]*(\w+)[ \t]+(.+)$", re.sub(r"\\[ \t]*\n", " ", text)):
         instruction, expanded = instruction.upper(), expand_variables(rest, build_arguments | image.variables)
         if instruction == "FROM":
             base, *name = [word.lower() for word in expanded.split() if not word.startswith("--")] or [""]
