@@ -13,7 +13,7 @@ import yaml
 
 from minik8s.kit.crypto.tls import CertificateAuthority, reencode_key
 from minik8s.kubectl.connection import kubeconfig
-from minik8s.kubectl.connection.kubeconfig import KubeconfigError
+from minik8s.kubectl.connection.kubeconfig import KubeconfigError, read_file
 from tests.kubectl.awkward_kubeconfigs import entries_seen_by_kubectl, generate_kubeconfig
 from tests.thorough import seeds
 
@@ -235,3 +235,10 @@ def test_pipe_is_refused_and_stays(tmp_path: Path, added: dict) -> None:
     with pytest.raises(KubeconfigError, match="not a regular file"):
         kubeconfig.edit_file(tmp_path / "pipe", lambda document: added)
     assert (tmp_path / "pipe").is_fifo()
+
+
+@pytest.mark.parametrize("entry", ["{name: [a]}", "{name: a, context: 1}", "{name: a, context: {user: [a]}}"])
+def test_file_with_a_malformed_entry_is_refused(tmp_path, entry):
+    (tmp_path / "config").write_text(f"contexts: [{entry}]")
+    with pytest.raises(KubeconfigError, match="is not a kubeconfig"):
+        read_file(tmp_path / "config")

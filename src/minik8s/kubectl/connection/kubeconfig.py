@@ -204,13 +204,25 @@ def read_file(path: Path, *, is_for_editing: bool = False) -> Document:
     if any(documents[1:]):
         raise KubeconfigError(f"{path} has several YAML documents, and is left as it is: give --kubeconfig FILE")
     document = next(iter(documents), None) or {}
-    if not isinstance(document, dict) or not all(_is_list_of_entries(document.get(name) or []) for name in _SECTIONS):
+    if not isinstance(document, dict) or not all(_is_valid_section(document, name) for name in _SECTIONS):
         raise KubeconfigError(f"{path} is not a kubeconfig, and is left as it is: give --kubeconfig FILE")
     return document
 
 
-def _is_list_of_entries(section: object) -> bool:
-    return isinstance(section, list) and all(isinstance(entry, dict) for entry in section)
+def _is_valid_section(document: Document, section: str) -> bool:
+    entries = document.get(section) or []
+    return isinstance(entries, list) and all(_is_valid_entry(entry, section.removesuffix("s")) for entry in entries)
+
+
+def _is_valid_entry(entry: object, kind: str) -> bool:
+    """Whether a cluster, user or context has a map of settings, and all names in it are scalars."""
+    if not isinstance(entry, dict):
+        return False
+    settings = entry.get(kind) or {}
+    if not isinstance(settings, dict):
+        return False
+    names = (entry.get("name"), settings.get("cluster"), settings.get("user"))
+    return not any(isinstance(name, dict | list) for name in names)
 
 
 @contextlib.contextmanager
