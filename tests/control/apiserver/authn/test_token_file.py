@@ -28,3 +28,10 @@ def test_unreadable_token_file_is_reported(tmp_path, text):
     file.write_bytes(text if isinstance(text, bytes) else text.encode())
     with pytest.raises(StartError):
         token_file.load(file)
+
+
+def test_spaces_beside_commas_are_ignored_with_a_warning(tmp_path, caplog):
+    file = tmp_path / "tokens.csv"
+    file.write_text("secret, reader, 1, dev\n")
+    assert token_file.load(file).users == ((b"secret", User("reader", ("dev",), "1")),)
+    assert "kube-apiserver takes them as part of a name" in caplog.text

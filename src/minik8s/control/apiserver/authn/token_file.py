@@ -36,18 +36,21 @@ def load(file: Path) -> TokenFile:
     """Reads the token file. Raises StartError."""
     users: dict[bytes, User] = {}
     try:
-        with file.open(newline="") as lines:
-            for number, row in enumerate(csv.reader(lines, skipinitialspace=True), 1):
-                if not row:
-                    continue
-                if len(row) < 3:
-                    raise StartError(f"{file}, line {number}: needs token, user name and uid")
-                token, name, uid = (column.strip() for column in row[:3])
-                groups = [group.strip() for group in row[3].split(",")] if len(row) > 3 else []
-                if not token or token.encode() in users:
-                    log.warning("empty or repeated token in the token file", file=str(file), line=number)
-                if token:
-                    users[token.encode()] = User(name, tuple(group for group in groups if group), uid)
+        with file.open(newline="") as stream:
+            lines = stream.readlines()
+        for number, row in enumerate(csv.reader(lines, skipinitialspace=True), 1):
+            if not row:
+                continue
+            if len(row) < 3:
+                raise StartError(f"{file}, line {number}: needs token, user name and uid")
+            token, name, uid = (column.strip() for column in row[:3])
+            groups = [group.strip() for group in row[3].split(",")] if len(row) > 3 else []
+            if not token or token.encode() in users:
+                log.warning("empty or repeated token in the token file", file=str(file), line=number)
+            if token:
+                users[token.encode()] = User(name, tuple(group for group in groups if group), uid)
     except (OSError, csv.Error, UnicodeDecodeError) as error:
         raise StartError(f"cannot read the token file {file}: {error}") from error
+    if any(", " in line or " ," in line for line in lines):
+        log.warning("spaces beside commas are ignored, but kube-apiserver takes them as part of a name", file=str(file))
     return TokenFile(tuple(users.items()))
