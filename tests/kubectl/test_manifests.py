@@ -4,9 +4,11 @@ import json
 import socket
 import threading
 from pathlib import Path
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
+from minik8s.api.syntax.selectors import field_selector_terms
 from tests.kubectl.server import Server, configmap, names, run
 
 
@@ -116,3 +118,24 @@ def test_unreachable_manifest_url_is_reported(server: Server, capsys: pytest.Cap
         place = f"127.0.0.1:{silent.getsockname()[1]}"
         assert run(server, "apply", "-f", f"http://{place}/web.yaml") == 1
     assert capsys.readouterr().err.startswith(f"The connection to the server {place} was refused")
+
+
+def test_name_with_an_operator_is_escaped_in_field_selectors(server: Server, monkeypatch: pytest.MonkeyPatch):
+    terms = []
+    answer = server.answer
+
+    def record_selector(method: str, target: str, body: dict):
+        for selector in parse_qs(urlsplit(target).query).get("fieldSelector", []):
+            terms.extend(field_selector_terms(selector))
+        return answer(method, target, body)
+
+    monkeypatch.setattr(server, "answer", record_selector)
+    assert run(server, "events", "--for", "clusterrole/cn=a") == 0
+    assert ("involvedObject.name", True, "cn=a") in terms
+
+
+def test_whole_float_in_a_kustomization_is_an_integer(server: Server, tmp_path: Path):
+    (tmp_path / "a.yaml").write_text("{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {priority: 1e+06}}")
+    (tmp_path / "kustomization.yaml").write_text("resources: [a.yaml]")
+    assert run(server, "create", "-k", str(tmp_path)) == 0
+    assert json.dumps(server.objects["/api/v1/namespaces/default/pods/a"]["spec"]) == '{"priority": 1000000}'

@@ -73,7 +73,7 @@ class StoredForms:
         """
         resource = self.resource_of(document)
         try:
-            stored, _ = check_document(document, resource)
+            stored, _ = check_document(document, resource, stored=document)
             if conversion := resource.conversion:
                 resource, stored = conversion.stored, conversion.to_stored(stored)
                 if document["apiVersion"] == "autoscaling/v1":

@@ -62,7 +62,7 @@ def edit_document_until_saved(before: dict[str, Any], save: Callable[[Any], bool
             return False
         text = after
         try:
-            return save(load_yaml(text.encode()))
+            return save(load_yaml(text.encode(), is_api_object=True))
         except ValueError as error:
             complaint = f"the edited file is not YAML: {error}"
         except ServerStatusError as failure:

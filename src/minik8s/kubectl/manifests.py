@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.api.documents import Document
+from minik8s.api.encoding import go_strings
 from minik8s.kit.data.text_encoding import as_utf8, first_non_utf8_line
 from minik8s.kubectl.connection.errors import CommandError, ServerUnreachable, go_quote
 from minik8s.kubectl.connection.yaml_text import load_yaml
@@ -16,7 +17,8 @@ from minik8s.kubectl.connection.yaml_text import load_yaml
 Source = Path | str  # a file, or a URL or "-" for standard input
 KUSTOMIZATION = "kustomization:"  # prefix of a directory that was given with -k; `resource_arguments` handles it
 _ENDINGS = (".json", ".yaml", ".yml")
-_SEPARATOR = re.compile(rb"(?m)^---(?=\s|$)[^\n]*\n?")  # separator of YAML documents
+_SEPARATOR = re.compile(rb"(?m)^---(.*)\n?")  # of YAML documents, with the rest of its line
+_NOT_SPACE = re.compile(r"\S")
 _METADATA = {"name": str, "namespace": str, "labels": dict, "annotations": dict}
 _IGNORE = "if you choose to ignore these errors, turn validation off with --validate=false"
 _URL_TIMEOUT_S = 30.0
@@ -56,32 +58,61 @@ def read_text(name: str) -> bytes:
 
 
 def parse(text: bytes, source: str, *, own_keys_win: bool = False) -> Iterator[Document]:
-    """Yields the non-empty documents of a text. Lists are split into their items. Raises CommandError."""
-    for piece in _split_documents(text, source):
-        try:
-            document = load_yaml(piece, own_keys_win=own_keys_win) if not isinstance(piece, dict) else piece
-        except ValueError as error:
-            raise CommandError(f"error parsing {source}: error converting YAML to JSON: {error}") from error
-        if document is not None and document != {}:
-            yield from _flatten_list(document, source)
+    """Yields the non-empty documents of a text. Lists are split into their items. Raises CommandError.
 
-
-def _split_documents(text: bytes, source: str) -> Iterator[Any]:
-    if not text.lstrip().startswith(b"{"):
-        yield from _SEPARATOR.split(text)
-        return
-    if line := first_non_utf8_line(text):
+    `own_keys_win`: read as kustomize does.
+    """
+    is_json = text.lstrip().startswith(b"{")
+    if is_json and (line := first_non_utf8_line(text)):
         problem = f"line {line} is not in UTF-8, so its special characters are lost. Save the file in UTF-8"
         print(f"Warning: {source}: {problem}", file=sys.stderr)
-    decoder, rest = json.JSONDecoder(), text.decode(errors="replace").strip()
-    while rest:
+    decode = _decode_json_stream if is_json else _decode_yaml_stream
+    try:
+        for document in decode(text, own_keys_win):
+            if document is not None and document != {}:
+                yield from _flatten_list(document, source)
+    except ValueError as error:
+        raise CommandError(f"error parsing {source}: {error}") from error
+
+
+def _decode_json_stream(data: bytes, own_keys_win: bool) -> Iterator[Any]:
+    """Yields the documents. From the first one that is not JSON, the text is read as YAML. Raises ValueError."""
+    from minik8s.api.encoding import json_text  # Imported late, so that kubectl starts sooner.
+
+    text = go_strings.decode_utf8(data)
+    scanner = json.JSONDecoder(parse_constant=json_text.reject_nan_and_infinity)
+    end = 0
+    while first_character := _NOT_SPACE.search(text, end):
+        start = first_character.start()
         try:
-            document, end = decoder.raw_decode(rest)
-        except ValueError:
-            yield from _SEPARATOR.split(rest.encode())  # It is YAML, or the YAML parser reports the error.
+            _, end = scanner.raw_decode(text, start)
+        except (ValueError, RecursionError):
+            yield from _decode_yaml_stream(text[start:].encode(), own_keys_win)
             return
+        document, _ = json_text.decode_json(text[start:end].encode(), is_untyped=not own_keys_win)
         yield document
-        rest = rest[end:].lstrip()
+
+
+def _decode_yaml_stream(text: bytes, own_keys_win: bool) -> Iterator[Any]:
+    if not own_keys_win and not text.endswith(b"\n"):
+        text += b"\n"  # kubectl ends every line, which shows in a `|` block at the end of a file.
+    for piece in _split_at_separators(text):
+        try:
+            yield load_yaml(piece, own_keys_win=own_keys_win, is_api_object=True)
+        except ValueError as error:
+            raise ValueError(f"error converting YAML to JSON: {error}") from None
+
+
+def _split_at_separators(text: bytes) -> Iterator[bytes]:
+    start = 0
+    for separator in _SEPARATOR.finditer(text):
+        rest = separator[1].decode(errors="replace").strip()
+        if rest and not rest.startswith("#"):
+            raise ValueError(f"invalid Yaml document separator: {rest}")
+        if separator.start() > start:  # As in kubectl, a separator that ends no document is part of the next one.
+            yield text[start : separator.start()]
+            start = separator.end()
+    yield text[start:]
 
 
 def _flatten_list(document: Any, source: str) -> Iterator[Document]:

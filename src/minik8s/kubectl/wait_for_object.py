@@ -5,6 +5,7 @@ from math import ceil
 from time import sleep
 
 from minik8s.api.documents import Document
+from minik8s.api.syntax.go_values import escape_field_value
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
@@ -39,7 +40,7 @@ def watch_object_states(
 
     Raises WaitTimeout.
     """
-    path, only = item.resource.url_path(item.namespace), f"metadata.name={item.name}"
+    path, only = item.resource.url_path(item.namespace), f"metadata.name={escape_field_value(item.name)}"
     own = {"apiVersion": item.resource.api_version, "kind": item.resource.kind}
     while True:
         response = kubectl.rest.get(path, fieldSelector=only)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.api.encoding import json_text
+from minik8s.api.encoding import go_strings, json_text, yaml_body
 
 
 @pytest.mark.parametrize(
@@ -32,9 +32,18 @@ def test_duplicate_keys_are_found(body, is_repeated):
         ('{"a"}', "invalid character '}' after object key"),
         ("{'a':1}", r"invalid character '\\'' looking for beginning of object key string"),
         ('{"a":1 "b":2}', "invalid character '\"' after object key:value pair"),
-        ('["\\ud800"]', "invalid surrogate escape in string"),
+        ("\ufeff{}", "invalid character 'ï' looking for beginning of value"),
     ],
 )
 def test_syntax_errors_have_the_messages_of_go(body, words):
     with pytest.raises(ValueError, match=words):
         json_text.decode_json(body.encode())
+
+
+def test_each_invalid_byte_and_half_pair_is_replaced():
+    assert json_text.decode_json(b'"\xe2\x82 \\ud83d"') == ("\ufffd\ufffd \ufffd", False)
+
+
+def test_json_of_our_clients_is_valid_yaml():
+    body = go_strings.format_json(["😀/", "\udcff"]).encode()
+    assert yaml_body.decode_yaml(body, is_api_object=True) == ["😀/", "\ufffd"]

@@ -4,6 +4,7 @@ from itertools import pairwise
 
 import pytest
 
+from minik8s.api.encoding import config_files
 from minik8s.control.apiserver.bodies import decoding
 from tests.control.apiserver.bodies.decoded_bodies import YAML, refusal
 
@@ -67,3 +68,9 @@ def test_yaml_aliases_and_merge_keys_expand_to_independent_copies():
     )
     assert tree == {"a": {"k": 1, "l": 2}, "b": {"l": 2, "k": 3}, "c": {"k": 1, "l": 2}, "1": "one", "true": "t"}
     assert tree["a"] is not tree["c"]
+
+
+def test_configuration_file_may_have_yaml_that_is_refused_in_objects():
+    tree = config_files.load_first_document(b"a: &x {url: /a?b}\nb: {<<: *x, url: c}")
+    config_files.check_duplicate_fields(tree)
+    assert tree == {"a": {"url": "/a?b"}, "b": {"url": "c"}}

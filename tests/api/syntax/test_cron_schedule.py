@@ -92,3 +92,7 @@ def test_invalid_schedule_is_rejected_with_a_message(schedule, why):
     with pytest.raises(ValueError) as caught:
         parse_schedule(schedule)
     assert str(caught.value) == why
+
+
+def test_empty_items_of_a_field_are_ignored():
+    assert parse_schedule("0,,30, * * * *") == parse_schedule("0,30 * * * *")

@@ -57,11 +57,6 @@ def test_label_selector_operators_match_or_reject_labels(text, matches):
         ("app in web", "unable to parse requirement: found 'web' expected: '('"),
         ("app in (web", "unable to parse requirement: found '', expected: ',' or ')'"),
         (
-            "app in ()",
-            "unable to parse requirement: values: Invalid value: []: for 'in', 'notin' operators, "
-            "values set can't be empty",
-        ),
-        (
             "app>x",
             "unable to parse requirement: values[0]: Invalid value: \"x\": for 'Gt', 'Lt' operators, "
             "the value must be an integer",

@@ -43,11 +43,8 @@ def load_first_document(text: bytes) -> Any:
         yaml_body,  # Imported late: few programs read such files, and all import this module.
     )
 
-    try:
-        is_json = text.lstrip().startswith(b"{")
-        tree = json_text.decode_json(text)[0] if is_json else yaml_body.decode_yaml(text, is_first=True)
-    except RecursionError:
-        raise ValueError("exceeded max depth") from None
+    is_json = text.lstrip().startswith(b"{")
+    tree = json_text.decode_json(text)[0] if is_json else yaml_body.decode_yaml(text, is_first=True)
     return {} if tree is None else tree
 
 
@@ -77,7 +74,7 @@ def check_duplicate_fields(tree: Any) -> None:
     if duplicates := list(duplicate_keys.find_duplicate_keys(tree)):
         from minik8s.api.encoding import yaml_body
 
-        errors = [f'duplicate field "{path}{name}"' for path, node in duplicates for name in node.names]
+        errors = duplicate_keys.duplicate_field_errors(tree)
         is_yaml = bool(duplicates[0][1].lines)
         text = yaml_body.join_error_messages(yaml_body.duplicate_key_errors(tree)) if is_yaml else ", ".join(errors)
         raise ValueError(f"strict decoding error: {text}")

@@ -1,15 +1,17 @@
-"""Decodes JSON text, and reports duplicate keys and syntax errors with Go's wording."""
+"""Decodes JSON text to Go's values, and reports duplicate keys and syntax errors with Go's wording."""
 
 import json
 import re
+from collections import Counter
 from typing import Any
 
 import msgspec
 
+from minik8s.api.encoding import go_numbers, go_strings
 from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
+from minik8s.api.encoding.limits import DEPTH_MAX, NestedTooDeeply, exceeds_max_depth
 from minik8s.kit.data.json_tree import count_keys_and_values
 
-_SURROGATE = re.compile(rb"\\u[dD]")
 # Escapes, and keys not directly followed by a colon.
 _ODD = (
     b"\\u",
@@ -19,6 +21,11 @@ _ODD = (
     b"\r:",
 )
 _decode = msgspec.json.Decoder().decode
+_decode_untyped = msgspec.json.Decoder(
+    float_hook=lambda text: go_numbers.convert_number(go_numbers.parse_float(text))
+).decode
+_DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"0" * 9)
+_LONG_NUMBER = b"0" * len(str(2**63))
 _EXPECTED = {  # Error messages of Python's decoder → those of Go's.
     "Expecting value": "looking for beginning of value",
     "Expecting property name enclosed in double quotes": "looking for beginning of object key string",
@@ -31,39 +38,61 @@ _EXPECTED = {  # Error messages of Python's decoder → those of Go's.
 }
 
 
-def decode_json(body: bytes) -> tuple[Any, bool]:
+def decode_json(body: bytes, *, is_untyped: bool = False, depth_max: int = DEPTH_MAX) -> tuple[Any, bool]:
     """Decodes JSON. Returns the value, and whether it contains duplicate keys. Raises ValueError.
 
-    Objects with duplicate keys are `ObjectWithDuplicateKeys`. msgspec decodes nearly all bodies: those without
-    duplicate keys and escaped characters.
+    Objects with duplicate keys are `ObjectWithDuplicateKeys`. `is_untyped`: upstream reads this text into maps and not
+    into the type of a kind, which changes its numbers (`go_numbers`).
     """
-    if not any(map(body.__contains__, _ODD)):
-        try:
-            tree = _decode(body)
-            # If the counts differ, a key is repeated, or a string looks like a key.
-            if count_keys_and_values(tree)[0] == body.count(b'":'):
-                return tree, False
-        except (msgspec.DecodeError, UnicodeDecodeError):
-            pass  # The error messages are derived from those of Python's decoder.
-    repeated: list[ObjectWithDuplicateKeys] = []
-
-    def build(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-        tree = dict(pairs)
-        if len(tree) == len(pairs):
-            return tree
-        names = [name for name, _ in pairs]
-        item = ObjectWithDuplicateKeys(tree)
-        item.names = tuple(name for name in tree if names.count(name) > 1)
-        repeated.append(item)
-        return item
-
     try:
-        tree = json.loads(body, object_pairs_hook=build, parse_constant=reject_nan_and_infinity)
+        tree, has_duplicates = _decode_plain_text(body, is_untyped) or _decode_any_text(body, is_untyped)
+    except RecursionError:
+        raise NestedTooDeeply from None
+    # Each level needs a bracket, and counting those is much faster than visiting the tree.
+    if body.count(b"{") + body.count(b"[") > depth_max and exceeds_max_depth(tree, depth_max):
+        raise NestedTooDeeply
+    return tree, has_duplicates
+
+
+def _decode_plain_text(body: bytes, is_untyped: bool) -> tuple[Any, bool] | None:
+    """The fast path, for nearly all bodies. Returns None for errors, escapes, duplicate keys and huge integers."""
+    if any(map(body.__contains__, _ODD)):
+        return None
+    if is_untyped and _LONG_NUMBER in body.translate(_DIGITS_TO_ZERO):
+        return None
+    try:
+        tree = _decode_untyped(body) if is_untyped else _decode(body)
+    except (msgspec.DecodeError, ValueError):
+        return None
+    # If the counts differ, a key is repeated, or a string looks like a key.
+    return (tree, False) if count_keys_and_values(tree)[0] == body.count(b'":') else None
+
+
+def _decode_any_text(body: bytes, is_untyped: bool) -> tuple[Any, bool]:
+    has_duplicates = False
+
+    def build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        nonlocal has_duplicates
+        entries = dict(pairs)
+        if len(entries) == len(pairs):
+            return entries
+        has_duplicates = True
+        counts = Counter(name for name, _ in pairs)
+        marked = ObjectWithDuplicateKeys(entries)
+        marked.names = tuple(name for name in entries if counts[name] > 1)
+        return marked
+
+    decoder = json.JSONDecoder(
+        object_pairs_hook=build_object, parse_float=go_numbers.parse_float, parse_constant=reject_nan_and_infinity
+    )
+    text = go_strings.replace_lone_surrogates(go_strings.decode_utf8(body))
+    try:
+        tree = decoder.decode(text)
     except json.JSONDecodeError as error:
         raise ValueError(_syntax_error_message(error)) from None
-    if _SURROGATE.search(body):
-        _refuse_lone_surrogates(tree)
-    return tree, bool(repeated)
+    if is_untyped:
+        tree = go_numbers.convert_numbers(tree)
+    return tree, has_duplicates
 
 
 def json_type_name(tree: Any) -> str:
@@ -86,7 +115,9 @@ def _syntax_error_message(error: json.JSONDecodeError) -> str:
 
 
 def _quote_character(char: str) -> str:
-    """Quotes a character as Go does."""
+    """Quotes a character as Go does, which sees only its first byte."""
+    if not char.isascii():
+        return f"'{chr(char.encode()[0])}'"
     return {"'": r"'\''", '"': "'\"'"}.get(char) or f"'{json.dumps(char)[1:-1]}'"
 
 
@@ -105,10 +136,3 @@ def _ends_inside_json_object(text: str) -> bool:
 
 def reject_nan_and_infinity(text: str) -> None:
     raise ValueError(f"invalid character '{text[0]}' looking for beginning of value")
-
-
-def _refuse_lone_surrogates(tree: Any) -> None:
-    try:
-        json.dumps(tree, ensure_ascii=False).encode()
-    except UnicodeEncodeError:
-        raise ValueError("invalid surrogate escape in string") from None

@@ -2,11 +2,10 @@
 
 Plain scalars are resolved by rules of our own rather than PyYAML's, because they differ: `y` and `n` are booleans,
 `0644` is octal, `22:22` and dates are strings. The tree is built from libyaml's events, not by PyYAML's composer, whose
-recursion a nested body can drive into a crash. Aliases are expanded into copies, and no body may expand to more
-values than it has bytes, so that a few lines cannot fill the memory.
+recursion a nested body can drive into a crash. Aliases are expanded into copies, whose number and size are limited, so
+that a few lines cannot fill the memory.
 """
 
-import base64
 import contextlib
 import math
 import re
@@ -16,10 +15,18 @@ from typing import Any
 
 import yaml
 
-from minik8s.api.encoding import duplicate_keys
+from minik8s.api.encoding import duplicate_keys, go_numbers, go_strings
+from minik8s.api.encoding.base64_text import decode_base64
 from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
+from minik8s.api.encoding.limits import ALIASED_BYTES_MAX, DEPTH_MAX, NestedTooDeeply
 
-DEPTH_MAX = 200
+_VALUE_BYTES = 8  # what a copied value counts, besides its text
+_COPIES_PER_VALUE_MAX = 99  # as in Go: at most 99 % of the values may come from aliases
+# Go knows the escape \' and not \/, and libyaml the reverse. So a filler is put after the backslash, and taken out of
+# each scalar again. It matters only within double quotes. Unicode reserves these characters for such internal use.
+_ACCEPTED_FILLER = "/\ufdd0"
+_REFUSED_FILLER = "\ufdd1"
+_NOT_FINITE = re.compile(r"[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN)")
 _BOOLEANS = {
     **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"), True),
     **dict.fromkeys(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"), False),
@@ -45,13 +52,15 @@ _TYPES_OF_TAGS: dict[str, tuple[type, ...]] = {
 }
 
 
-def decode_yaml(body: bytes, *, is_first: bool = False, own_keys_win: bool = False) -> Any:
+def decode_yaml(body: bytes, *, is_first: bool = False, own_keys_win: bool = False, is_api_object: bool = False) -> Any:
     """Decodes a body. Raises ValueError with a message for the user unless it is one valid document.
 
     `is_first`: read only the first document, and ignore further ones.
-    `own_keys_win`: the merge key `<<` does not replace the keys before it. It does in Kubernetes, but not in kustomize.
+    `own_keys_win`: read as kustomize does. The merge key `<<` does not replace the keys before it, and `1.0` stays.
+    `is_api_object`: also object to valid YAML that Kubernetes refuses, such as `{url: /a?b}`. Files of settings may
+    contain it, because a cluster that has such a file must still start.
     """
-    with _open_builder(body, own_keys_win=own_keys_win) as builder:
+    with _open_builder(body, own_keys_win=own_keys_win, is_api_object=is_api_object) as builder:
         tree = builder.build_document() if builder.begin_document() else None
         if not is_first and builder.begin_document():
             raise ValueError("yaml: expected a single document, but another one follows")
@@ -61,18 +70,21 @@ def decode_yaml(body: bytes, *, is_first: bool = False, own_keys_win: bool = Fal
 def decode_documents(body: bytes) -> list[object]:
     """Decodes all documents of a text. Raises ValueError with a message for the user."""
     documents = []
-    with _open_builder(body, own_keys_win=False) as builder:
+    with _open_builder(body, own_keys_win=False, is_api_object=False) as builder:
         while builder.begin_document():
             documents.append(builder.build_document())
     return documents
 
 
 @contextlib.contextmanager
-def _open_builder(body: bytes, *, own_keys_win: bool) -> Iterator["_TreeBuilder"]:
+def _open_builder(body: bytes, *, own_keys_win: bool, is_api_object: bool) -> Iterator["_TreeBuilder"]:
+    if is_api_object:
+        body = body.replace(b"\\/", f"\\{_REFUSED_FILLER}/".encode())
+    body = body.replace(b"\\'", f"\\{_ACCEPTED_FILLER}'".encode())
     loader = yaml.CSafeLoader(body)
     try:
         loader.get_event()  # skip the start of the stream
-        yield _TreeBuilder(loader, values_max=len(body) + 1000, own_keys_win=own_keys_win)
+        yield _TreeBuilder(loader, len(body), own_keys_win=own_keys_win, is_api_object=is_api_object)
     except yaml.YAMLError as error:
         raise ValueError(f"yaml: {_format_syntax_error(error)}") from None
     finally:
@@ -103,12 +115,14 @@ def _format_syntax_error(error: yaml.YAMLError) -> str:
 
 
 class _TreeBuilder:
-    """Builds the tree from the events of the YAML parser, and limits the number of values."""
+    """Builds the tree from the events of the YAML parser, and limits what aliases add."""
 
-    def __init__(self, loader: yaml.CSafeLoader, *, values_max: int, own_keys_win: bool) -> None:
+    def __init__(self, loader: yaml.CSafeLoader, size_bytes: int, *, own_keys_win: bool, is_api_object: bool) -> None:
         self._next: Callable[[], Any] = loader.get_event
-        self._left = values_max
+        self._copies_left = 1000
+        self._copied_bytes_left = size_bytes + ALIASED_BYTES_MAX
         self._own_keys_win = own_keys_win
+        self._is_api_object = is_api_object
         self._anchored: dict[str, Any] = {}
 
     def begin_document(self) -> bool:
@@ -116,81 +130,109 @@ class _TreeBuilder:
         return isinstance(self._next(), yaml.DocumentStartEvent)
 
     def build_document(self) -> Any:
-        tree = self._build_value(self._next(), 0)
+        tree = self._build_value(self._next(), None, 0)
         self._next()  # skip the end of the document
-        return tree
+        return tree if self._own_keys_win else go_numbers.convert_numbers(tree)
 
-    def _build_value(self, event: Any, depth: int) -> Any:
-        self._count_and_check_limits(depth)
+    def _build_value(self, event: Any, parent: Any, depth: int, *, is_key: bool = False) -> Any:
+        """Builds the value that begins with `event`. `parent` is the first event of the collection around it."""
+        _check_depth(depth)
+        self._copies_left += _COPIES_PER_VALUE_MAX
         if isinstance(event, yaml.AliasEvent):
             if event.anchor not in self._anchored:
                 raise ValueError(f"yaml: unknown anchor '{event.anchor}' referenced")
             return self._copy_subtree(self._anchored[event.anchor], depth)
         if isinstance(event, yaml.ScalarEvent):
+            if self._is_api_object and not event.style:
+                _check_plain_scalar(event, parent, is_key)
             value: Any = _parse_scalar(event)
         elif isinstance(event, yaml.SequenceStartEvent):
             value = []
             while not isinstance(item := self._next(), yaml.SequenceEndEvent):
-                value.append(self._build_value(item, depth + 1))
+                value.append(self._build_value(item, event, depth + 1))
         else:
-            value = self._build_mapping(depth)
+            value = self._build_mapping(event, depth)
         if event.anchor:  # Registered only here: an alias within its own anchor is an error.
             self._anchored[event.anchor] = value
         return value
 
-    def _build_mapping(self, depth: int) -> dict[str, Any]:
+    def _build_mapping(self, start: yaml.MappingStartEvent, depth: int) -> dict[str, Any]:
         entries: dict[str, Any] = {}
         own_names: set[str] = set()
         repeated: list[tuple[str, int]] = []
         while not isinstance(event := self._next(), yaml.MappingEndEvent):
-            key = self._build_value(event, depth + 1)
-            value = self._build_value(self._next(), depth + 1)
+            key = self._build_value(event, start, depth + 1, is_key=True)
+            value = self._build_value(self._next(), start, depth + 1)
+            line = event.start_mark.line + 1
             if key == "<<" and isinstance(event, yaml.ScalarEvent) and (event.implicit[0] or event.tag == _MERGE_TAG):
-                for name, merged in _merge_key_entries(value).items():
-                    if not (self._own_keys_win and name in entries):
-                        entries[name] = merged
-                continue
-            if isinstance(key, dict | list):
-                raise ValueError(f"yaml: line {event.start_mark.line + 1}: a key must be a scalar")
-            if type(key) is int and isinstance(event, yaml.ScalarEvent) and _parse_integer(event.value) is None:
-                key = float(key)  # Go reads `089` as a float, which shows only in a key.
-            name = _key_to_string(key)
-            if name in own_names:
-                repeated.append((name, event.start_mark.line + 1))
-            own_names.add(name)
-            entries[name] = value
+                overridden = self._merge_into(entries, value)
+            else:
+                name = self._name_of_key(key, event)
+                overridden = [name] if name in entries else []
+                if name in own_names and not self._is_api_object:
+                    repeated.append((name, line))
+                own_names.add(name)
+                entries[name] = value
+            if overridden and self._is_api_object:  # Strict validation does not even let a merged key be overridden.
+                repeated += [(name, line) for name in overridden]
         if not repeated:
             return entries
         tree = ObjectWithDuplicateKeys(entries)
         tree.names, tree.lines = zip(*repeated, strict=True)
         return tree
 
+    def _merge_into(self, entries: dict[str, Any], value: Any) -> list[str]:
+        """Adds the maps of a merge key, of which the first takes precedence. Returns the keys that it has replaced."""
+        sources = value if isinstance(value, list) else [value]
+        if not all(isinstance(source, dict) for source in sources):
+            raise ValueError("yaml: map merge requires map or sequence of maps as the value")
+        overridden = []
+        if self._own_keys_win:
+            for source in sources:
+                entries |= {name: item for name, item in source.items() if name not in entries}
+        else:
+            for source in reversed(sources):
+                overridden += [name for name in source if name in entries]
+                entries |= source
+        return overridden
+
+    def _name_of_key(self, key: object, event: Any) -> str:
+        if isinstance(key, dict | list):
+            raise ValueError(f"yaml: line {event.start_mark.line + 1}: a key must be a scalar")
+        if key is None and self._is_api_object:
+            raise ValueError(f"yaml: line {event.start_mark.line + 1}: unsupported map key: null. Put it in quotes")
+        if type(key) is int and isinstance(event, yaml.ScalarEvent) and _parse_integer(event.value) is None:
+            key = float(key)  # Go reads `089` as a float, which shows only in a key.
+        return _key_to_string(key)
+
     def _copy_subtree(self, tree: Any, depth: int) -> Any:
-        self._count_and_check_limits(depth)
+        _check_depth(depth)
+        self._copies_left -= 1
+        self._copied_bytes_left -= _VALUE_BYTES + (len(tree) if isinstance(tree, str) else 0)
+        if self._copies_left < 0 or self._copied_bytes_left < 0:
+            raise ValueError("yaml: document contains excessive aliasing")
         if isinstance(tree, dict):
-            return {key: self._copy_subtree(value, depth + 1) for key, value in tree.items()}
+            return {self._copy_subtree(key, depth): self._copy_subtree(item, depth + 1) for key, item in tree.items()}
         return [self._copy_subtree(item, depth + 1) for item in tree] if isinstance(tree, list) else tree
 
-    def _count_and_check_limits(self, depth: int) -> None:
-        self._left -= 1
-        if self._left < 0:
-            raise ValueError("yaml: document contains excessive aliasing")
-        if depth > DEPTH_MAX:
-            raise ValueError("yaml: exceeded max depth")
+
+def _check_depth(depth: int) -> None:
+    if depth > DEPTH_MAX:
+        raise NestedTooDeeply("yaml: exceeded max depth")
 
 
-def _merge_key_entries(value: Any) -> dict[str, Any]:
-    """Returns the keys that the merge key `<<` adds. Earlier sources take precedence."""
-    merged: dict[str, Any] = {}
-    for source in value if isinstance(value, list) else [value]:
-        if not isinstance(source, dict):
-            raise ValueError("yaml: map merge requires map or sequence of maps as the value")
-        merged = source | merged
-    return merged
+def _check_plain_scalar(event: Any, parent: Any, is_key: bool) -> None:
+    """Raises ValueError for a scalar without quotes that libyaml reads, and Kubernetes does not."""
+    if "?" in event.value and parent and parent.flow_style:
+        bracket = "]" if isinstance(parent, yaml.SequenceStartEvent) else "}"
+        problem = f"did not find expected ',' or '{bracket}'"
+        raise yaml.parser.ParserError(problem=problem, problem_mark=event.start_mark)
+    if not is_key and not event.tag and _NOT_FINITE.fullmatch(event.value):
+        raise ValueError(f"json: unsupported value: {event.value}")
 
 
 def _parse_scalar(event: yaml.ScalarEvent) -> Any:
-    text: str = event.value
+    text: str = event.value.replace(_ACCEPTED_FILLER, "").replace(_REFUSED_FILLER, "")
     if event.tag == _BINARY_TAG:
         return _decode_binary(text)
     if event.tag in _TYPES_OF_TAGS:
@@ -206,10 +248,9 @@ def _parse_scalar(event: yaml.ScalarEvent) -> Any:
 def _decode_binary(text: str) -> str:
     """As in Go, the bytes become a string, in which JSON replaces each byte that is not UTF-8."""
     try:
-        data = base64.b64decode(re.sub(r"[\r\n]", "", text), validate=True)
+        return go_strings.decode_utf8(decode_base64(text))
     except ValueError:
         raise ValueError("yaml: !!binary value contains invalid base64 data") from None
-    return re.sub(r"[\udc80-\udcff]", "\ufffd", data.decode(errors="surrogateescape"))
 
 
 def parse_plain_scalar(text: str) -> bool | int | float | str | None:

@@ -105,6 +105,8 @@ class CronFieldSchedule(DataclassCompatible, msgspec.Struct, frozen=True):
     zone: tzinfo
 
     def after(self, at: datetime) -> datetime | None:
+        if not self.minutes or not self.hours:  # The field is only a comma.
+            return None
         now = at.astimezone(UTC).replace(second=0, microsecond=0) + _MINUTE
         end = now + _HORIZON
         while now < end:
@@ -148,7 +150,8 @@ def _matches_every_day(field: str) -> bool:
 
 
 def _parse_cron_field(field: str, low: int, high: int, names: list[str]) -> frozenset[int]:
-    return frozenset(number for item in field.split(",") for number in _parse_cron_range(item, low, high, names))
+    items = [item for item in field.split(",") if item]
+    return frozenset(number for item in items for number in _parse_cron_range(item, low, high, names))
 
 
 def _parse_cron_range(item: str, low: int, high: int, names: list[str]) -> Iterator[int]:

@@ -1,4 +1,4 @@
-"""Parses booleans and integers, and quotes text, as Go's package strconv does. Pure."""
+"""Parses booleans and integers, and quotes text, as Go's strconv and field selectors do. Pure."""
 
 import json
 import re
@@ -25,3 +25,8 @@ def parse_integer(text: str, *, is_signed: bool = True) -> int:
 def go_quote(text: str) -> str:
     """Quotes text like Go's %q."""
     return json.dumps(text, ensure_ascii=False)
+
+
+def escape_field_value(value: str) -> str:
+    """Returns a value for a field selector. The name of a role, for example, may contain `=` and `,`."""
+    return re.sub(r"([\\,=])", r"\\\1", value)

@@ -11,10 +11,14 @@ from typing import Any
 import msgspec
 
 from minik8s.api.errors import StatusError, bad_request
+from minik8s.api.syntax.go_values import escape_field_value, parse_integer
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
-_TOKEN = re.compile(r"\s*(==|!=|[=!(),<>]|[^\s=!(),<>]+)")
+_TOKEN = re.compile(r"==|!=|[=!(),<>]|[^ \t\r\n=!(),<>]+")
+_FIELD_TERM = re.compile(r"(?:\\.?|[^,\\])++", re.DOTALL)
+_FIELD_OPERATOR = re.compile(r"!=|==|=")
+_ESCAPE_OR_EQUALS = re.compile(r"\\.?|=", re.DOTALL)
 _SYMBOLS = frozenset(("==", "!=", "=", "!", "(", ")", ",", "<", ">"))
 _OPERATORS = {"=": "=", "==": "==", "!=": "!=", "in": "in", "notin": "notin", ">": "gt", "<": "lt"}
 _OPERATOR_NAMES = "in, notin, =, ==, !=, gt, lt"
@@ -44,7 +48,8 @@ class LabelRequirement(DataclassCompatible, msgspec.Struct, frozen=True):
 
     def _matches_numeric_bound(self, value: str) -> bool:
         try:
-            own, limit = int(value), int(self.values[0])
+            own = parse_integer(value)
+            limit = parse_integer(self.values[0])
         except ValueError:
             return False
         return own > limit if self.operator == "gt" else own < limit
@@ -99,7 +104,9 @@ class ParsedFieldSelector(DataclassCompatible, msgspec.Struct, frozen=True):
         return bool(self.terms)
 
     def __str__(self) -> str:
-        return ",".join(f"{name}{'=' if equal else '!='}{_escape_value(value)}" for name, equal, value in self.terms)
+        return ",".join(
+            f"{name}{'=' if equal else '!='}{escape_field_value(value)}" for name, equal, value in self.terms
+        )
 
 
 def parse_label_selector(text: str) -> ParsedLabelSelector:
@@ -120,6 +127,8 @@ def parse_field_selector(text: str, allowed: Iterable[str] = (), *, is_custom: b
     supported = {"metadata.name", "metadata.namespace", *allowed}
     terms = []
     for name, is_equal, value in field_selector_terms(text):
+        if not name and not value:  # As upstream, an operator alone is ignored.
+            continue
         if name not in supported:
             raise _unknown_field_error(name, is_known_by_kind=is_custom or len(supported) > 2)
         terms.append((name, is_equal, value))
@@ -128,11 +137,11 @@ def parse_field_selector(text: str, allowed: Iterable[str] = (), *, is_custom: b
 
 def field_selector_terms(text: str) -> Iterator[tuple[str, bool, str]]:
     """Returns the terms of a field selector, for any fields. Raises StatusError BadRequest."""
-    for part in re.findall(r"(?:\\.|[^,\\])+", text):
-        match = re.match(r"((?:\\.|[^=!\\])*)(==|!=|=)(.*)", part, re.DOTALL)
-        if match is None:
+    for part in _FIELD_TERM.findall(text):
+        operator = _FIELD_OPERATOR.search(part)
+        if operator is None:
             raise bad_request(f"invalid selector: '{text}'; can't understand '{part}'")
-        yield match[1], match[2] != "!=", _unescape_value(match[3])
+        yield part[: operator.start()], operator[0] != "!=", _ESCAPE_OR_EQUALS.sub(_unescape, part[operator.end() :])
 
 
 def from_label_selector(selector: Any) -> ParsedLabelSelector | None:
@@ -171,7 +180,7 @@ def requirement_error(key: str, operator: str, values: tuple[str, ...]) -> str:
     if operator in ("in", "notin") and not values:
         return "values: Invalid value: []: for 'in', 'notin' operators, values set can't be empty"
     for index, value in enumerate(values):
-        if operator in ("gt", "lt") and not re.fullmatch(r"[+-]?[0-9]+", value):
+        if operator in ("gt", "lt") and not _is_integer(value):
             why = "for 'Gt', 'Lt' operators, the value must be an integer"
             return f'values[{index}]: Invalid value: "{value}": {why}'
         if errors := label_value_errors(value):
@@ -243,7 +252,7 @@ class _LabelSelectorParser:
         if (word := self._next_token()) != "(":
             raise ValueError(f"found '{word}' expected: '('")
         values: set[str] = set()
-        wants_value = True  # Nothing between two commas means the empty value.
+        wants_value = True  # Nothing between commas or parentheses means the empty value.
         while (word := self._next_token()) != ")":
             if word == ",":
                 if wants_value:
@@ -254,9 +263,17 @@ class _LabelSelectorParser:
                 wants_value = False
             else:
                 raise ValueError(f"found '{word}', expected: ',' or ')'")
-        if wants_value and values:
+        if wants_value:
             values.add("")
         return tuple(sorted(values))
+
+
+def _is_integer(text: str) -> bool:
+    try:
+        parse_integer(text)
+    except ValueError:
+        return False
+    return True
 
 
 def _get_key_or_attribute(value: Any, name: str) -> Any:
@@ -269,9 +286,9 @@ def _unknown_field_error(name: str, *, is_known_by_kind: bool) -> StatusError:
     return bad_request(f'"{name}" is not a known field selector: only "metadata.name", "metadata.namespace"')
 
 
-def _escape_value(value: str) -> str:
-    return re.sub(r"([\\,=])", r"\\\1", value)
-
-
-def _unescape_value(value: str) -> str:
-    return re.sub(r"\\(.)", r"\1", value)
+def _unescape(match: re.Match[str]) -> str:
+    if match[0] == "=":
+        raise bad_request(f"invalid field selector: unescaped character in value: {ord('=')}")
+    if match[0] not in (r"\\", r"\,", r"\="):
+        raise bad_request(f"invalid field selector: invalid escape sequence: {match[0]}")
+    return match[0][1]

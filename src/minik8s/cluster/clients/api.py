@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 from minik8s.api.core_v1 import NAMESPACES, NODES
 from minik8s.api.documents import Document, is_ready
+from minik8s.api.encoding.go_strings import format_json
 from minik8s.api.errors import StatusError, from_status
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
@@ -120,7 +121,7 @@ class ApiClient:
         """Create or change an object by server-side apply. `manager` gets all of its fields."""
         content = {"Content-Type": "application/apply-patch+yaml"}
         query = f"?fieldManager={manager}&force=true"
-        with self._request("PATCH", path + query, timeout_s, json.dumps(document), content) as response:
+        with self._request("PATCH", path + query, timeout_s, format_json(document), content) as response:
             _check_status(path, response, (200, 201))
 
     def patch(self, path: str, changes: Document, timeout_s: float = 5.0) -> None:
@@ -137,7 +138,7 @@ class ApiClient:
         `patch_type` is the media type of a patch. The default is a JSON merge patch.
         """
         headers = {"Content-Type": patch_type or "application/merge-patch+json"} if method == "PATCH" else {}
-        body = None if document is None else json.dumps(document)
+        body = None if document is None else format_json(document)
         with self._request(method, path, timeout_s, body, headers) as response:
             if response.status >= 400:
                 return response.status, _read_status(response)

@@ -182,5 +182,5 @@ def _from_stored_version(resource: Resource, document: Document) -> Document:
 def _to_stored_version(conversion: VersionConversion, document: Document) -> Document:
     stored = conversion.stored
     restored = conversion.to_stored(document) | {"kind": stored.kind, "apiVersion": stored.api_version}
-    # Fields that were restored from an annotation have not been checked yet.
-    return decoding.check_document(restored, stored)[0]
+    # Fields that were restored from an annotation have not been checked yet. The others may have stored values.
+    return decoding.check_document(restored, stored, stored=restored)[0]

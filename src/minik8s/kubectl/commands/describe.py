@@ -5,6 +5,7 @@ import sys
 from collections.abc import Iterator
 
 from minik8s.api.documents import Document
+from minik8s.api.syntax.go_values import escape_field_value
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
@@ -64,7 +65,9 @@ def _object_events(kubectl: CommandContext, item: ResourceArgument) -> list[Docu
     uid = item.document["metadata"]["uid"]
     about = "involvedObject.kind=Node" if item.resource.full_name == "nodes" else f"involvedObject.uid={uid}"
     path = f"/api/v1/namespaces/{item.namespace}/events" if item.namespace else "/api/v1/events"
-    events: list[Document] = kubectl.rest.get(path, fieldSelector=f"involvedObject.name={item.name},{about}")["items"]
+    events: list[Document] = kubectl.rest.get(
+        path, fieldSelector=f"involvedObject.name={escape_field_value(item.name)},{about}"
+    )["items"]
     return events
 
 

@@ -1,6 +1,7 @@
 """`kubectl events`: prints events sorted by time, optionally of one object, and optionally as they occur."""
 
 from minik8s.api.documents import Document
+from minik8s.api.syntax.go_values import escape_field_value
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
@@ -43,7 +44,7 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
 def _involved_object_selector(kubectl: CommandContext, word: str) -> str:
     [(resource, name)] = parse_arguments(kubectl, [word])
     return ",".join(
-        f"involvedObject.{key}={value}"
+        f"involvedObject.{key}={escape_field_value(value)}"
         for key, value in (("kind", resource.kind), ("apiVersion", resource.api_version), ("name", name))
     )
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from minik8s.api.documents import Document
+from minik8s.api.syntax.go_values import escape_field_value
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ErrorWithoutPrefix, ServerStatusError
@@ -180,7 +181,7 @@ def _watch_and_print(
                 show(each, "ADDED")
     query = _list_query(flags)
     if name:
-        query["fieldSelector"] = f"metadata.name={name}"
+        query["fieldSelector"] = f"metadata.name={escape_field_value(name)}"
     for event in kubectl.rest.watch(resource.url_path(namespace), accept=accept, resourceVersion=revision, **query):
         if event["type"] != "BOOKMARK":
             show(event["object"], event["type"])

@@ -45,7 +45,7 @@ def _read_patch(flags: FlagValues) -> Any:
         )
     text = flags.patch.encode() if flags.patch else read_text(flags.patch_file)
     try:
-        return load_yaml(text, is_first=True)
+        return load_yaml(text, is_first=True, is_api_object=True)
     except ValueError as error:
         raise CommandError(f"unable to parse {text.decode(errors='replace')!r}: {error}".replace("'", '"')) from error
 

@@ -15,6 +15,7 @@ from typing import Any
 from urllib.parse import SplitResult, quote, urlencode, urljoin, urlsplit
 
 from minik8s.api.documents import Document
+from minik8s.api.encoding.go_strings import format_json
 from minik8s.kit.net import retry_after
 from minik8s.kit.net.blocking_client import BlockingClient
 from minik8s.kubectl.connection import credentials, proxy_connection
@@ -75,7 +76,7 @@ class RestClient:
 
         `query` omits values that are None or "". Raises CommandError and ServerStatusError.
         """
-        data = None if body is None else json.dumps(body).encode()
+        data = None if body is None else format_json(body).encode()
         text = self.request_bytes(method, path, data, content_type=content_type, accept=accept, **query)
         try:
             document: Document = json.loads(text)

@@ -6,9 +6,9 @@ from minik8s.api.encoding import yaml_body
 from minik8s.kit.data.text_encoding import as_utf8, first_non_utf8_line
 
 
-def load_yaml(text: bytes, *, is_first: bool = False, own_keys_win: bool = False) -> Any:
+def load_yaml(text: bytes, *, is_first: bool = False, own_keys_win: bool = False, is_api_object: bool = False) -> Any:
     """Decodes one YAML document as `yaml_body.decode_yaml` does. Raises ValueError."""
     text = as_utf8(text)
     if line := first_non_utf8_line(text):
         raise ValueError(f"yaml: line {line}: invalid UTF-8. Save the file in UTF-8")
-    return yaml_body.decode_yaml(text, is_first=is_first, own_keys_win=own_keys_win)
+    return yaml_body.decode_yaml(text, is_first=is_first, own_keys_win=own_keys_win, is_api_object=is_api_object)

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.api.documents import Document
+from minik8s.api.encoding.go_numbers import convert_numbers
 from minik8s.kubectl.configmap_secret_data import configmap_data, parse_env_file, strip_quotes
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.yaml_text import load_yaml
@@ -73,7 +74,7 @@ def build(directory: str) -> list[Document]:
     parts = [
         part for part in parts if part.document["metadata"].get("annotations", {}).get(LOCAL_CONFIG, "false") == "false"
     ]
-    return [part.document for part in sorted(parts, key=_creation_order_key)]
+    return [convert_numbers(part.document) for part in sorted(parts, key=_creation_order_key)]
 
 
 def _creation_order_key(part: KustomizedObject) -> tuple[int, str, str]:

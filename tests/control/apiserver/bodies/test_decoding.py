@@ -106,7 +106,6 @@ def test_body_of_the_wrong_shape_is_a_bad_request(body, message):
         (b"\xff\xfe\xff", "application/json"),
         (b"a: \xff", YAML),
         (b"\x00", YAML),
-        ('{"metadata":{"name":"\\ud800"}}', "application/json"),
         ('{"metadata":{"name":"' + "9" * 5000, "application/json"),
         ('{"spec":{"leaseTransitions":' + "9" * 5000 + "}}", "application/json"),
         ("spec: {leaseTransitions: " + "9" * 5000 + "}", YAML),

@@ -2,6 +2,7 @@
 
 import pytest
 
+from minik8s.control.apiserver.cel.strings import compile_regex
 from tests.control.apiserver.cel.evaluation import failure, holds, holds_if_stored
 
 TRUE = r"""
@@ -46,3 +47,7 @@ def test_stored_expressions_may_use_functions_that_new_ones_may_not(source):
 )
 def test_failed_evaluations_report_the_reason(source, why):
     assert why in failure(source)
+
+
+def test_pattern_may_repeat_a_unicode_class():
+    assert compile_regex(r"^[\p{L}\p{Z}\p{N}_.-]{1,256}$").search("Größe 1")

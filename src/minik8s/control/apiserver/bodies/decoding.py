@@ -1,24 +1,26 @@
 """Decodes request bodies to documents, and checks their kind and field types.
 
 Called by the write pipeline. Error messages are upstream's, because kubectl prints them. Missing required fields are
-not decoding errors: validation reports them with 422.
+not decoding errors: validation reports them with 422. The argument `stored` is the object that a document replaces, in
+the same version: the document may keep its values (`stored_values`).
 """
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
 
 import msgspec
 
 from minik8s.api import kinds
 from minik8s.api.documents import Document
 from minik8s.api.encoding import json_text
+from minik8s.api.encoding.limits import DEPTH_MAX, NestedTooDeeply, depth_of
 from minik8s.api.errors import StatusError, bad_request, invalid
 from minik8s.api.request import media_type
-from minik8s.control.apiserver.bodies import null_handling, validation_causes
+from minik8s.control.apiserver.bodies import null_handling, stored_values, validation_causes
 from minik8s.control.apiserver.bodies.normalization import canonicalize
 from minik8s.control.apiserver.bodies.strict_decoding import (
     StrictDecodingErrors,
+    ValueNotStored,
     check_and_prune_fields,
     conforms_to_model,
 )
@@ -27,7 +29,6 @@ from minik8s.kit.data.json_tree import deep_copy
 
 JSON_TYPES = ("", "application/json")  # Some clients send no Content-Type.
 YAML_TYPES = ("application/yaml", "application/apply-patch+yaml")
-DEPTH_MAX = 200  # of nested objects and lists; well below Python's recursion limit
 _PARSE_FAILED = "couldn't get version/kind; json parse error"
 # In upstream's error messages.
 _GO_TYPE_META = (
@@ -37,14 +38,17 @@ _SCHEME = '"pkg/api/legacyscheme/scheme.go:30"'
 
 
 def decode_body(
-    body: bytes, content_type: str, resource: Resource, field_validation: str
+    body: bytes, content_type: str, resource: Resource, field_validation: str, *, stored: Document | None = None
 ) -> tuple[Document, list[str]]:
     """Returns the document in a request body, and warnings.
 
     Raises StatusError BadRequest for invalid bodies, and UnsupportedMediaType. `field_validation` applies to unknown
     and duplicate fields: Ignore drops them, Warn returns warnings, Strict rejects the request.
     """
-    read = _parse_body(body, content_type, resource.kind)
+    depth_max = max(DEPTH_MAX, depth_of(stored)) if stored else DEPTH_MAX
+    read = _parse_body(body, content_type, resource.kind, is_untyped=resource.custom is not None, depth_max=depth_max)
+    if stored:
+        check_depth(read.tree, stored)
     sent_version = read.tree.get("apiVersion")
     if resource.custom and sent_version and isinstance(sent_version, str) and sent_version != resource.api_version:
         raise _other_version_error(sent_version, resource)
@@ -56,14 +60,29 @@ def decode_body(
         has_nulls=b"null" in body,
         errors=read.errors,
         is_yaml=read.is_yaml,
+        stored=stored,
     )
 
 
+def depends_on_stored_object(error: StatusError) -> bool:
+    """Whether `decode_body` has refused something that it accepts if the stored object has it."""
+    return isinstance(error.__cause__, ValueNotStored | NestedTooDeeply)
+
+
+def check_depth(document: Document, stored: Document | None) -> None:
+    """Raises StatusError BadRequest if a document is too deep. A JSON patch can make it so, however flat it is."""
+    try:
+        stored_values.check_depth(document, stored)
+    except NestedTooDeeply as error:
+        raise bad_request(f"{error}: an object may have {DEPTH_MAX} levels") from None
+
+
 def check_document(
-    document: Document, resource: Resource, field_validation: str = "Ignore"
+    document: Document, resource: Resource, field_validation: str = "Ignore", *, stored: Document | None = None
 ) -> tuple[Document, list[str]]:
     """Checks a decoded document like `decode_body`. The result shares nothing with the argument."""
-    return check_document_in_place(deep_copy(document), resource, field_validation)
+    check_depth(document, stored)
+    return check_document_in_place(deep_copy(document), resource, field_validation, stored=stored)
 
 
 def check_document_in_place(
@@ -74,13 +93,21 @@ def check_document_in_place(
     has_nulls: bool = True,
     faults: Sequence[str] = (),
     refuse: "Refusal | None" = None,
+    stored: Document | None = None,
 ) -> tuple[Document, list[str]]:
-    """As `check_document`, but may change the document in place.
+    """As `check_document`, but may change the document in place, and leaves its depth to the caller.
 
     `faults` has errors that strict decoding has already found. `refuse` creates the error for an invalid document.
     """
     return _check_kind_and_fields(
-        document, resource, field_validation, is_plain=True, has_nulls=has_nulls, errors=faults, refuse=refuse
+        document,
+        resource,
+        field_validation,
+        is_plain=True,
+        has_nulls=has_nulls,
+        errors=faults,
+        refuse=refuse,
+        stored=stored,
     )
 
 
@@ -105,23 +132,23 @@ class _ParsedBody(msgspec.Struct, frozen=True):
     is_yaml: bool = False
 
 
-def _parse_body(body: bytes, content_type: str, kind: str) -> _ParsedBody:
+def _parse_body(
+    body: bytes, content_type: str, kind: str, *, is_untyped: bool = False, depth_max: int = DEPTH_MAX
+) -> _ParsedBody:
     is_json = media_type(content_type) in JSON_TYPES
     if not is_json and media_type(content_type) not in YAML_TYPES:
         raise unsupported_media_type()
     errors: tuple[str, ...] = ()
     try:
         if is_json:
-            tree, has_repeated = json_text.decode_json(body)
+            tree, has_repeated = json_text.decode_json(body, is_untyped=is_untyped, depth_max=depth_max)
         else:
             from minik8s.api.encoding import yaml_body
 
-            tree, has_repeated = yaml_body.decode_yaml(body, is_first=True), False
+            tree, has_repeated = yaml_body.decode_yaml(body, is_first=True, is_api_object=True), False
             errors = yaml_body.duplicate_key_errors(tree)
-        if body.count(b"{") + body.count(b"[") > DEPTH_MAX and exceeds_max_depth(tree, DEPTH_MAX):
-            raise RecursionError
-    except RecursionError:
-        raise _unrecognized_object_error(body, kind, "exceeded max depth") from None
+    except NestedTooDeeply as error:
+        raise _unrecognized_object_error(body, kind, str(error)) from error
     except ValueError as error:
         raise _unrecognized_object_error(body, kind, f"{_PARSE_FAILED}: {error}" if is_json else str(error)) from None
     if tree is None:
@@ -150,6 +177,7 @@ def _check_kind_and_fields(
     errors: Sequence[str] = (),
     refuse: Refusal | None = None,
     is_yaml: bool = False,
+    stored: Document | None = None,
 ) -> tuple[Document, list[str]]:
     refuse = refuse or partial(_undecodable_as_kind_error, resource)
     _check_kind(tree, resource, refuse)
@@ -162,14 +190,14 @@ def _check_kind_and_fields(
                 null_handling.remove_nulls(tree, resource.model)
             is_complete = is_plain and conforms_to_model(tree, resource.model, is_complete=True)
             if not is_complete and not (is_plain and conforms_to_model(tree, resource.model)):
-                tree = check_and_prune_fields(tree, resource.model, findings)
+                tree = check_and_prune_fields(tree, resource.model, findings, stored)
                 if is_yaml:  # As upstream, which converts YAML to JSON with sorted keys.
                     findings.errors[len(errors) :] = sorted(findings.errors[len(errors) :])
             canonicalize(tree, resource.model, is_complete=is_complete)
     except RecursionError:
         raise refuse(tree, ValueError("exceeded max depth")) from None
     except ValueError as error:  # from `check_and_prune_fields` or `canonicalize`
-        raise refuse(tree, error) from None
+        raise refuse(tree, error) from error
     if findings.errors and field_validation == "Strict":
         raise refuse(tree, ValueError(f"strict decoding error: {', '.join(_join_yaml_errors(findings.errors))}"))
     tree["apiVersion"], tree["kind"] = resource.api_version, resource.kind
@@ -184,25 +212,7 @@ def _join_yaml_errors(errors: Sequence[str]) -> list[str]:
         return list(errors)
     from minik8s.api.encoding import yaml_body
 
-    return [yaml_body.join_error_messages(lines), *(error for error in errors if error not in lines)]
-
-
-def exceeds_max_depth(tree: Any, depth_max: int) -> bool:
-    """Whether objects and lists are nested deeper than `depth_max`."""
-    level = [tree]
-    for _ in range(depth_max):
-        level = [
-            child
-            for node in level
-            for child in (node.values() if isinstance(node, dict) else node)
-            if child and isinstance(child, _CONTAINERS)
-        ]
-        if not level:
-            return False
-    return True
-
-
-_CONTAINERS = (dict, list)
+    return [yaml_body.join_error_messages(lines), *(error for error in errors if not error.startswith("line "))]
 
 
 def _check_kind(tree: Document, resource: Resource, refuse: Refusal) -> None:

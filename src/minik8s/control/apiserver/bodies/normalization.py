@@ -7,17 +7,17 @@ upstream's message. Only fields that can need changes are visited.
 """
 
 import binascii
-import re
-import string
 from collections.abc import Callable, Mapping
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import cache, partial
 from typing import Any
 
 import msgspec
 
 from minik8s.api.documents import Document
+from minik8s.api.encoding.base64_text import decode_base64
 from minik8s.api.syntax import quantity
+from minik8s.api.syntax.times import LAYOUT, MICRO_LAYOUT, format_time
 from minik8s.control.apiserver.bodies.field_types import Field, FieldType, fields_of_model
 
 _FORMS = frozenset({"quantity", "time", "microtime", "bytes"})
@@ -30,11 +30,7 @@ _ZEROS: dict[str, Callable[[], Any]] = {
     "bool": bool,
     "list": list,
 }
-MICRO_LAYOUT = "2006-01-02T15:04:05.000000Z07:00"
-_MICROSECONDS = re.compile(r"[.,]\d{6}", re.ASCII)
 _EMPTY = frozenset({*_ZEROS, "map"} - {"int-or-string"})  # types whose zero value Go omits
-_NO_BREAKS = str.maketrans("", "", "\r\n")
-_BASE64 = frozenset(string.ascii_letters.encode() + string.digits.encode() + b"+/")
 _Rewrite = Callable[[Any], Any]
 
 
@@ -142,49 +138,14 @@ def _quantity_text(value: str | float) -> str:
 
 
 def _normalize_time(value: str) -> str:
-    return value if len(value) == 20 and value[-1] == "Z" else _parse_as_utc(value).isoformat("T", "seconds") + "Z"
+    is_canonical = value[10] == "T" and value[19:] == "Z"
+    return value if is_canonical else format_time(datetime.fromisoformat(value), LAYOUT)
 
 
 def _normalize_microtime(value: str) -> str:
-    """As in Go, the input must have exactly six decimal places."""
-    if len(value) == 27 and value[-1] == "Z":
-        return value
-    rest = value[19:]
-    if not _MICROSECONDS.match(rest):
-        raise ValueError(f'parsing time "{value}" as "{MICRO_LAYOUT}": cannot parse "{rest}" as ".000000"')
-    if rest[7:8].isdigit():
-        raise ValueError(f'parsing time "{value}" as "{MICRO_LAYOUT}": cannot parse "{rest[7:]}" as "Z07:00"')
-    return _parse_as_utc(value).isoformat("T", "microseconds") + "Z"
-
-
-def _parse_as_utc(value: str) -> datetime:
-    return datetime.fromisoformat(value).astimezone(UTC).replace(tzinfo=None)
+    is_canonical = value[10] == "T" and value[26:] == "Z"
+    return value if is_canonical else format_time(datetime.fromisoformat(value), MICRO_LAYOUT)
 
 
 def _normalize_base64(value: str) -> str:
-    """As in Go, line breaks are ignored, and not kept."""
-    text = value.translate(_NO_BREAKS)
-    try:
-        return binascii.b2a_base64(binascii.a2b_base64(text, strict_mode=True), newline=False).decode()
-    except ValueError:
-        raise ValueError(f"illegal base64 data at input byte {_invalid_base64_offset(value)}") from None
-
-
-def _invalid_base64_offset(text: str) -> int:
-    """The offset in Go's error message: an invalid character, or the start of an incomplete group of four."""
-    data = text.encode()
-    digits = 0  # in the current group
-    for index, byte in enumerate(data):
-        if byte in b"\r\n":
-            continue
-        if byte in _BASE64:
-            digits = (digits + 1) % 4
-        elif byte != ord("=") or digits < 2:
-            return index
-        else:
-            rest = data[index + 1 :].translate(None, b"\r\n")
-            if digits == 2 and not rest:
-                return len(data)
-            # Missing second "=", or data after the end.
-            return index if digits == 2 and rest[:1] != b"=" else index + 3 - digits + 1
-    return len(data) - digits
+    return binascii.b2a_base64(decode_base64(value), newline=False).decode()

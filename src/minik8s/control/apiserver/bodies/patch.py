@@ -21,7 +21,7 @@ from minik8s.api.errors import Cause, StatusError
 from minik8s.api.patches import strategic_merge
 from minik8s.api.patches.json_patch import MEMBERS, OPERATIONS_MAX, PatchFailed, apply_json_patch
 from minik8s.api.request import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, Request, media_type
-from minik8s.control.apiserver.bodies.decoding import DEPTH_MAX, Refusal, exceeds_max_depth
+from minik8s.control.apiserver.bodies.decoding import Refusal
 from minik8s.control.apiserver.bodies.strict_decoding import TypeMismatch
 from minik8s.control.apiserver.resource import Resource
 from minik8s.kit.data.json_tree import without_nulls
@@ -38,9 +38,8 @@ __all__ = [
 
 ACCEPTED = (JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, APPLY_PATCH)
 _GO_TYPES = {JSON_PATCH: "[]handlers.jsonPatchOp"}
+_ESCAPE_UNKNOWN_IN_YAML = re.compile(rb"\\(/|u[dD][89a-fA-F])")
 _TEXTS = ("op", "path", "from")
-_WHOLE_MAX = 2.0**63
-_FLOAT = re.compile(rb"[:,\[]\s*-?\d+[.eE]")  # also found in some strings
 
 
 class Patch(msgspec.Struct, frozen=True):
@@ -62,8 +61,9 @@ def parse(request: Request, resource: Resource) -> Patch:
             "UnsupportedMediaType",
             f"the body of the request was in an unknown format - accepted media types include: {', '.join(accepted)}",
         )
+    is_untyped = kind == STRATEGIC_MERGE_PATCH or resource.custom is not None
     try:
-        tree, has_repeated = json_text.decode_json(request.body)
+        tree, has_repeated = json_text.decode_json(request.body, is_untyped=is_untyped)
     except ValueError as error:
         raise _undecodable_patch_error(kind, str(error)) from None
     expected_type = list if kind == JSON_PATCH else dict
@@ -74,16 +74,13 @@ def parse(request: Request, resource: Resource) -> Patch:
         raise _undecodable_patch_error(
             kind, f"json: cannot unmarshal {json_text.json_type_name(tree)} into Go value of type {go_type}"
         )
-    duplicates = duplicate_keys.find_duplicate_keys(tree) if has_repeated else ()
-    problems = tuple(f'duplicate field "{path}{name}"' for path, node in duplicates for name in node.names)
+    problems = tuple(duplicate_keys.duplicate_field_errors(tree)) if has_repeated else ()
     if kind == JSON_PATCH:
         in_order = sorted((*problems, *_unknown_field_errors(tree)), key=_operation_index)
         problems = tuple(f"json patch {error}" for error in in_order)
         if len(tree) > OPERATIONS_MAX:
             message = f"The allowed maximum operations in a JSON patch is {OPERATIONS_MAX}, got {len(tree)}"
             raise StatusError("RequestEntityTooLarge", message)
-    elif kind == STRATEGIC_MERGE_PATCH and _FLOAT.search(request.body):
-        tree = convert_whole_floats_to_ints(tree)
     return Patch(kind, tree, problems)
 
 
@@ -115,22 +112,12 @@ def _unknown_field_errors(operations: Any) -> Iterator[str]:
             yield from (f'unknown field "[{index}].{name}"' for name in operation if name not in MEMBERS)
 
 
-def convert_whole_floats_to_ints(node: Any) -> Any:
-    """Converts floats without a fraction to integers. As upstream, `replicas: 1.0` is valid."""
-    if isinstance(node, dict):
-        for name, value in node.items():
-            node[name] = convert_whole_floats_to_ints(value)
-    elif isinstance(node, list):
-        node[:] = map(convert_whole_floats_to_ints, node)
-    elif isinstance(node, float) and node.is_integer() and abs(node) < _WHOLE_MAX:
-        return int(node)
-    return node
-
-
 def _try_parse_json(body: bytes) -> tuple[Any, bool]:
-    """Returns a JSON tree, and whether the body must be parsed as YAML instead. Raises RecursionError."""
+    """Returns a JSON tree, and whether the body must be parsed as YAML instead."""
+    if _ESCAPE_UNKNOWN_IN_YAML.search(body.replace(rb"\\", b"")):
+        return None, True
     try:
-        return json_text.decode_json(body)
+        return json_text.decode_json(body, is_untyped=True)
     except ValueError:
         return None, True
 
@@ -141,15 +128,12 @@ def parse_apply_configuration(
     """Returns the configuration in the body of a server-side apply, and warnings. Raises StatusError BadRequest."""
     body = request.body
     try:
-        # JSON is valid YAML, but faster to parse. YAML in flow style and duplicate keys need the YAML parser.
+        # Most JSON is YAML, but faster to parse. YAML in flow style and duplicate keys need the YAML parser.
         config, has_repeated = _try_parse_json(body) if body.lstrip()[:1] == b"{" else (None, True)
         if has_repeated:
-            config = yaml_body.decode_yaml(body, is_first=True)
-        if body.count(b"{") + body.count(b"[") > DEPTH_MAX and exceeds_max_depth(config, DEPTH_MAX):
-            raise ValueError("exceeded max depth")
-    except (ValueError, RecursionError) as error:
-        why = str(error) if isinstance(error, ValueError) else "exceeded max depth"
-        raise errors.bad_request(f"error decoding YAML: error converting YAML to JSON: {why}") from None
+            config = yaml_body.decode_yaml(body, is_first=True, is_api_object=True)
+    except ValueError as error:
+        raise errors.bad_request(f"error decoding YAML: error converting YAML to JSON: {error}") from None
     config = {} if config is None else config
     if not isinstance(config, dict):
         why = (
@@ -166,8 +150,6 @@ def parse_apply_configuration(
     if kind != resource.kind or not api_version:
         api_version = api_version if "/" in api_version else f"/{api_version}"
         raise errors.bad_request(f"invalid object type: {api_version}, Kind={kind}")
-    if b"." in body:
-        convert_whole_floats_to_ints(config)
     return config, list(duplicates) if field_validation == "Warn" else []
 
 

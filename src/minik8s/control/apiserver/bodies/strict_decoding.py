@@ -7,8 +7,7 @@ clients print.
 """
 
 from dataclasses import dataclass, field
-from datetime import datetime
-from functools import cache
+from functools import cache, cached_property
 from typing import Annotated, Any
 
 import msgspec
@@ -17,22 +16,28 @@ from lightkube.models.apiextensions_v1 import JSONSchemaProps
 from minik8s.api.documents import Document
 from minik8s.api.encoding import json_text
 from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
+from minik8s.api.syntax import times
+from minik8s.control.apiserver.bodies import stored_values
 from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of_model, go_type_name
-from minik8s.control.apiserver.bodies.normalization import MICRO_LAYOUT, defaults_to_zero_value
+from minik8s.control.apiserver.bodies.normalization import defaults_to_zero_value
 from minik8s.control.apiserver.bodies.null_handling import zero_value
 
 _RANGES = {"int32": 1 << 31, "int64": 1 << 63}
+_INTEGERS: dict[str, Any] = {
+    form: Annotated[int, msgspec.Meta(ge=-limit, le=limit - 1)] for form, limit in _RANGES.items()
+}
+_LAYOUTS = {"time": times.LAYOUT, "microtime": times.MICRO_LAYOUT}
 _TYPES: dict[str, Any] = {
     "string": str,
     "bytes": str,
     "bool": bool,
     "number": float,
     "quantity": str | int | float,
-    "time": Annotated[datetime, msgspec.Meta(tz=True)],
-    "microtime": Annotated[datetime, msgspec.Meta(tz=True)],
-    "int-or-string": int | str,
+    "time": Annotated[str, msgspec.Meta(pattern=times.common_times_pattern(times.LAYOUT))],
+    "microtime": Annotated[str, msgspec.Meta(pattern=times.common_times_pattern(times.MICRO_LAYOUT))],
+    "int-or-string": _INTEGERS["int32"] | str,
     "any": Any,
-    **{form: Annotated[int, msgspec.Meta(ge=-limit, le=limit - 1)] for form, limit in _RANGES.items()},
+    **_INTEGERS,
 }
 
 
@@ -43,6 +48,10 @@ class TypeMismatch(ValueError):
         super().__init__(message)
         self.converted = converted or message
         """Go's message if the value is converted from a decoded tree, as after a strategic merge."""
+
+
+class ValueNotStored(TypeMismatch):
+    """A value is valid only in the update of an object that already has it (`stored_values`)."""
 
 
 @dataclass(slots=True)
@@ -83,9 +92,14 @@ def _strict_python_type(shape: FieldType, is_complete: bool) -> Any:
     return _TYPES[shape.form]
 
 
-def check_and_prune_fields(tree: Document, model: type[msgspec.Struct], findings: StrictDecodingErrors) -> Document:
-    """Returns a copy of the document with known fields only. Raises TypeMismatch for the first wrong type."""
-    return _FieldChecker(findings).check_object(tree, model, "", "")
+def check_and_prune_fields(
+    tree: Document, model: type[msgspec.Struct], findings: StrictDecodingErrors, stored: Document | None = None
+) -> Document:
+    """Returns a copy of the document with known fields only. Raises TypeMismatch for the first wrong type.
+
+    `stored` is the object that the document replaces, whose values it may keep.
+    """
+    return _FieldChecker(findings, stored).check_object(tree, model, "", "")
 
 
 class _FieldChecker:
@@ -94,12 +108,17 @@ class _FieldChecker:
     `path` has list indices and `fields` has not, as in Go's two messages.
     """
 
-    def __init__(self, findings: StrictDecodingErrors) -> None:
+    def __init__(self, findings: StrictDecodingErrors, stored: Document | None) -> None:
         self._errors = findings.errors
+        self._stored = stored
+
+    @cached_property
+    def _stored_fields(self) -> set[tuple[str, object]]:
+        return stored_values.scalar_fields(self._stored)
 
     def check_object(self, node: Document, model: type[msgspec.Struct], path: str, fields: str) -> Document:
         model_fields = fields_of_model(model)
-        repeated = _duplicate_keys(node)
+        repeated = set(_duplicate_keys(node))
         clean = {}
         for name, value in node.items():
             here, place = f"{path}.{name}".lstrip("."), f"{fields}.{name}".lstrip(".")
@@ -139,11 +158,26 @@ class _FieldChecker:
                 return _check_alternative_to_schema(node, fields.rpartition(".")[2])
             case "any":
                 return node
-        if not _has_expected_type(node, shape.form):
-            raise TypeMismatch(
-                _type_mismatch_message(node, shape, fields, owner), _conversion_error_message(node, shape)
-            )
+        try:
+            return _check_scalar(node, shape, fields, owner)
+        except TypeMismatch as error:
+            if not stored_values.could_be_stored(node, shape.form):
+                raise
+            if (fields.rpartition(".")[2], node) not in self._stored_fields:
+                raise ValueNotStored(str(error), error.converted) from None
+            return node
+
+
+def _check_scalar(node: Any, shape: FieldType, fields: str, owner: str) -> Any:
+    if _has_expected_type(node, shape.form):
         return node
+    layout = _LAYOUTS.get(shape.form)
+    if not layout or not isinstance(node, str):
+        raise TypeMismatch(_type_mismatch_message(node, shape, fields, owner), _conversion_error_message(node, shape))
+    try:
+        return times.format_time(times.parse_time(node, layout), layout)
+    except ValueError as error:
+        raise TypeMismatch(str(error)) from None
 
 
 def _check_alternative_to_schema(node: Any, name: str) -> Any:
@@ -190,10 +224,8 @@ def _conversion_error_message(node: Any, shape: FieldType) -> str:
 
 
 def _type_mismatch_message(node: Any, shape: FieldType, fields: str, owner: str) -> str:
-    if shape.form in ("time", "microtime") and isinstance(node, str):
-        layout = MICRO_LAYOUT if shape.form == "microtime" else "2006-01-02T15:04:05Z07:00"
-        return f'parsing time "{node}" as "{layout}": cannot parse "{node}" as "2006"'
-    if shape.form in _RANGES and isinstance(node, int | float) and not isinstance(node, bool):
-        return f"json: cannot unmarshal number {node} into Go struct field {owner}.{fields} of type {shape.form}"
-    what = {str: "string", bool: "bool", int: "number", float: "number", list: "array"}.get(type(node), "object")
-    return f"json: cannot unmarshal {what} into Go struct field {owner}.{fields} of type {go_type_name(shape)}"
+    go_type = "string" if shape.form in _LAYOUTS else go_type_name(shape)
+    what = json_text.json_type_name(node)
+    if what == "number" and go_type in _RANGES:
+        what = f"number {node}"
+    return f"json: cannot unmarshal {what} into Go struct field {owner}.{fields} of type {go_type}"

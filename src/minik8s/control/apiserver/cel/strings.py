@@ -19,7 +19,7 @@ _PATTERN_CHARS_MAX = 10_000
 _SUPERSCRIPT = str.maketrans("-0123456789", "⁻⁰¹²³⁴⁵⁶⁷⁸⁹")
 _OPTIONS = re2.Options()
 _OPTIONS.log_errors = False
-_OPTIONS.max_mem = 1 << 20
+_OPTIONS.max_mem = 8 << 20  # RE2 copies a Unicode class for each repetition, as in `[\p{L}\p{N}]{1,256}`.
 
 
 @lru_cache(maxsize=256)

@@ -130,7 +130,8 @@ def _convert_to_version(
         if version.api_version == api_version:
             if requested.conversion:
                 own = {"kind": stored.kind, "apiVersion": stored.api_version}
-                document = decoding.check_document(requested.conversion.to_stored(document) | own, stored)[0]
+                converted = requested.conversion.to_stored(document) | own
+                document = decoding.check_document(converted, stored, stored=converted)[0]
             if version.conversion:
                 document = version.conversion.from_stored(document)
             return document, _topology_and_empty_object(version)[0]

@@ -11,7 +11,8 @@ from typing import Any
 from lightkube.models.meta_v1 import ObjectMeta
 
 from minik8s.api.documents import Document
-from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
+from minik8s.api.encoding.duplicate_keys import REPORTED_MAX, ObjectWithDuplicateKeys
+from minik8s.api.encoding.go_numbers import convert_number
 from minik8s.control.apiserver.bodies.strict_decoding import (
     StrictDecodingErrors,
     check_and_prune_fields,
@@ -66,7 +67,7 @@ def _prune_nested_value(
     `node` is None without a schema. `keeps`: unknown fields are preserved because the list says so.
     """
     if type(value) is float:
-        return int(value) if value.is_integer() and abs(value) < _WHOLE_MAX else value  # As Go writes it.
+        return convert_number(value)
     if not isinstance(value, _CONTAINERS):
         return value
     keeps = keeps or (node is not None and node.preserves)
@@ -81,8 +82,8 @@ def _prune_nested_value(
 def _prune_object(
     value: Document, node: SchemaNode, place: _Place, errors: list[str], *, is_resource: bool, keeps: bool
 ) -> Document:
-    if isinstance(value, ObjectWithDuplicateKeys) and not value.lines:
-        errors += [f'duplicate field "{_format_path((place, name))}"' for name in value.names]
+    if isinstance(value, ObjectWithDuplicateKeys) and not value.lines and len(errors) < REPORTED_MAX:
+        errors += [f'duplicate field "{_format_path((place, name))}"' for name in value.names[:REPORTED_MAX]]
     kept: Document = {}
     properties, additional = node.properties, node.additional
     for name, item in value.items():
@@ -141,7 +142,8 @@ def _prune_metadata(value: Any, path: str, errors: list[str]) -> Any:
     if not isinstance(value, ObjectWithDuplicateKeys) and conforms_to_model(plain, ObjectMeta):
         return plain
     findings = StrictDecodingErrors()
-    walked = check_and_prune_fields({"metadata": value}, CustomObject, findings)["metadata"]
+    # Objects are also pruned when they are read, so these may be stored values.
+    walked = check_and_prune_fields({"metadata": value}, CustomObject, findings, stored=value)["metadata"]
     prefix = path.removesuffix("metadata")
     errors += [error.replace('field "', f'field "{prefix}', 1) for error in findings.errors]
     return walked
@@ -153,5 +155,4 @@ def _json_type(value: Any) -> str:
 
 _CONTAINERS = (dict, list)
 _PLAIN = frozenset({str, int, bool})
-_WHOLE_MAX = 1e21
 _NOTHING = SchemaNode({})

@@ -7,8 +7,8 @@ Defaults are validated if the schema is structural, CEL rules if the defaults ar
 from typing import Any
 
 from minik8s.api.documents import Document
+from minik8s.api.encoding.limits import exceeds_max_depth
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.decoding import exceeds_max_depth
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.schemas import structural
 from minik8s.control.apiserver.schemas.default_validation import check_defaults

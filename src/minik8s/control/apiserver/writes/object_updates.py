@@ -54,10 +54,15 @@ def object_to_create(call: WriteCall, view: SubresourceView, *, is_replacement: 
 def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
     """Returns the change for a PUT. Both raise StatusError BadRequest, Invalid, UnsupportedMediaType."""
     view_resource = view.resource or call.resource
-    sent = DocumentCopyPerAttempt(partial(_decode_request_object, call, view))
+    try:
+        sent = DocumentCopyPerAttempt(partial(_decode_request_object, call, view))
+    except errors.StatusError as error:
+        if not decoding.depends_on_stored_object(error):
+            raise
+        sent = None
 
     def change(old: Document, entries: list[Entry]) -> ChangedObject:
-        changed = sent.take()
+        changed = sent.take() if sent else _decode_request_object(call, view, _as_read(view, old, entries))
         if call.request.subresource:  # After `view.write`, the object has the stored resourceVersion.
             metadata.require_resource_version(view_resource, changed.document)
         return replace(changed, document=view.write(old, changed.document))
@@ -65,10 +70,17 @@ def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
     return change
 
 
-def _decode_request_object(call: WriteCall, view: SubresourceView) -> ChangedObject:
+def _as_read(view: SubresourceView, old: Document, entries: list[Entry]) -> Document:
+    """Returns the stored object as the client gets it. The decoder lets a write keep its values."""
+    return view.read(old | {"metadata": old["metadata"] | {"managedFields": entries}})
+
+
+def _decode_request_object(call: WriteCall, view: SubresourceView, stored: Document | None = None) -> ChangedObject:
     """Returns the object in the request, with its managedFields separately."""
     request, view_resource = call.request, view.resource or call.resource
-    document, warnings = decoding.decode_body(request.body, request.content_type, view_resource, call.field_validation)
+    document, warnings = decoding.decode_body(
+        request.body, request.content_type, view_resource, call.field_validation, stored=stored
+    )
     metadata.check_name_and_namespace(call.resource, document, namespace=request.namespace, name=request.name)
     if warning := metadata.drop_repeated_owners(document):
         warnings = [*warnings, warning]
@@ -100,6 +112,9 @@ def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
         if mentions_managed_fields and entries and view.resource is not SCALES:
             patchable["metadata"]["managedFields"] = deep_copy(entries)
         patched = patch.apply(patchable, parsed_patch, view_resource.model)
+        stored = _as_read(view, old, entries)
+        if parsed_patch.kind == JSON_PATCH:  # The result of a merge is no deeper than the object or the patch.
+            decoding.check_depth(patched, stored)
         clears_managed_fields = mentions_managed_fields and _clears_managed_fields(patched)
         may_have_nulls = has_nulls or None in patched.values()  # Events have null times.
         checked, warnings = decoding.check_document_in_place(
@@ -109,6 +124,7 @@ def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
             has_nulls=may_have_nulls,
             faults=parsed_patch.errors,
             refuse=refuse,
+            stored=stored,
         )
         metadata.check_name_and_namespace(call.resource, checked, namespace=request.namespace, name=request.name)
         if warning := metadata.drop_repeated_owners(checked, when=metadata.AFTER_ADMISSION):  # upstream's words
@@ -152,7 +168,9 @@ class ServerSideApplyChange:
         )
         if is_scale:
             applied = view.read(applied)
-        checked, warnings = decoding.check_document_in_place(deep_copy(applied), view_resource, call.field_validation)
+        checked, warnings = decoding.check_document_in_place(
+            deep_copy(applied), view_resource, call.field_validation, stored=live
+        )
         metadata.check_name_and_namespace(call.resource, checked, namespace=request.namespace, name=request.name)
         return ChangedObject(
             view.write(old or {}, checked), [*self._warnings, *warnings], managed_fields, is_applied=True

@@ -317,7 +317,7 @@ async def adopt_mutated_object(
     if attributes.operation != "CONNECT":
         try:
             shown.object = decoding.check_document(
-                shown.object, shown.view.resource or shown.version, field_validation
+                shown.object, shown.view.resource or shown.version, field_validation, stored=shown.old
             )[0]
         except StatusError as error:
             raise errors.internal(error.message) from None
