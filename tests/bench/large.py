@@ -5,12 +5,14 @@ scripts/bench store --keys 1000000
 
 import asyncio
 import os
+import random
 import re
 import tempfile
 import time
 from pathlib import Path
 from typing import Any
 
+from minik8s.kit.rpc.channel import Channel
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.chaos.cluster import Cluster
 from tests.waiting import until
@@ -18,6 +20,7 @@ from tests.waiting import until
 VALUE_BYTES = 256
 _KEYS_PER_TXN = 100
 _LOADERS = 4
+_PUT_LOADERS = 200
 _QUIET_S = 5.0
 _SNAPSHOT_COUNT = 1000  # entries: the puts that are measured bring on Raft's own snapshot
 _TOOK = re.compile(r"took a snapshot .*size_bytes=(\d+) took_s=([\d.]+)")
@@ -83,14 +86,34 @@ async def fill(cluster: Cluster, name: str, keys: int) -> None:
 
     async def load() -> None:
         for first in firsts:
-            puts = [
-                rpc.PutRequest(key=b"large/%012d" % number, value=(b"%d-" % number).ljust(VALUE_BYTES, b"x"))
-                for number in range(first, min(first + _KEYS_PER_TXN, keys))
-            ]
-            request = rpc.TxnRequest(success=[rpc.RequestOp(request_put=put) for put in puts])
+            request = rpc.TxnRequest()
+            for number in range(first, min(first + _KEYS_PER_TXN, keys)):
+                _set_key_and_value(request.success.add().request_put, number)
             await cluster.call(name, "KV/Txn", request, rpc.TxnResponse, 60)
 
     await asyncio.gather(*(load() for _ in range(_LOADERS)))
+
+
+async def fill_by_random_puts(cluster: Cluster, name: str, keys: int) -> None:
+    """The same keys as `fill`, by single puts in random order."""
+    numbers = iter(random.Random(1).sample(range(keys), keys))
+    channel = Channel(cluster.address[name])  # grpcio would need more CPU time than the store.
+
+    async def load() -> None:
+        request = rpc.PutRequest()
+        for number in numbers:
+            _set_key_and_value(request, number)
+            await channel.call("/etcdserverpb.KV/Put", request.SerializeToString(), timeout_s=60)
+
+    try:
+        await asyncio.gather(*(load() for _ in range(_PUT_LOADERS)))
+    finally:
+        await channel.close()
+
+
+def _set_key_and_value(put: rpc.PutRequest, number: int) -> None:
+    put.key = b"large/%012d" % number
+    put.value = (b"%d-" % number).ljust(VALUE_BYTES, b"x")
 
 
 async def _puts(cluster: Cluster, name: str, until: "asyncio.Future[Any]") -> float:
@@ -131,3 +154,9 @@ async def _raft_snapshot(log: Path) -> tuple[int, float]:
 def memory_bytes(pid: int) -> int:
     """The resident memory of a process."""
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+
+def peak_memory_bytes(pid: int) -> int:
+    """The most resident memory that a process has had."""
+    _, _, rest = Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")
+    return int(rest.split()[0]) * 1024

@@ -15,6 +15,7 @@ client_put and async_client_put are the factors by which a put through our clien
     scripts/bench store --cpu --baseline /tmp/last-release/src
     scripts/bench store --sessions 10000
     scripts/bench store --large 1000000
+    scripts/bench store --large 200000 --fill random-puts --only catch_up,restart,replay,hash,list,delete,backup
     scripts/bench store --keys 1000000
     scripts/bench store --catch-up-mb 1024
 """
@@ -27,7 +28,7 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -323,13 +324,44 @@ async def run(
     return bench.as_json()
 
 
-async def run_large(rounds: int, keys: int, etcd_program: str = "etcd") -> dict[str, Any]:
+async def run_large(
+    rounds: int,
+    keys: int,
+    etcd_program: str = "etcd",
+    *,
+    rows: Collection[str] = long_requests.ROWS,
+    fill: str = "transactions",
+    baseline: str | None = None,
+) -> dict[str, Any]:
+    """A round takes minutes, so the figures of each also go to stderr at once."""
     bench = Bench((), 0, etcd_program=etcd_program)
     for number in range(rounds):
-        for kind in bench.kinds(number):
-            for name, value in (await long_requests.measure(kind, etcd_program, keys)).items():
-                bench.figures[kind].add(name, value)
+        stores = bench.kinds(number)
+        if baseline:
+            stores.append("baseline")
+        for store in stores:
+            kind = "etcd" if store == "etcd" else "minik8s"
+            source = baseline if store == "baseline" else None
+            figures = await long_requests.measure(kind, etcd_program, keys, rows=rows, fill=fill, source=source)
+            cells = [f"{name}={_format(value)}" for name, value in figures.items()]
+            print(f"round {number + 1}, {store}:", *cells, file=sys.stderr)
+            for name, value in figures.items():
+                bench.figures.setdefault(store, Figures()).add(name, value)
     return bench.as_json()
+
+
+def print_large_table(found: dict[str, Any]) -> None:
+    """The medians side by side, and etcd's divided by the others: above 1 is better than etcd."""
+    stores = [store for store in ("minik8s", "baseline", "etcd") if found["figures"].get(store)]
+    compared = stores[:-1] if "etcd" in stores else []
+    titles = [*stores, *(f"etcd/{store}" for store in compared)]
+    print(f"{'':26}", *(f"{title:>13}" for title in titles), " ranges")
+    for name in found["figures"]["minik8s"]:
+        medians = {store: found["figures"][store][name] for store in stores}
+        ratios = [medians["etcd"] / medians[store] if medians[store] else None for store in compared]
+        cells = [f"{_format(value):>13}" for value in (*medians.values(), *ratios)]
+        ranges = [" to ".join(map(_format, found["ranges"][store][name])) for store in stores]
+        print(f"{name:26}", *cells, "", ", ".join(ranges))
 
 
 def main() -> int:
@@ -344,9 +376,12 @@ def main() -> int:
     parser.add_argument("--keys", type=int, help="instead, measure one member of ours with so many keys of 256 bytes")
     parser.add_argument("--catch-up-mb", type=int, help="instead, measure a member that joins with so much to learn")
     parser.add_argument("--cpu", action="store_true", help="instead, measure the members' CPU time for each request")
-    parser.add_argument("--baseline", metavar="SRC", help="with --cpu, also measure the minik8s in this folder")
+    parser.add_argument("--baseline", metavar="SRC", help="with --cpu or --large, also measure the minik8s there")
+    parser.add_argument("--fill", choices=long_requests.FILLS, default="transactions", help="how --large writes keys")
     parser.add_argument("--sessions", type=int, help="instead, measure the memory of so many sessions of 100 writes")
     args = parser.parse_args()
+    if args.baseline and not Path(args.baseline, "minik8s").is_dir():
+        parser.error(f"--baseline: {args.baseline} does not contain the package minik8s")
     if args.sessions:
         print(json.dumps(asyncio.run(store_cpu.session_memory(args.sessions)), indent=None if args.json else 2))
         return 0
@@ -364,18 +399,23 @@ def main() -> int:
         print(json.dumps(costs) if args.json else store_cpu.table(costs))
         return 0
     wanted = tuple(name for name in args.only.split(",") if name)
-    if unknown := set(wanted) - set(names):
+    if unknown := set(wanted) - {*names, *(long_requests.ROWS if args.large else ())}:
         parser.error(f"no such measurement: {', '.join(sorted(unknown))}")
     if not has_h2load():
         parser.error("h2load is not installed: apt-get install nghttp2-client")
     if args.etcd and not shutil.which(args.etcd):
         parser.error(f"--etcd: {args.etcd} is not a program")
     if args.large:
-        found = asyncio.run(run_large(args.rounds, args.large, args.etcd or "etcd"))
+        rows = [row for row in wanted if row in long_requests.ROWS] or list(long_requests.ROWS)
+        found = asyncio.run(
+            run_large(args.rounds, args.large, args.etcd or "etcd", rows=rows, fill=args.fill, baseline=args.baseline)
+        )
     else:
         found = asyncio.run(run(args.rounds, wanted, args.seconds, etcd_program=args.etcd or "etcd"))
     if args.json:
         print(json.dumps(found))
+    elif args.large:
+        print_large_table(found)
     else:
         print_table(found)
     return 0

@@ -32,6 +32,7 @@ ROWS = {
     "put_100": ("Put", _PUT, 100),
     "txn_100": ("Txn", _TXN, 100),
     "range_100": ("Range", rpc.RangeRequest(key=_PUT.key), 100),
+    "serializable_100": ("Range", rpc.RangeRequest(key=_PUT.key, serializable=True), 100),
     "watched_put": ("Put", rpc.PutRequest(key=b"watched", value=_PUT.value), 1),
 }
 ROWS_WITH_IDS = ("put_1", "put_100", "txn_100")

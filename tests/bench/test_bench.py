@@ -63,8 +63,8 @@ def test_large_store_benchmark_reports_memory_snapshot_size_and_startup_time():
 
 @pytest.mark.long
 def test_benchmark_of_long_requests_reports_their_times_and_the_longest_put():
-    figures = asyncio.run(run_large(1, 2000, "no etcd"))["figures"]["minik8s"]
-    assert all(figures[name] > 0 for name in ("restart_s", "list_s", "hash_longest_put_ms", "delete_s"))
+    figures = asyncio.run(run_large(1, 2000, "no etcd", fill="random-puts"))["figures"]["minik8s"]
+    assert all(figures[name] > 0 for name in ("restart_s", "replay_s", "list_s", "hash_longest_put_ms", "delete_s"))
 
 
 @pytest.mark.long
