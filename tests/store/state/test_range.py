@@ -4,6 +4,8 @@ import asyncio
 
 import pytest
 
+from minik8s.store.state.mvcc import Mvcc
+from minik8s.store.state.range import execute_range
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.store.serving import local_store
 
@@ -68,3 +70,19 @@ def test_range_results_are_sorted_before_the_limit_is_applied(target, order, exp
             assert answer.more is (limit == 2)
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    "options", [{}, {"limit": 1}, {"keys_only": True}, {"count_only": True}, {"min_mod_revision": 3}]
+)
+def test_one_key_is_read_as_a_range_of_only_that_key(options):
+    mvcc = Mvcc()
+    for value in (b"old", b"new"):
+        mvcc.put(b"a", value, 0)
+        mvcc.commit()
+    mvcc.delete(b"a")
+    mvcc.commit()
+    for revision in range(5):
+        one_key = rpc.RangeRequest(key=b"a", revision=revision, **options)
+        as_range = rpc.RangeRequest(key=b"a", range_end=b"b", revision=revision, **options)
+        assert execute_range(mvcc, one_key) == execute_range(mvcc, as_range)

@@ -10,6 +10,7 @@ from minik8s.store.state.mvcc import Mvcc
 from minik8s.wire.etcd import rpc_pb2
 
 _FRAMED = attrgetter("framed")
+_COUNT_OF_ONE = protobuf_encoding.integer_field(4, 1)
 SORT_KEYS: dict[int, Callable[[KeyVersion], Any]] = {
     rpc_pb2.RangeRequest.KEY: lambda record: record.key,
     rpc_pb2.RangeRequest.VERSION: lambda record: record.version,
@@ -24,6 +25,9 @@ def execute_range(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> bytes:
 
     `count` ignores limit and filters. `more` is True if the limit removed keys that passed the filters.
     """
+    if _is_plain_get(request):
+        record = mvcc.get(request.key, mvcc.resolve_revision(request.revision))
+        return record.framed + _COUNT_OF_ONE if record else b""
     records, ending = select_records(mvcc, request)
     return b"".join([*encode_each(records, request), ending])
 
@@ -74,6 +78,11 @@ def can_limit_during_scan(request: rpc_pb2.RangeRequest) -> bool:
         or request.min_create_revision
         or request.max_create_revision
     )
+
+
+def _is_plain_get(request: rpc_pb2.RangeRequest) -> bool:
+    """Whether a request wants one key with its value, without a filter. Most requests do."""
+    return not (request.range_end or request.count_only or request.keys_only) and can_limit_during_scan(request)
 
 
 def _filter_by_revisions(records: list[KeyVersion], request: rpc_pb2.RangeRequest) -> list[KeyVersion]:
