@@ -150,8 +150,8 @@ ORDER = {
     "node/runtime/engines/oci": "cni plugins *",
     "rehearsal": "errors observation setup verdict runs events reports production_runs rehearsal",
     "store": """
-        errors write_ids steps protobuf_encoding initial_cluster state raft cluster_record consensus backups services
-        in_process_store servers member
+        errors write_ids steps step_runner protobuf_encoding initial_cluster state raft cluster_record consensus
+        backups services in_process_store servers member
         client embedded verify
     """,
     "store/raft": """

@@ -165,7 +165,7 @@ async def _end_waiting_session(client: Client, call: Call, lease: int) -> None:
         if idle_times == 3:
             client.world.scheduler.fail("every waiter gets its answer", f"{call} outlasts its session")
         # The waiter may be within a read of the queue, whose steps take turns with those of all other long reads.
-        process.call_later(0.01, check, 0 if process.member.service._step_runner.is_busy() else idle_times + 1)
+        process.call_later(0.01, check, 0 if process.member.service.step_runner.is_busy() else idle_times + 1)
 
     if own and (await client.call("LeaseRevoke", at=process, ID=lease)).response:
         client.world.scheduler.reach("a waiter whose session ends")

@@ -105,6 +105,16 @@ _CONSTANTS = {
     "steps._SORTED_PER_STEP": (2, None),
     "steps._BYTES_PER_STEP": (200, None),
 }
+# When long work begins and pauses. These have their own random numbers, so a change leaves each seed its story.
+_PACING = {
+    "raft": {"early_log_bytes": (1500, None, None), "snapshot_duty": (0, None, None)},
+    "service": {"step_duty": (0, 0, 0, 1.5e-5, None)},
+    "constants": {
+        "step_runner._PERIOD_S": (0.002,),
+        "step_runner._IDLE_AFTER_S": (60, 60, 0.003, None),
+        "services.corruption_check._DIGEST_DUTY": (0, 0, 0, None),
+    },
+}
 
 
 @dataclass(frozen=True)
@@ -158,6 +168,9 @@ def draw_plan(
     machines |= {field: value for field, value in (("members", members), ("duration_s", duration_s)) if value}
     duration_s = machines.pop("duration_s")
     settings = Settings(**machines, **dict(zip(("flags", "raft", "service", "constants"), limits, strict=True)))
+    pacing_rng = random.Random(f"pacing {seed}")
+    for group, table in _PACING.items():
+        getattr(settings, group).update(_draw(pacing_rng, table, theme))
     kinds = [*theme.clients, *rng.sample(clients, rng.randint(0, 1) if theme.faults else 3)]
     if "strain_python_client" not in kinds and rng.random() < 0.5:
         kinds.append("use_python_client")

@@ -53,8 +53,8 @@ def test_restore_resets_members_and_cluster_id_and_leases_still_expire():
     assert not len(restored.space.leases)
 
 
-def test_backup_chunks_are_at_most_32_kib_even_with_large_values():
-    assert max(map(len, backup.encode_backup(machine(b"x" * 100_000)))) <= 32 << 10
+def test_backup_chunks_are_at_most_512_kib_even_with_large_values():
+    assert max(map(len, backup.encode_backup(machine(b"x" * 1_000_000)))) <= 512 << 10
 
 
 def test_truncated_or_corrupt_backup_is_rejected_with_the_byte_offset():

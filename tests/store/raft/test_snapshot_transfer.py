@@ -59,6 +59,20 @@ def test_leader_replaces_a_snapshot_file_that_holds_another_snapshot_instead_of_
     assert steps == ["replace"]
 
 
+def test_leader_refreshes_its_snapshot_before_it_sends_it():
+    steps = []
+
+    async def refresh():
+        steps.append("refresh")
+
+    def send(peer, message):
+        steps.append("send")
+
+    sender = SnapshotSender(CONFIG, disk_with_snapshot(HEADER), LoopClock(), send, MemberLife("a"), None, refresh)
+    virtual_loop.run(send_while(sender, lambda: "send" not in steps))
+    assert steps == ["refresh", "send"]
+
+
 def test_leader_begins_again_at_once_for_a_follower_that_was_restarted_during_the_transfer():
     offsets, problems = [], []
     life = SimpleNamespace(set_problem=lambda subject, problem: problems.append(problem))

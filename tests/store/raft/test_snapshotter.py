@@ -8,6 +8,7 @@ import pytest
 from minik8s.kit.time.clock import LoopClock, SystemClock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
 from minik8s.store.raft.config import RaftConfig
+from minik8s.store.raft.errors import LogWriteFailed
 from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.snapshotter import RaftSnapshotter
 from tests.sim.store.virtual_loop import run
@@ -161,9 +162,68 @@ def test_store_in_light_use_takes_snapshots_early(state_bytes, times_s):
     assert run(snapshot_times_s(state_bytes)) == times_s
 
 
-@pytest.mark.parametrize(("state_bytes", "times_s"), [(1, [220, 440]), (120_000, [320])])
+@pytest.mark.parametrize(("state_bytes", "times_s"), [(1, [200, 400]), (120_000, [300])])
 def test_large_log_starts_a_snapshot_without_a_compaction(state_bytes, times_s):
     assert run(snapshot_times_s(lambda second: state_bytes, early_log_bytes=20_000)) == times_s
+
+
+def test_members_have_different_limits_for_a_large_log():
+    times_s = [run(snapshot_times_s(lambda second: 1, name, early_log_bytes=40_000)) for name in "abc"]
+    assert times_s == [[400], [434], [467]]
+
+
+async def apply_committed_entries(disk, count, **options):
+    """Start a snapshotter with a state of 16,000 bytes, and apply entries of 100 bytes. Returns it and its task."""
+    journal = Journal()
+    config = RaftConfig("a", Path("none"), {"a": ("h", 1)}, ("h", 1), **options)
+    keeper = RaftSnapshotter(
+        config, journal, disk, Ledger(), LoopClock(), snapshot_index=0, sending=lambda: None, state_bytes=lambda: 16_000
+    )
+    task = asyncio.ensure_future(keeper.run(lambda: journal.last_index))
+    journal.setRaftCommitIndex(count)
+    for index in range(1, count + 1):
+        journal.add(b"x", index, 1)
+        keeper.on_entry_applied(index, 100)
+        await asyncio.sleep(1)
+    return keeper, task
+
+
+def test_member_that_replays_a_large_log_takes_one_snapshot():
+    async def main():
+        disk = Disk()
+        _, task = await apply_committed_entries(disk, 200, early_log_bytes=1000)
+        task.cancel()
+        return disk.snapshots
+
+    assert run(main()) == 1
+
+
+@pytest.mark.parametrize(("entries", "snapshots"), [(9, 0), (10, 1)])
+def test_transfers_wait_for_one_new_snapshot_if_the_current_one_is_outdated(entries, snapshots):
+    async def main():
+        disk = Disk()
+        keeper, task = await apply_committed_entries(disk, entries, early_snapshot_bytes=100)
+        await asyncio.gather(keeper.refresh(), keeper.refresh())
+        task.cancel()
+        return disk.snapshots
+
+    assert run(main()) == snapshots
+
+
+def test_transfers_do_not_wait_for_room_on_a_full_disk():
+    class FullDisk(Disk):
+        async def write(self, data):
+            raise LogWriteFailed("no space left on device")
+
+    async def main():
+        keeper, task = await apply_committed_entries(FullDisk(), 10, early_snapshot_bytes=100)
+        async with asyncio.timeout(1):
+            await keeper.refresh()
+            keeper.on_entry_applied(11, 1000)
+            await keeper.refresh()
+        task.cancel()
+
+    run(main())
 
 
 def test_members_take_early_snapshots_in_turns():

@@ -54,7 +54,7 @@ async def test_streams_do_not_all_read_a_revision_in_one_pass_of_the_event_loop(
 @scenario
 async def test_long_reads_begin_one_after_the_other(method, message, monkeypatch):
     monkeypatch.setattr("minik8s.store.services.service._UNPINNED_TXN_S", 0)
-    async with serving() as (service, _):
+    async with serving(step_duty=0) as (service, _):
         write_keys(service, 10_001)
         reads = asyncio.gather(*(getattr(service, method)(message.SerializeToString()) for _ in range(3)))
         for _ in range(2):

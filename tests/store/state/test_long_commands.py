@@ -208,7 +208,7 @@ def test_permissions_for_the_keys_of_a_lease_are_checked_in_steps(permitted_end,
 @scenario
 async def test_lock_reads_a_long_queue_in_steps_and_notices_who_has_left_meanwhile(monkeypatch):
     shorten_steps(monkeypatch)
-    async with serving() as (service, _):
+    async with serving(step_duty=0) as (service, _):
         for number in range(20):
             await service.put(rpc.PutRequest(key=b"queue/z%d" % number).SerializeToString())
 
@@ -216,7 +216,7 @@ async def test_lock_reads_a_long_queue_in_steps_and_notices_who_has_left_meanwhi
             others = rpc.DeleteRangeRequest(key=b"queue/z", range_end=b"queue0")
             service.machine.apply(commands.DELETE_RANGE + others.SerializeToString())
 
-        monkeypatch.setattr(service._step_runner, "pause", let_others_leave)
+        monkeypatch.setattr(service.step_runner, "pause", let_others_leave)
         locked = await LockService(service).lock(lock_pb2.LockRequest(name=b"queue"))
         assert [record.key for record in service.mvcc.range(b"queue/", b"queue0")[0]] == [locked.key]
 

@@ -87,7 +87,7 @@ def test_hash_in_steps_covers_the_versions_of_its_first_step():
 )
 @scenario
 async def test_member_writes_during_a_long_read_which_does_not_see_it(read):
-    async with serving() as (service, _):
+    async with serving(step_duty=0) as (service, _):
         for number in range(60):
             await service.put(rpc.PutRequest(key=b"%d" % number).SerializeToString())
         expected = await read(service)

@@ -24,7 +24,7 @@ _NAME = b"minik8s store backup "
 _MAGIC = b"%s%d\n" % (_NAME, FORMAT)
 _FRAME = struct.Struct(">II")
 _READ_BYTES = 1 << 20
-_PIECE_BYTES = 32 << 10
+_PIECE_BYTES = 512 << 10
 _DIGEST_BYTES = 32
 _BLOCK_BYTES = 512
 
@@ -48,7 +48,7 @@ class SnapshotSummary(NamedTuple):
 
 
 def encode_backup(machine: StoreStateMachine) -> Iterator[bytes]:
-    """Yield the backup of the state at the first `next`, in pieces of at most 32 KiB. The last piece is the digest.
+    """Yield the backup of the state at the first `next`, in pieces of at most 512 KiB. The last piece is the digest.
 
     Each piece takes a short time, and may be empty.
     """

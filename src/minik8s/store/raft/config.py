@@ -98,8 +98,8 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     snapshot_bytes: int = 256 << 20
     """A member also takes a snapshot when the commands since the last one have reached about this size."""
     snapshot_duty: float = 0.3
-    """The share of time, from 0 to 1, for which taking a snapshot may keep the event loop busy. If it is too high,
-    requests are slow meanwhile; if it is too low, the log grows faster than snapshots are finished."""
+    """The share of time, from 0 to 1, that taking a snapshot gets while there are writes. If it is too high, requests
+    are slow meanwhile; if it is too low, the log grows faster than snapshots are finished."""
     snapshot_retry_s: float = 60.0
     """If a member cannot write its snapshot, for example as the disk is too small, it tries again after this time."""
     keep_entries: int = 5_000
@@ -108,7 +108,7 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     install_chunk_bytes: int = 256 << 10
     install_chunks_ahead: int = 8
     """A snapshot is sent to a follower in chunks of this size, with up to so many chunks not yet acknowledged."""
-    install_bytes_per_s: int = 64 << 20
+    install_bytes_per_s: int = 512 << 20
     """The highest rate at which a snapshot is sent. Without a limit, it would delay the messages for writes."""
     install_retry_s: float = 1.0
     """If a follower acknowledges no chunk for this long, the leader sends again from the last acknowledged one."""
@@ -138,8 +138,8 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     takes the next one after `early_snapshot_s` to twice that time. The state is then at its smallest, and a store in
     light use does not keep the compacted versions in its log until `snapshot_entries` is reached."""
     early_log_bytes: int = 32 << 20
-    """It also does so when the commands since the last snapshot have this size and a quarter of the state's, as the
-    log holds them in memory a second time."""
+    """A member takes a snapshot at once when the commands since the last one have this size and a quarter of the
+    state's. The log holds them in memory a second time, and a restart applies them much slower than it loads them."""
 
     keep_bytes: int = 32 << 20
     """The size limit of the `keep_entries`. Under load, each entry contains many commands."""

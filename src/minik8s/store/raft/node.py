@@ -146,7 +146,7 @@ class RaftNode:
             number=first_number,
         )
         self._snapshot_sender = SnapshotSender(
-            config, self._disk, clock, self._network.send, self.life, self._replace_snapshot
+            config, self._disk, clock, self._network.send, self.life, self._replace_snapshot, self._refresh_snapshot
         )
         self._snapshot_receiver = SnapshotReceiver(
             config, self._disk, self._network.send, self._install_snapshot, self.life
@@ -538,6 +538,9 @@ class RaftNode:
 
     def _replace_snapshot(self) -> None:
         self._snapshotter.replace_snapshot()
+
+    async def _refresh_snapshot(self) -> None:
+        await self._snapshotter.refresh()
 
     def _on_snapshot_chunk(self, peer: str, chunk: SnapshotChunk) -> None:
         if self._snapshot_installer.accept_chunk(peer, chunk):

@@ -39,7 +39,9 @@ class SnapshotSender:
         send: Callable[[str, Message], None],
         life: MemberLife,
         replace_snapshot: Callable[[], None],
+        refresh_snapshot: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
+        self._refresh_snapshot = refresh_snapshot
         self._life = life
         self._replace_snapshot = replace_snapshot
         self._config = config
@@ -66,6 +68,8 @@ class SnapshotSender:
     async def _send_to(self, peer: str, term: int, is_wanted: Callable[[], bool]) -> None:
         subject, pause_s = f"snapshot for {peer}", self._config.install_retry_s
         try:
+            if self._refresh_snapshot:
+                await self._refresh_snapshot()
             while is_wanted() and (why := await self._send_once(peer, term, is_wanted)):
                 self._life.set_problem(subject, f"{peer} cannot catch up: {why}")
                 retry_at_s = self._clock.monotonic_s() + pause_s
@@ -132,20 +136,24 @@ class SnapshotSender:
                 if (ack.term, ack.index) == (term, header.index):
                     acknowledged = max(acknowledged, ack.next_offset)
             sent = max(sent, acknowledged)  # The follower keeps what it got over an earlier connection.
+            begun_s = self._clock.monotonic_s()
             data = await read(sent, size)
             self._send(peer, SnapshotChunk(term, header.index, header.term, sent, data))
             sent += len(data)
             is_at_end = not data
-            await asyncio.sleep(len(data) / self._config.install_bytes_per_s)
+            next_chunk_s = begun_s + len(data) / self._config.install_bytes_per_s
+            await asyncio.sleep(max(next_chunk_s - self._clock.monotonic_s(), 0))
         return True
 
 
 async def _check_snapshot(reader: SnapshotReader) -> None:
     """Read a whole snapshot. Raises LogCorrupt, LogWriteFailed, DataFormatTooNewError."""
     path, offset, number = Path("snap"), 0, 1
-    while len(head := await reader.read(offset, HEAD_BYTES)) == HEAD_BYTES:
+    head = await reader.read(offset, HEAD_BYTES)
+    while len(head) == HEAD_BYTES:
         size = HEAD_BYTES + read_frame_header(path, offset, head, number)
-        data = await reader.read(offset, size + 1)
+        data = await reader.read(offset, size + HEAD_BYTES)
+        head = data[size:]
         payload = read_payload(path, offset, data)
         if number == 1 and read_header(path, payload) != reader.header:
             break

@@ -36,7 +36,7 @@ RESTORED_INDEX, RESTORED_TERM = 1000, 1
 """Where the snapshot of a restored store stands in its log. A member that starts without it has a shorter log, and gets
 it from the leader. With index 1, that member would continue without it."""
 _SYNC_BYTES = 4 << 20
-_READ_BYTES = 1 << 20
+_READ_BYTES = 128 << 10  # less than a frame, as what is left of a block is copied for each frame
 _RESERVED_BYTES_MAX, _RESERVED_SHARE = 16 << 20, 0.25
 """A draft leaves so many bytes free for the logs on its disk, or this share of the free space if that is less."""
 

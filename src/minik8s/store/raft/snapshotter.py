@@ -1,8 +1,7 @@
 """Takes snapshots of a member's state, and then drops the log before them.
 
-There is no fork and no copy. The state machine returns its pinned state in chunks, which are written in small steps, so
-that the event loop stays free most of the time. Members take snapshots at different log indexes, so that they are not
-busy at the same time.
+There is no fork and no copy. The state machine returns its pinned state in chunks, which are written in small steps
+that give way to writes. Members take snapshots at different log indexes, so that they are not busy at the same time.
 """
 
 import asyncio
@@ -17,10 +16,13 @@ from minik8s.store.raft.disk import RaftStorage
 from minik8s.store.raft.errors import LogWriteFailed
 from minik8s.store.raft.journal import Journal
 from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader, make_header
+from minik8s.store.step_runner import StepRunner
 
 log = get_logger(__name__)
 
 _EARLY_SHARE = 0.25  # of the state's size. It limits the bytes that early snapshots write for each byte that they free.
+_OUTDATED_SHARE = 1 / 16  # Applying a log of this share of the state takes about as long as writing the whole state.
+_LOG_STAGGER = 0.25  # The members' limits for a large log differ by up to this share.
 
 
 class SnapshottableState(Protocol):
@@ -64,6 +66,11 @@ class RaftSnapshotter:
         """The indexes of the snapshot and of the configuration from which the next two were computed."""
         self._due_index, self._due_bytes = 0, 0.0
         self._due = asyncio.Event()
+        self._finished = asyncio.Event()
+        """Cleared while a snapshot is being written, or `refresh` waits for one."""
+        self._finished.set()
+        self._has_failed = False
+        self._step_runner = StepRunner(clock, duty=config.snapshot_duty, activity=lambda: journal.last_index)
 
     def on_entry_applied(self, index: int, size_bytes: int) -> None:
         """Record an applied entry. Starts a snapshot if the log has grown enough, or the state has shrunk enough."""
@@ -75,8 +82,8 @@ class RaftSnapshotter:
                 self._next_snapshot_index(),
                 self._config.snapshot_bytes * (1 + self._stagger_fraction()),
             )
-        is_due = index >= self._due_index or self._applied_bytes >= self._due_bytes or self._is_due_early()
-        if is_due or self._is_postponed:
+        is_due = index >= self._due_index or self._applied_bytes >= self._due_bytes
+        if is_due or self._is_log_large(index) or self._is_due_after_compaction() or self._is_postponed:
             self._due.set()
 
     def on_snapshot_installed(self, index: int) -> None:
@@ -88,6 +95,18 @@ class RaftSnapshotter:
         """Take a snapshot even if nothing was applied since the current one, whose file is unreadable."""
         self._is_file_damaged = True
         self._due.set()
+
+    async def refresh(self) -> None:
+        """Before a transfer, take a new snapshot if the follower would need longer for the log after the current one.
+
+        If none can be written, the current one stays.
+        """
+        await self._finished.wait()
+        outdated_bytes = max(self._config.early_snapshot_bytes, _OUTDATED_SHARE * self._state_bytes())
+        if self._applied_bytes >= outdated_bytes and not self._has_failed:
+            self._finished.clear()
+            self._due.set()
+            await self._finished.wait()
 
     def shorten_recovered_log(self) -> None:
         """Drop from a log that was just read what the member had dropped from memory before it restarted."""
@@ -104,7 +123,11 @@ class RaftSnapshotter:
                 self._due.clear()  # The end of the entry sets it again.
                 continue
             index = applied_index()
-            if (index > self._snapshot_index or self._is_file_damaged) and not await self._take_snapshot(index):
+            is_needed = index > self._snapshot_index or self._is_file_damaged
+            self._finished.clear()
+            self._has_failed = is_needed and not await self._take_snapshot(index)
+            self._finished.set()
+            if self._has_failed:
                 await asyncio.sleep(self._config.snapshot_retry_s)
                 continue
             # Only now: every entry that was applied meanwhile has found the same snapshot due.
@@ -115,16 +138,24 @@ class RaftSnapshotter:
         self._last_state_bytes = self._state_bytes()
         self._early_from_s = math.inf
 
-    def _is_due_early(self) -> bool:
-        """Whether a snapshot would free much disk space or memory, and it is this member's turn."""
+    def _is_log_large(self, applied_index: int) -> bool:
+        """Whether the log since the last snapshot takes much memory, and would make a restart slow."""
+        if self._applied_bytes < self._config.early_log_bytes:
+            return False
+        if applied_index < self._journal.getRaftCommitIndex():
+            return False  # A member that replays its log takes one snapshot at the end.
+        limit_bytes = max(self._config.early_log_bytes, _EARLY_SHARE * self._state_bytes())
+        return self._applied_bytes >= limit_bytes * (1 + _LOG_STAGGER * self._stagger_fraction())
+
+    def _is_due_after_compaction(self) -> bool:
+        """Whether a snapshot would free much disk space, and it is this member's turn."""
         if self._early_from_s < math.inf:
             return self._clock.monotonic_s() >= self._early_from_s
         before, now = self._last_state_bytes, self._state_bytes()
         self._last_state_bytes = now
         self._freed_bytes += max(before - now, 0)
-        config, share_bytes = self._config, _EARLY_SHARE * now
-        has_shrunk = self._freed_bytes >= max(config.early_snapshot_bytes, share_bytes)
-        if has_shrunk or self._applied_bytes >= max(config.early_log_bytes, share_bytes):
+        config = self._config
+        if self._freed_bytes >= max(config.early_snapshot_bytes, _EARLY_SHARE * now):
             self._early_from_s = self._clock.monotonic_s() + (1 + self._stagger_fraction()) * config.early_snapshot_s
         return False
 
@@ -200,10 +231,7 @@ class RaftSnapshotter:
             while data is not None:
                 await draft.write(data)
                 size_bytes += len(data)
-                begun_s = self._clock.monotonic_s()
-                data = next(pieces, None)
-                busy_s = self._clock.monotonic_s() - begun_s
-                await asyncio.sleep(busy_s * (1 / self._config.snapshot_duty - 1))
+                data = await self._step_runner.next_item(pieces)
             await draft.write(framer.encode_end())
             await draft.make_current(header)
         finally:

@@ -20,11 +20,12 @@ from minik8s.kit.process.log import get_logger
 from minik8s.store.raft.errors import RaftError
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.state import commands, digest
+from minik8s.store.step_runner import StepRunner
 from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger(__name__)
 
-_STEP_PAUSE_S = 0.005
+_DIGEST_DUTY = 0.3  # All members compute their digests at the same time, and no client waits for them.
 _RETRY_S = 0.5
 
 
@@ -71,6 +72,7 @@ class CorruptionCheck:
         self._is_requested = True
         self._comparison: _OpenComparison | None = None
         self._is_alarm_due = False  # This member differs, and the log does not say so yet.
+        self._step_runner = StepRunner(service.clock, duty=_DIGEST_DUTY, activity=service.activity)
         self._has_work = Event()
         service.machine.comparison_observers.append(self._on_comparison)
         service.machine.disarm_observers.append(self._on_disarmed)
@@ -128,9 +130,8 @@ class CorruptionCheck:
             self.request()
 
     async def _report_digest(self, comparison: _OpenComparison) -> None:
-        for step in comparison.steps:
+        while (step := await self._step_runner.next_item(comparison.steps)) is not None:
             comparison.own_digest += step
-            await sleep(_STEP_PAUSE_S)
             if comparison is not self._comparison:
                 return
         await self._propose(comparison.id, self._consensus.name, comparison.own_digest)

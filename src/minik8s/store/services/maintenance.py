@@ -1,7 +1,6 @@
 """etcd's Maintenance service: status, alarms, hashes, backups, and transfers of leadership."""
 
 import zlib
-from asyncio import get_running_loop, sleep
 from collections.abc import AsyncGenerator
 
 from minik8s.store import protobuf_encoding
@@ -12,9 +11,6 @@ from minik8s.store.state import commands, long_reads
 from minik8s.store.state.lease import Lease
 from minik8s.store.steps import Steps, in_parts, pause_after, sort_steps
 from minik8s.wire.etcd import rpc_pb2
-
-_SNAPSHOT_DUTY = 0.25  # the share of time that a backup may keep the event loop busy
-_BUSY_MAX_S = 0.01  # longer was waiting for the client, not work
 
 
 class MaintenanceService:
@@ -99,12 +95,8 @@ class MaintenanceService:
         header = service.response_header(service.mvcc.revision)
         remaining_bytes = service.mvcc.size_bytes
         piece = b""
-        loop = get_running_loop()
-        awake_s = loop.time()
-        for following in backup.encode_backup(service.machine):
-            # Let writers run first: otherwise a fast client would keep the event loop busy.
-            await sleep(min(loop.time() - awake_s, _BUSY_MAX_S) * (1 / _SNAPSHOT_DUTY - 1))
-            awake_s = loop.time()
+        pieces = backup.encode_backup(service.machine)
+        while (following := await service.step_runner.next_item(pieces)) is not None:
             if piece:
                 remaining_bytes = max(remaining_bytes - len(piece), 1)
                 yield rpc_pb2.SnapshotResponse(header=header, remaining_bytes=remaining_bytes, blob=piece)

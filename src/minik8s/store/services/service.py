@@ -40,13 +40,14 @@ from minik8s.store.services.consensus_errors import convert_consensus_errors, to
 from minik8s.store.services.lease_timers import LeaseTimers
 from minik8s.store.services.response_headers import ResponseHeaderEncoder
 from minik8s.store.services.service_config import ServiceConfig
-from minik8s.store.services.step_runner import STEP_PAUSE_S, StepRunner
 from minik8s.store.services.watch import WatchHub
 from minik8s.store.services.watch_stream import WatchStream
 from minik8s.store.state import commands, key_permissions, long_reads, snapshot, txn
 from minik8s.store.state import range as ranges
 from minik8s.store.state.auth_store import READ
+from minik8s.store.state.key_versions import FROM_KEY
 from minik8s.store.state.state_machine import ApplyResult, StoreStateMachine
+from minik8s.store.step_runner import StepRunner
 from minik8s.store.steps import Steps, in_parts, is_large, join_steps, pause_after, sort_steps
 from minik8s.wire.etcd import rpc_pb2
 
@@ -58,6 +59,7 @@ VERSION = "3.6.4"
 _T = TypeVar("_T")
 _LEASE_TTL_MAX_S = 9_000_000_000
 _UNPINNED_TXN_S = 0.02
+_LONG_COMMAND_POLL_S = 0.002
 _KEPT_BYTES_MAX = 64 << 20
 
 
@@ -95,7 +97,8 @@ class KvWatchLeaseService:
             token_ttl_s=config.token_ttl_s,
             accepts_certificates=config.accepts_certificate_users,
         )
-        self._step_runner = StepRunner()
+        self.step_runner = StepRunner(clock, duty=config.step_duty, activity=self.activity)
+        self._call_count = 0
         self._kept_bytes_in_flight = 0
         self._headers = ResponseHeaderEncoder()
         machine.observers += [self.hub, self.expiry]
@@ -109,7 +112,7 @@ class KvWatchLeaseService:
         decoded = protobuf_encoding.decode(rpc_pb2.RangeRequest, request)
         request_validation.check_range(decoded)
         await (self.admit(CallKind.LOCAL_READ) if decoded.serializable else self.read_index())
-        if self._step_runner.is_busy() and long_reads.may_be_long(self.mvcc, decoded.key, decoded.range_end):
+        if decoded.range_end and self._must_wait_for_turn(decoded.key, decoded.range_end):
             await self._wait_for_first_step()
         if self.auth.is_enabled:
             await self.check_read(caller, decoded.key, decoded.range_end)
@@ -136,7 +139,7 @@ class KvWatchLeaseService:
             result = await self._propose_puts(commands.TXN + request, caller, txn.kept_value_keys(decoded))
             return await self.encode_large_response(result)
         await (self.admit(CallKind.LOCAL_READ) if txn.is_serializable(decoded) else self.read_index())
-        if self._step_runner.is_busy() and long_reads.may_be_long(self.mvcc):
+        if self._must_wait_for_turn(b"", FROM_KEY):
             await self._wait_for_first_step()
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
@@ -177,29 +180,35 @@ class KvWatchLeaseService:
 
     async def purge_compacted(self) -> None:
         """Delete the versions that are compacted, in steps between which requests are served."""
-        while self.mvcc.purge_compacted():  # noqa: ASYNC110  It works, and waits for nothing.
-            await sleep(STEP_PAUSE_S)
+        await self.run_steps(self.mvcc.purge_steps())
 
     async def run_steps(self, steps: Steps[_T]) -> _T:
-        """Run the first step at once, and serve other requests before each further one."""
-        return await self._step_runner.run(steps)
+        """Run the first step at once, and give way to other requests between the further ones."""
+        return await self.step_runner.run(steps)
+
+    def activity(self) -> int:
+        """Return a number that changes with each call to this member, and with each write to any member."""
+        return self._call_count + self.consensus.last_index
+
+    def _must_wait_for_turn(self, key: bytes, range_end: bytes) -> bool:
+        return self.step_runner.is_busy() and long_reads.may_be_long(self.mvcc, key, range_end)
 
     async def _wait_for_first_step(self) -> None:
         """Wait for a turn. The first step of a read is its longest, so those of many must not run together."""
-        await self._step_runner.pause()
+        await self.step_runner.pause()
         await self.admit(CallKind.LOCAL_READ)
 
     async def _wait_for_keys_of_leases(self) -> None:
         """Wait for the end of a long command. The lists of a lease's keys have no versions that could hide it."""
         while self.mvcc.hides_pending:  # noqa: ASYNC110  The state is pure, and has no events.
-            await sleep(STEP_PAUSE_S)
+            await sleep(_LONG_COMMAND_POLL_S)
 
     # Watch
 
     def open_watch_stream(self) -> WatchStream:
         """Open a stream, which must be closed with `close_watch_stream`."""
         stream = WatchStream(
-            self.hub, self._encode_header, fragment_bytes=self.config.request_bytes_max, pause=self._step_runner.pause
+            self.hub, self._encode_header, fragment_bytes=self.config.request_bytes_max, pause=self.step_runner.pause
         )
         self.streams.add(stream)
         self._end_refused_streams()
@@ -341,6 +350,7 @@ class KvWatchLeaseService:
 
     async def admit(self, kind: CallKind) -> None:
         """Wait until this member may answer a call of this kind. Raises EtcdError."""
+        self._call_count += 1
         if not self.life.answers(kind):
             try:
                 await self.life.admit(kind)

@@ -4,6 +4,8 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from typing import NamedTuple
 
+import msgspec
+
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
 from minik8s.store.steps import Steps
 from minik8s.wire.etcd import kv_pb2
@@ -13,8 +15,11 @@ FROM_KEY = b"\0"
 _COPIED_PER_STEP = 20_000
 
 
-class KeyVersion(NamedTuple):
-    """One version of a key in the store, with its value in encoded form."""
+class KeyVersion(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True, gc=False):
+    """One version of a key in the store, with its value in encoded form.
+
+    Snapshots contain the fields in this order. The garbage collector need not visit them, as they form no cycle.
+    """
 
     key: bytes
     create_revision: int
@@ -134,7 +139,12 @@ class PinnedRange:
         versions = self._kept.get(key) or self._versions.get(key)
         return find_version(versions, revision) if versions else None
 
-    def uncompacted_versions(self, key: bytes) -> list[KeyVersion]:
-        """Return the versions of one of `keys` that were not compacted at that moment, and perhaps later ones."""
-        versions = self._kept.get(key) or self._versions.get(key, [])
-        return versions[count_compactable_versions(versions, self._compact_revision) :]
+    def encoded_versions(self, keys: list[bytes], revision: int) -> Iterator[bytes]:
+        """Yield the versions of some of `keys` up to `revision`, except those that were compacted at that moment."""
+        for key in keys:
+            versions = self._kept.get(key) or self._versions.get(key, [])
+            if len(versions) != 1 or not versions[0].version:  # No compaction deletes the only value of a key.
+                versions = versions[count_compactable_versions(versions, self._compact_revision) :]
+            for record in versions:
+                if record.mod_revision <= revision:
+                    yield record.framed

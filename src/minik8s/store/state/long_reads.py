@@ -13,7 +13,7 @@ from itertools import chain, islice
 from minik8s.store.state import range as ranges
 from minik8s.store.state.key_versions import FROM_KEY, KeyVersion, PinnedRange
 from minik8s.store.state.mvcc import Mvcc
-from minik8s.store.steps import Steps, in_parts, is_large, join_steps
+from minik8s.store.steps import Steps, in_parts, is_large, join_steps, pause_after
 from minik8s.wire.etcd import rpc_pb2
 
 Keys = Mvcc | PinnedRange
@@ -77,16 +77,22 @@ def records_steps(keys: Keys, key: bytes, end: bytes) -> Steps[list[KeyVersion]]
 
 def hash_steps(mvcc: Mvcc, revision: int) -> Steps[int]:
     """Return the CRC32 of all versions up to `revision`, which must be available."""
-    crc = size_bytes = 0
+    crc = 0
     with mvcc.pin_range(b"", FROM_KEY) as pin:
-        for part in in_parts(pin.keys):
-            for record in chain.from_iterable(map(pin.uncompacted_versions, part)):
-                if record.mod_revision <= revision:
-                    crc = zlib.crc32(record.framed, crc)
-                if is_large(size_bytes := size_bytes + len(record.framed)):
-                    size_bytes = 0
-                    yield
+        for keys in in_parts(pin.keys):
+            for encoded in in_parts(pin.encoded_versions(keys, revision)):
+                crc = yield from _crc_steps(encoded, crc)
+                yield from pause_after(encoded)
             yield
+    return crc
+
+
+def _crc_steps(pieces: list[bytes], crc: int) -> Steps[int]:
+    if not is_large(sum(map(len, pieces))):
+        return zlib.crc32(b"".join(pieces), crc)  # zlib is much faster with one long input.
+    for piece in pieces:
+        crc = zlib.crc32(piece, crc)
+        yield
     return crc
 
 

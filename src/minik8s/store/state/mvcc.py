@@ -77,7 +77,7 @@ class Mvcc:
     @property
     def version_count(self) -> int:
         """The number of versions, including deletions."""
-        self._purge_all_compacted()
+        finish(self.purge_steps())
         return sum(map(len, self._versions.values()))
 
     def get(self, key: bytes, revision: int = 0) -> KeyVersion | None:
@@ -251,13 +251,18 @@ class Mvcc:
                 self._drop_compacted_versions(record.key, self.compact_revision)
         return bool(self._unpurged_changes)
 
+    def purge_steps(self) -> Steps[None]:
+        """Delete all versions that are compacted."""
+        while self.purge_compacted():
+            yield
+
     def skip_revisions(self, revisions: int) -> None:
         """Increase the revision as if there had been more changes, all compacted. Clients with an earlier revision must
         list again."""
         assert not self._pending
         if self.revision > self.compact_revision:
             self.compact(self.revision)
-        self._purge_all_compacted()
+        finish(self.purge_steps())
         last_changes = self.changes_at(self.revision)
         self.revision += revisions
         self.compact_revision, self._batches, self._first_batch = self.revision, [], self.revision + 1
@@ -271,7 +276,7 @@ class Mvcc:
         Hashes are comparable only at equal compact revisions. Raises the same errors as `range`.
         """
         read_revision = self.resolve_revision(revision)
-        self._purge_all_compacted()
+        finish(self.purge_steps())
         crc = 0
         for key in self._keys:
             for record in self._versions[key]:
@@ -320,7 +325,17 @@ class Mvcc:
             mvcc._add_sizes(part)
             yield
         mvcc._keys = SortedList((yield from sort_steps(versions)))
-        yield from mvcc._index_live_keys(mvcc._keys)
+        # Looking up each key in sorted order would miss the CPU's cache each time.
+        deleted_keys: set[bytes] = set()
+        for histories in in_parts(versions.values()):
+            deleted_keys.update([history[-1].key for history in histories if not history[-1].version])
+            yield
+        live_keys: list[bytes] = []
+        for keys in in_parts(mvcc._keys):
+            live_keys += [key for key in keys if key not in deleted_keys] if deleted_keys else keys
+            yield
+        mvcc._live_keys = SortedList(live_keys)
+        yield
         mvcc._committed_key_count = len(mvcc._live_keys)
         return mvcc
 
@@ -359,11 +374,7 @@ class Mvcc:
 
     def _add_sizes(self, records: list[KeyVersion], sign: int = 1) -> None:
         self.size_bytes += sign * sum([len(record.framed) for record in records])
-        self.index_bytes += sign * sum([_index_bytes(record.key) for record in records])
-
-    def _purge_all_compacted(self) -> None:
-        while self.purge_compacted():
-            pass
+        self.index_bytes += sign * sum([_VERSION_OVERHEAD_BYTES + len(record.key) for record in records])
 
     def _append_record(self, record: KeyVersion) -> None:
         versions = self._versions.get(record.key)
@@ -373,7 +384,7 @@ class Mvcc:
         else:
             versions.append(record)
         self.size_bytes += len(record.framed)
-        self.index_bytes += _index_bytes(record.key)
+        self.index_bytes += _VERSION_OVERHEAD_BYTES + len(record.key)
         self._pending.append(record)
 
     def _drop_compacted_versions(self, key: bytes, revision: int) -> None:
@@ -410,10 +421,6 @@ def _checked_changes(pin: MvccSnapshot) -> Iterator[KeyVersion]:
             if record.mod_revision != revision:
                 raise ValueError(f"a version of revision {record.mod_revision} in the batch of {revision}")
             yield record
-
-
-def _index_bytes(key: bytes) -> int:
-    return _VERSION_OVERHEAD_BYTES + len(key)
 
 
 def _encode_key_value(key_value: kv_pb2.KeyValue) -> bytes:

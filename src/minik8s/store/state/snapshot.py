@@ -229,7 +229,7 @@ def _encode_chunks(
             for batch in batches:
                 yield (yield from _encode_large_revision(batch))
         else:
-            for revisions in _split_by_size(batches, lambda batch: sum(map(_record_size, batch))):
+            for revisions in _split_by_size(batches, _revision_size):
                 yield _encode(_RevisionsChunk(revisions))
 
 
@@ -257,6 +257,13 @@ def _split_by_size(items: Iterable[_T], size_of: Callable[[_T], int]) -> Iterato
 
 def _record_size(record: KeyVersion) -> int:
     return len(record.framed)
+
+
+def _revision_size(batch: tuple[KeyVersion, ...]) -> int:
+    size_bytes = 0
+    for record in batch:
+        size_bytes += len(record.framed)
+    return size_bytes
 
 
 def _session_size(session: WriteSession) -> int:
