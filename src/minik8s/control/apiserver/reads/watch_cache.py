@@ -13,7 +13,7 @@ import asyncio
 import random
 from asyncio import sleep
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 import msgspec
 
@@ -53,8 +53,8 @@ class WatchCacheConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     bookmark_interval_s: float = 60.0
     progress_interval_s: float = 0.1  # between progress requests while a caller waits for a revision
     progress_delay_s: float = 0.005  # before the first progress request: the change itself usually arrives sooner
-    event_history_s: float = 60.0  # Changes of Events are kept for this time to twice this time,
-    event_history_changes: int = 256  # or as the last so many.
+    event_history_s: float = 60.0  # Changes of Events are kept for this time to twice this time.
+    event_history_changes: int = 256  # So many of them are kept at any age.
     history_bytes: int = HISTORY_BYTES  # of old states per kind; a large kind keeps more
     page_bytes: int = 4 * 1024 * 1024  # read at once while filling, by an estimate
 
@@ -80,6 +80,14 @@ class CustomKindTracker(Protocol):
         """Returns that Resource of one definition, or None if it defines no kind."""
 
 
+class _LoadedObject(NamedTuple):
+    """An object that was read to fill the cache. `entry` is None if it is unreadable."""
+
+    storage_prefix: str
+    key: str
+    entry: CachedObject | None
+
+
 class WatchCache:
     """The watch cache of one API server: all objects and recent changes of all kinds."""
 
@@ -99,79 +107,26 @@ class WatchCache:
         self._store = store
         self._rng = rng
         self._resources = tuple(resources)
-        self._definer = definer
-        self._kinds: dict[str, KindCache] = {}
+        self._custom_kinds = definer
+        self._kinds: dict[str, KindCache] = {}  # by storage prefix
         self._undefined = UndefinedObjects()
+        # The next two are samples by which `_is_store_unchanged` recognizes the history of the store.
         self._last_events: dict[int, kv_pb2.KeyValue] = {}  # by their type, since the cache was filled
         self._newest_loaded: list[KeyState] = []  # the last write before that, unless the store was empty
         self._stream: StoreWatch | None = None
-        self._waiting: list[tuple[int, asyncio.Future[None]]] = []
+        self._revision_waiters: dict[asyncio.Future[None], int] = {}  # with the revision that each needs
         self._reset(0)
 
-    def kind_cache(self, resource: Resource) -> KindCache:
-        """Returns the cache of one kind. Raises StatusError NotFound if its definition was deleted."""
-        kind = self._kinds.get(resource.storage_prefix)
-        if kind is None:
-            raise errors.unknown_path()
-        return kind
-
-    def find_by_store_key(self, key: bytes) -> StoredObject | None:
-        """Returns the cached object at a key of the store, or None. It may be slightly outdated."""
-        location = self._kind_cache_and_name_for_key(key) if self.filled.is_set() else None
-        if location is None:
-            return None
-        kind, name = location
-        entry = None if name in kind.unreadable else kind.entries.get(name)
-        if entry is None:
-            return None
-        return stored_from_fields(key, entry.body, entry.revision, entry.created, entry.version)
+    # Following the store: list all objects, and then watch from that revision.
 
     async def run(self) -> None:
         """Follows the changes in the store until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._send_periodic_bookmarks())
             group.create_task(self._forget_old_event_changes())
-            await self._list_and_watch_store_forever()
+            await self._list_and_watch()
 
-    async def wait_for_revision(self, revision: int, timeout_s: float) -> bool:
-        """Waits until the cache has `revision`. Returns False after `timeout_s`."""
-        loop = asyncio.get_running_loop()
-        deadline_s = loop.time() + timeout_s
-        pause_s = self.config.progress_delay_s
-        while self.revision < revision:
-            left_s = deadline_s - loop.time()
-            if left_s <= 0:
-                return False
-            future: asyncio.Future[None] = loop.create_future()
-            waiting = (revision, future)
-            self._waiting.append(waiting)
-            try:
-                async with asyncio.timeout(min(pause_s, left_s)):  # (wait_for of Python 3.11 swallows cancellations)
-                    await future
-            except TimeoutError:
-                await self._request_progress()
-                if left_s <= pause_s:  # A timer can fire a little before the clock shows its time.
-                    return self.revision >= revision
-                pause_s = self.config.progress_interval_s
-            finally:
-                if waiting in self._waiting:
-                    self._waiting.remove(waiting)
-        return True
-
-    def object_counts(self) -> dict[str, int]:
-        """Returns the number of objects by resource."""
-        return {
-            errors.qualified(kind.resource.plural, kind.resource.group): len(kind.entries)
-            for kind in self._kinds.values()
-        }
-
-    def end_watches(self) -> None:
-        """Ends every watch without an error, after a last bookmark: clients resume at another API server."""
-        for watcher in list(self._all_watchers()):
-            watcher.send_bookmark(self.revision)
-            watcher.end()
-
-    async def _list_and_watch_store_forever(self) -> None:
+    async def _list_and_watch(self) -> None:
         backoff = Backoff(self._rng, first_s=0.02, max_s=0.3)
         while True:
             try:
@@ -180,7 +135,7 @@ class WatchCache:
                     self._expire_watches()
                 if not self.filled.is_set():
                     await self._load_all_objects()
-                await self._apply_store_watch_events(backoff)
+                await self._watch_store(backoff)
                 log.info("store watch ended", revision=self.revision)
             except StoreError as error:
                 report = log.debug if backoff.attempts else log.warning  # Once per failure, not per attempt.
@@ -189,32 +144,29 @@ class WatchCache:
                     self._expire_watches()
             await sleep(backoff.next_delay_s())
 
-    async def _is_store_unchanged(self) -> bool:
-        """Whether the store has the history up to `revision` that the cache has followed."""
-        states = [KeyState(kv.mod_revision, kv) for kv in self._last_events.values()]
-        return await has_same_history(self._store, self.revision, [*self._newest_loaded, *states])
-
     async def _load_all_objects(self) -> None:
         """Reads all objects at one revision. CustomResourceDefinitions come first, because they define other kinds."""
         limits = PageLimits(self.config.page_objects, self.config.page_bytes)
-        revision = await self._load_definitions(self._definer, limits) if self._definer else 0
-        entries: list[tuple[str, str, CachedObject | None]] = []
+        revision = await self._load_definitions(self._custom_kinds, limits) if self._custom_kinds else 0
+        entries: list[_LoadedObject] = []
         undefined = UndefinedObjects()
         newest = kv_pb2.KeyValue()
         async for page in read_pages(self._store, ROOT, limits, revision):
             revision = revision or page.header.revision
             for kv in page.kvs:
-                if location := self._kind_cache_and_name_for_key(kv.key):
+                if location := self._locate(kv.key):
                     kind, key = location
-                    resource = kind.resource
-                    entries.append((resource.storage_prefix, key, _entry_from_key_value(resource, key, kv)))
+                    entry = _entry_from_key_value(kind.resource, key, kv)
+                    entries.append(_LoadedObject(kind.resource.storage_prefix, key, entry))
                 else:
                     undefined.apply(kv.key, stored_from_key_value(kv))
                 if kv.mod_revision > newest.mod_revision:
                     newest = kv
+
+        # Nothing is awaited from here on, so readers see either the old objects or all new ones.
         self._reset(revision)
-        for prefix, key, entry in entries:
-            self._kinds[prefix].load(key, entry)
+        for loaded in entries:
+            self._kinds[loaded.storage_prefix].load(loaded.key, loaded.entry)
         self._undefined = undefined
         self._last_events = {}
         self._newest_loaded = [KeyState(revision, newest)] if newest.key else []
@@ -223,23 +175,7 @@ class WatchCache:
         self.filled.set()
         log.info("watch cache filled", objects=len(entries), revision=revision)
 
-    async def _load_definitions(self, definer: CustomKindTracker, limits: PageLimits) -> int:
-        """Reads the CustomResourceDefinitions at the newest revision, and returns that revision."""
-        prefix = key_prefix(definer.resource)
-        bodies: dict[str, bytes] = {}
-        revision = 0
-        async for page in read_pages(self._store, prefix, limits):
-            revision = revision or page.header.revision
-            for kv in page.kvs:
-                if kv.value == UNREADABLE:  # As upstream, the server is not ready, rather than without this kind.
-                    raise StoreError("DATA_LOSS", f'unable to transform key "{kv.key.decode()}"')
-                bodies[kv.key[len(prefix) :].decode()] = insert_resource_version(kv.value, kv.mod_revision)
-        definer.reset(bodies)
-        # The old objects stay until the new ones are complete: without them, admission would know of no rules.
-        self._sync_kind_caches(0)
-        return revision
-
-    async def _apply_store_watch_events(self, backoff: Backoff) -> None:
+    async def _watch_store(self, backoff: Backoff) -> None:
         """Applies the changes in the store after `revision` until its watch ends."""
         self._stream = self._store.watch(
             rpc.WatchCreateRequest(
@@ -260,7 +196,8 @@ class WatchCache:
                     continue
                 self._apply_watch_response(response)
         finally:
-            stream, self._stream = self._stream, None
+            stream = self._stream
+            self._stream = None
             await stream.close()
 
     def _apply_watch_response(self, response: rpc.WatchResponse) -> None:
@@ -278,7 +215,7 @@ class WatchCache:
             self._advance_revision(response.header.revision)
 
     def _apply_event(self, kv: kv_pb2.KeyValue, *, is_put: bool) -> None:
-        location = self._kind_cache_and_name_for_key(kv.key)
+        location = self._locate(kv.key)
         if location is None:
             self._undefined.apply(kv.key, stored_from_key_value(kv) if is_put else None)
             return
@@ -288,32 +225,126 @@ class WatchCache:
             kind.apply_unreadable_change(key, kv.mod_revision)
             return
         kind.apply_change(key, entry, kv.mod_revision)
-        if self._definer and kind.resource is self._definer.resource:
-            self._apply_definition(self._definer, key, entry.body if entry else None, kv.mod_revision)
-
-    def _apply_definition(self, definer: CustomKindTracker, name: str, body: bytes | None, revision: int) -> None:
-        """Applies the change of one definition to the cache of its kind."""
-        before = definer.storage_resource(name)
-        definer.apply(name, body)
-        if after := definer.storage_resource(name):
-            self._define_kind(after, revision)
-        elif before:
-            self._undefine_kind(before.storage_prefix)
+        if self._custom_kinds and kind.resource is self._custom_kinds.resource:
+            self._apply_definition(self._custom_kinds, key, entry.body if entry else None, kv.mod_revision)
 
     def _advance_revision(self, revision: int) -> None:
         if revision <= self.revision:
             return
         self.revision = revision
-        for waiting in [waiter for waiter in self._waiting if waiter[0] <= revision]:
-            self._waiting.remove(waiting)
-            if not waiting[1].done():
-                waiting[1].set_result(None)
+        for future, awaited_revision in self._revision_waiters.items():
+            if awaited_revision <= revision and not future.done():
+                future.set_result(None)
+
+    async def _is_store_unchanged(self) -> bool:
+        """Whether the store has the history up to `revision` that the cache has followed."""
+        states = [KeyState(kv.mod_revision, kv) for kv in self._last_events.values()]
+        return await has_same_history(self._store, self.revision, [*self._newest_loaded, *states])
 
     def _expire_watches(self) -> None:
         """Ends every watch with 410 Expired, so that the cache can be filled again."""
         self.filled.clear()
         for kind in self._kinds.values():
             kind.watchers.end_all(errors.expired(f"too old resource version: {self.revision} (compacted)"))
+
+    # For readers.
+
+    def kind_cache(self, resource: Resource) -> KindCache:
+        """Returns the cache of one kind. Raises StatusError NotFound if its definition was deleted."""
+        kind = self._kinds.get(resource.storage_prefix)
+        if kind is None:
+            raise errors.unknown_path()
+        return kind
+
+    def find_by_store_key(self, key: bytes) -> StoredObject | None:
+        """Returns the cached object at a key of the store, or None. It may be slightly outdated."""
+        location = self._locate(key)
+        if location is None or not self.filled.is_set():
+            return None
+        kind, name = location
+        entry = kind.entries.get(name)
+        if entry is None or name in kind.unreadable:
+            return None
+        return stored_from_fields(key, entry.body, entry.revision, entry.created, entry.version)
+
+    async def wait_for_revision(self, revision: int, timeout_s: float) -> bool:
+        """Waits until the cache has `revision`. Returns False after `timeout_s`.
+
+        A write outside /registry/ causes no event, so the store is asked for its progress meanwhile.
+        """
+        loop = asyncio.get_running_loop()
+        deadline_s = loop.time() + timeout_s
+        pause_s = self.config.progress_delay_s
+        while self.revision < revision:
+            left_s = deadline_s - loop.time()
+            if left_s <= 0:
+                return False
+            future: asyncio.Future[None] = loop.create_future()
+            self._revision_waiters[future] = revision
+            try:
+                async with asyncio.timeout(min(pause_s, left_s)):  # (wait_for of Python 3.11 swallows cancellations)
+                    await future
+            except TimeoutError:
+                await self._request_progress()
+                if left_s <= pause_s:  # A timer can fire a little before the clock shows its time.
+                    return self.revision >= revision
+                pause_s = self.config.progress_interval_s
+            finally:
+                del self._revision_waiters[future]
+        return True
+
+    def object_counts(self) -> dict[str, int]:
+        """Returns the number of objects by resource."""
+        return {
+            errors.qualified(kind.resource.plural, kind.resource.group): len(kind.entries)
+            for kind in self._kinds.values()
+        }
+
+    def end_watches(self) -> None:
+        """Ends every watch without an error, after a last bookmark: clients resume at another API server."""
+        for watcher in list(self._all_watchers()):
+            watcher.send_bookmark(self.revision)
+            watcher.end()
+
+    # The caches of the kinds, which come and go with CustomResourceDefinitions.
+
+    def _locate(self, key: bytes) -> tuple[KindCache, str] | None:
+        """Returns the kind and the `namespace/name` of a key in the store, or None if it belongs to no kind."""
+        path = key[len(ROOT) :].decode(errors="replace")
+        # A storage prefix has one segment ("pods") or two ("services/specs").
+        first, _, rest = path.partition("/")
+        if kind := self._kinds.get(first):
+            return kind, rest
+        second, _, rest = rest.partition("/")
+        if kind := self._kinds.get(f"{first}/{second}"):
+            return kind, rest
+        return None
+
+    async def _load_definitions(self, custom_kinds: CustomKindTracker, limits: PageLimits) -> int:
+        """Reads the CustomResourceDefinitions at the newest revision, and returns that revision."""
+        prefix = key_prefix(custom_kinds.resource)
+        bodies: dict[str, bytes] = {}
+        revision = 0
+        async for page in read_pages(self._store, prefix, limits):
+            revision = revision or page.header.revision
+            for kv in page.kvs:
+                if kv.value == UNREADABLE:  # As upstream, the server is not ready, rather than without this kind.
+                    raise StoreError("DATA_LOSS", f'unable to transform key "{kv.key.decode()}"')
+                name = kv.key.removeprefix(prefix).decode()
+                bodies[name] = insert_resource_version(kv.value, kv.mod_revision)
+        custom_kinds.reset(bodies)
+        # The old objects stay until the new ones are complete: without them, admission would know of no rules.
+        self._sync_kind_caches(0)
+        return revision
+
+    def _apply_definition(self, custom_kinds: CustomKindTracker, name: str, body: bytes | None, revision: int) -> None:
+        """Applies the change of one definition to the cache of its kind."""
+        before = custom_kinds.storage_resource(name)
+        custom_kinds.apply(name, body)
+        if after := custom_kinds.storage_resource(name):
+            self._define_kind(after, revision)
+        elif before:
+            self._undefine_kind(before.storage_prefix)
 
     def _reset(self, revision: int) -> None:
         self._undefined = UndefinedObjects()
@@ -330,7 +361,7 @@ class WatchCache:
 
     def _sync_kind_caches(self, revision: int) -> None:
         """Creates the missing caches of defined kinds, starting at `revision`, and removes those of other kinds."""
-        custom_resources = self._definer.resources_to_cache() if self._definer else ()
+        custom_resources = self._custom_kinds.resources_to_cache() if self._custom_kinds else ()
         defined = {resource.storage_prefix: resource for resource in custom_resources}
         for resource in defined.values():
             self._define_kind(resource, revision)
@@ -349,28 +380,19 @@ class WatchCache:
         """Removes the cache of a custom kind, and ends its watches."""
         kind = self._kinds.get(prefix)
         if kind and kind.resource.custom:
-            self._undefined.take_from(self._kinds.pop(prefix))
+            del self._kinds[prefix]
+            self._undefined.take_from(kind)
             for watcher in kind.watchers.all():
                 watcher.end()
 
-    def _kind_cache_and_name_for_key(self, key: bytes) -> tuple[KindCache, str] | None:
-        """Returns the kind and the `namespace/name` of a key in the store, or None if it belongs to no kind."""
-        path = key[len(ROOT) :].decode(errors="replace")
-        # A storage prefix has one segment ("pods") or two ("services/specs").
-        first, _, rest = path.partition("/")
-        if kind := self._kinds.get(first):
-            return kind, rest
-        second, _, rest = rest.partition("/")
-        if kind := self._kinds.get(f"{first}/{second}"):
-            return kind, rest
-        return None
+    # Progress, bookmarks and cleanup.
 
     async def _request_progress(self) -> None:
         if self._stream and self.is_progress_sound:
             try:
                 await self._stream.request_progress()
             except StoreError as error:
-                # `_apply_store_watch_events` sees the same failure.
+                # `_watch_store` sees the same failure.
                 log.debug("progress request failed", error=str(error))
 
     async def _send_periodic_bookmarks(self) -> None:

@@ -9,8 +9,9 @@ history. So no event is lost or repeated, and a slow client does not delay other
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import Protocol
 
 import msgspec
@@ -19,10 +20,15 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import WatchEvent
 from minik8s.control.apiserver.storage.stored_object import insert_resource_version
 
+INDEXED_FIELDS = ("metadata.name", "spec.nodeName")
 QUEUE_CHANGES = 4096
 QUEUE_BYTES = 32 * 1024 * 1024
 _BATCH_BYTES = 1024 * 1024
 _BACKLOG_BATCH_BYTES = 64 * 1024
+
+_IndexKey = tuple[str, str]
+"""A field, and the value that a watch requires of it."""
+_UNINDEXED: _IndexKey = ("", "")
 
 
 class CachedObject(msgspec.Struct, frozen=True):
@@ -36,6 +42,35 @@ class CachedObject(msgspec.Struct, frozen=True):
     revision: int
     created: int = 0  # as in `stored_object.StoredObject`, like `version`; 0 in entries that are not used for writes
     version: int = 0
+
+
+class SelectorMatcher(Protocol):
+    """A parsed label selector or field selector."""
+
+    def matches(self, values: Mapping[str, str], /) -> bool: ...
+
+
+class WatchSelection(msgspec.Struct, frozen=True):
+    """The objects that a list or watch selects: namespace, label selector and field selector.
+
+    None selects everything.
+    """
+
+    namespace: str = ""
+    labels: SelectorMatcher | None = None
+    fields: SelectorMatcher | None = None
+    index_key: _IndexKey | None = None  # set if the selector fixes one of INDEXED_FIELDS
+    # The selector for those fields of a custom kind that depend on the requested version (`watch_conversion`).
+    converted_fields: SelectorMatcher | None = None
+    has_bare_items: bool = False  # as in Request
+
+    def matches(self, entry: CachedObject) -> bool:
+        """Whether an object is selected."""
+        return (
+            (not self.namespace or entry.namespace == self.namespace)
+            and (self.labels is None or self.labels.matches(entry.labels))
+            and (self.fields is None or self.fields.matches(entry.fields))
+        )
 
 
 class ModifiedEvent(WatchEvent, frozen=True):
@@ -56,192 +91,68 @@ class ObjectChange:
     before: CachedObject | None
     _events: dict[str, WatchEvent] = field(default_factory=dict)  # by type; watchers share them
 
-    def event_for_selection(self, selection: "WatchSelection") -> WatchEvent | None:
+    def event_for_selection(self, selection: WatchSelection) -> WatchEvent | None:
         """Returns the event for a selection: objects that start or stop matching are reported as ADDED or DELETED."""
         is_match = self.after is not None and selection.matches(self.after)
         was_match = self.before is not None and selection.matches(self.before)
-        if is_match and was_match and selection.shown:
+        if is_match and was_match and selection.converted_fields:
             modified = self._event_of_type("MODIFIED")
             return ModifiedEvent(modified.type, modified.object, modified.revision, self._event_of_type("DELETED"))
         if is_match:
             return self._event_of_type("MODIFIED" if was_match else "ADDED")
         return self._event_of_type("DELETED") if was_match else None
 
-    def _event_of_type(self, type_: str) -> WatchEvent:
-        event = self._events.get(type_)
+    def _event_of_type(self, event_type: str) -> WatchEvent:
+        event = self._events.get(event_type)
         if event is None:
-            if type_ == "DELETED":
+            if event_type == "DELETED":
                 # As upstream: the last matching state, with the revision of the change after which it did not match.
                 assert self.before
                 body = insert_resource_version(self.before.body, self.revision)
             else:
                 assert self.after
                 body = self.after.body
-            event = self._events[type_] = WatchEvent(type_, body, self.revision)
+            event = WatchEvent(event_type, body, self.revision)
+            self._events[event_type] = event
         return event
 
 
-class SelectorMatcher(Protocol):
-    """A parsed label selector or field selector."""
+class WatcherIndex:
+    """The watches of a kind, indexed by one selected field each.
 
-    def matches(self, values: Mapping[str, str], /) -> bool: ...
-
-
-class WatchSelection(msgspec.Struct, frozen=True):
-    """The objects that a list or watch selects: namespace, label selector and field selector.
-
-    None selects everything.
+    With an index, an event of a pod is not matched against the watches of a thousand kubelets.
     """
 
-    namespace: str = ""
-    labels: SelectorMatcher | None = None
-    fields: SelectorMatcher | None = None
-    exact: tuple[str, str] | None = None  # a field with a fixed value in the selector, by which watches are indexed
-    # Field selector for a custom kind, whose fields depend on the requested version (`versions`).
-    shown: SelectorMatcher | None = None
-    has_bare_items: bool = False  # as in Request
-
-    def matches(self, entry: CachedObject) -> bool:
-        """Whether an object is selected."""
-        return (
-            (not self.namespace or entry.namespace == self.namespace)
-            and (self.labels is None or self.labels.matches(entry.labels))
-            and (self.fields is None or self.fields.matches(entry.fields))
-        )
-
-
-class Watcher:
-    """One open watch: first the events in `backlog`, then new changes. Implements the client's WatchStream."""
-
-    def __init__(
-        self,
-        index: "WatcherIndex",
-        selection: WatchSelection,
-        *,
-        after: int,
-        backlog: Iterator[WatchEvent],
-        wants_bookmarks: bool,
-        kind: str,
-        api_version: str,
-        newest: "RevisionSource",
-    ) -> None:
-        self.selection = selection
-        self._index = index
-        self._backlog = backlog
-        self._wants_bookmarks = wants_bookmarks
-        self._kind = kind
-        self._api_version = api_version
-        self._newest = newest
-        self._delivered = after  # revision up to which the queue is complete
-        self._queue: deque[WatchEvent] = deque()
-        self._queue_bytes = 0
-        self._waiter: asyncio.Future[None] | None = None  # An Event would make a system call for each wait.
-        self._ended = False
-        self._error: StatusError | None = None
-        self._timer: asyncio.TimerHandle | None = None
-        index.add(self)
+    def __init__(self) -> None:
+        self._buckets: dict[_IndexKey, dict[Watcher, None]] = {}  # Each bucket is an ordered set.
 
     def deliver(self, change: ObjectChange) -> None:
-        """Queues a change if it is selected, and newer than the last one."""
-        if change.revision <= self._delivered:
-            return
-        event = change.event_for_selection(self.selection)
-        if event is not None:
-            self._enqueue_event(event)
+        """Delivers a change to the watches that it may concern."""
+        for key in _index_keys_of_change(change):
+            # A copy, because a watch whose queue is full leaves the index.
+            for watcher in list(self._buckets.get(key, ())):
+                watcher.deliver(change)
 
-    def send_bookmark(self, revision: int) -> None:
-        """Queues a BOOKMARK event at `revision`, if the client wants bookmarks."""
-        if self._wants_bookmarks and revision >= self._delivered:
-            self._enqueue_event(bookmark_event(self._kind, self._api_version, revision))
+    def add(self, watcher: "Watcher") -> None:
+        bucket = self._buckets.setdefault(_index_key_of_watch(watcher.selection), {})
+        bucket[watcher] = None
 
-    def end(self, error: StatusError | None = None) -> None:
-        """Ends the watch after its queued events, with `error` if given."""
-        if not self._ended:
-            self._ended, self._error = True, error
-            self._index.discard(self)
-            self._wake_reader()
+    def discard(self, watcher: "Watcher") -> None:
+        """Removes a watch, if it is there."""
+        key = _index_key_of_watch(watcher.selection)
+        bucket = self._buckets.get(key, {})
+        bucket.pop(watcher, None)
+        if not bucket:
+            self._buckets.pop(key, None)
 
-    def end_after_timeout(self, timeout_s: float) -> None:
-        """Ends the watch after `timeout_s` seconds, with a last bookmark and without an error."""
+    def all(self) -> list["Watcher"]:
+        """Returns all watches."""
+        return list(chain.from_iterable(self._buckets.values()))
 
-        def expire() -> None:
-            self.send_bookmark(self._newest.revision)
-            self.end()
-
-        self._timer = asyncio.get_running_loop().call_later(timeout_s, expire)
-
-    async def request_progress(self) -> None:
-        """Queues a BOOKMARK event at the newest revision, as soon as the cache has it."""
-        revision = max(await self._newest.wait_until_current(), self._delivered)
-        self._enqueue_event(bookmark_event(self._kind, self._api_version, revision))
-
-    async def close(self) -> None:
-        """Ends the watch at once and drops its queued events."""
-        self._queue.clear()
-        self._queue_bytes = 0
-        self._backlog = iter(())
-        self.end()
-        if self._timer:
-            self._timer.cancel()
-
-    async def __aiter__(self) -> AsyncIterator[WatchEvent]:
-        async for events in self.batches():
-            for event in events:
-                yield event
-
-    async def batches(self, size: int = 256) -> AsyncIterator[list[WatchEvent]]:
-        """Yields the available events, up to `size` at a time, or fewer large ones. A watch has one reader."""
-        loop = asyncio.get_running_loop()
-        try:
-            while events := _next_batch(self._backlog, size):
-                yield events
-                await asyncio.sleep(0)  # The initial events of a long list must not hold up other requests.
-            while True:
-                while self._queue:
-                    yield self._take_queued_events(size)
-                if self._ended:
-                    break
-                self._waiter = loop.create_future()
-                await self._waiter
-            if self._error:
-                raise self._error
-        finally:
-            await self.close()
-
-    def _take_queued_events(self, size: int) -> list[WatchEvent]:
-        events: list[WatchEvent] = []
-        rest_bytes = self._queue_bytes - _BATCH_BYTES
-        while self._queue and len(events) < size and self._queue_bytes > rest_bytes:
-            event = self._queue.popleft()
-            self._queue_bytes -= len(event.object)
-            events.append(event)
-        return events
-
-    def _enqueue_event(self, event: WatchEvent) -> None:
-        if self._ended:
-            return
-        is_full = len(self._queue) >= QUEUE_CHANGES or self._queue_bytes >= QUEUE_BYTES
-        if is_full and (event.revision != self._queue[-1].revision or event.type == "BOOKMARK"):
-            self.end()
-            return
-        self._queue.append(event)
-        self._queue_bytes += len(event.object)
-        self._wake_reader()
-
-    def _wake_reader(self) -> None:
-        if self._waiter and not self._waiter.done():
-            self._waiter.set_result(None)
-
-
-def _next_batch(backlog: Iterator[WatchEvent], size: int) -> list[WatchEvent]:
-    events = []
-    size_bytes = 0
-    for event in backlog:
-        events.append(event)
-        size_bytes += len(event.object)
-        if len(events) >= size or size_bytes >= _BACKLOG_BATCH_BYTES:
-            break
-    return events
+    def end_all(self, error: StatusError) -> None:
+        """Ends every watch with `error`."""
+        for watcher in self.all():
+            watcher.end(error)
 
 
 class RevisionSource(Protocol):
@@ -254,57 +165,161 @@ class RevisionSource(Protocol):
         """Waits until the cache has the newest revision of the store, and returns it."""
 
 
-class WatcherIndex:
-    """The watches of a kind, indexed by one selected field each.
+class Watcher:
+    """One open watch: first the events in `backlog`, then new changes. Implements the client's WatchStream."""
 
-    With an index, an event of a pod is not matched against the watches of a thousand kubelets.
-    """
-
-    def __init__(self) -> None:
-        self._buckets: dict[tuple[str, str], dict[Watcher, None]] = {}
-
-    def add(self, watcher: Watcher) -> None:
-        self._buckets.setdefault(_index_bucket_key(watcher.selection), {})[watcher] = None
-
-    def discard(self, watcher: Watcher) -> None:
-        """Removes a watch, if it is there."""
-        bucket = _index_bucket_key(watcher.selection)
-        watchers = self._buckets.get(bucket, {})
-        watchers.pop(watcher, None)
-        if not watchers:
-            self._buckets.pop(bucket, None)
-
-    def all(self) -> list[Watcher]:
-        """Returns all watches."""
-        return [watcher for bucket in self._buckets.values() for watcher in bucket]
+    def __init__(
+        self,
+        index: WatcherIndex,
+        selection: WatchSelection,
+        *,
+        after: int,
+        backlog: Iterator[WatchEvent],
+        wants_bookmarks: bool,
+        kind: str,
+        api_version: str,
+        newest: RevisionSource,
+    ) -> None:
+        self.selection = selection
+        self._index = index
+        self._backlog = backlog
+        self._wants_bookmarks = wants_bookmarks
+        self._kind = kind
+        self._api_version = api_version
+        self._revisions = newest
+        self._start_after = after  # The client or the backlog has the changes up to this revision.
+        self._queue: deque[WatchEvent] = deque()
+        self._queue_bytes = 0
+        self._waiter: asyncio.Future[None] | None = None  # An Event would make a system call for each wait.
+        self._has_ended = False
+        self._error: StatusError | None = None
+        self._timer: asyncio.TimerHandle | None = None
+        index.add(self)
 
     def deliver(self, change: ObjectChange) -> None:
-        """Delivers a change to the watches that it may concern."""
-        buckets: dict[tuple[str, str], None] = {("", ""): None}
-        for entry in (change.after, change.before):
-            if entry:
-                buckets[("metadata.namespace", entry.namespace)] = None
-                for name in INDEXED_FIELDS:
-                    if name in entry.fields:
-                        buckets[(name, entry.fields[name])] = None
-        for bucket in buckets:
-            # A copy, because a watch whose queue is full leaves the index.
-            for watcher in list(self._buckets.get(bucket, ())):
-                watcher.deliver(change)
+        """Queues a change if it is selected, and newer than the start of the watch."""
+        if change.revision <= self._start_after:
+            return
+        event = change.event_for_selection(self.selection)
+        if event is not None:
+            self._enqueue_event(event)
 
-    def end_all(self, error: StatusError) -> None:
-        """Ends every watch with `error`."""
-        for watcher in self.all():
-            watcher.end(error)
+    async def __aiter__(self) -> AsyncIterator[WatchEvent]:
+        async for events in self.batches():
+            for event in events:
+                yield event
+
+    async def batches(self, size: int = 256) -> AsyncIterator[list[WatchEvent]]:
+        """Yields the available events, up to `size` at a time, or fewer large ones. A watch has one reader."""
+        loop = asyncio.get_running_loop()
+        try:
+            while events := _take_backlog_events(self._backlog, size):
+                yield events
+                await asyncio.sleep(0)  # The initial events of a long list must not hold up other requests.
+            while True:
+                while self._queue:
+                    yield self._take_queued_events(size)
+                if self._has_ended:
+                    break
+                self._waiter = loop.create_future()
+                await self._waiter
+            if self._error:
+                raise self._error
+        finally:
+            await self.close()
+
+    def send_bookmark(self, revision: int) -> None:
+        """Queues a BOOKMARK event at `revision`, if the client wants bookmarks."""
+        if self._wants_bookmarks and revision >= self._start_after:
+            self._enqueue_event(bookmark_event(self._kind, self._api_version, revision))
+
+    def end(self, error: StatusError | None = None) -> None:
+        """Ends the watch after its queued events, with `error` if given."""
+        if not self._has_ended:
+            self._has_ended = True
+            self._error = error
+            self._index.discard(self)
+            self._wake_reader()
+
+    def end_after_timeout(self, timeout_s: float) -> None:
+        """Ends the watch after `timeout_s` seconds, with a last bookmark and without an error."""
+
+        def expire() -> None:
+            self.send_bookmark(self._revisions.revision)
+            self.end()
+
+        self._timer = asyncio.get_running_loop().call_later(timeout_s, expire)
+
+    async def request_progress(self) -> None:
+        """Queues a BOOKMARK event at the newest revision, as soon as the cache has it."""
+        current_revision = await self._revisions.wait_until_current()
+        revision = max(current_revision, self._start_after)
+        self._enqueue_event(bookmark_event(self._kind, self._api_version, revision))
+
+    async def close(self) -> None:
+        """Ends the watch at once and drops its queued events."""
+        self._queue.clear()
+        self._queue_bytes = 0
+        self._backlog = iter(())
+        self.end()
+        if self._timer:
+            self._timer.cancel()
+
+    def _take_queued_events(self, size: int) -> list[WatchEvent]:
+        events: list[WatchEvent] = []
+        size_bytes = 0
+        while self._queue and len(events) < size and size_bytes < _BATCH_BYTES:
+            event = self._queue.popleft()
+            events.append(event)
+            size_bytes += len(event.object)
+        self._queue_bytes -= size_bytes
+        return events
+
+    def _enqueue_event(self, event: WatchEvent) -> None:
+        if self._has_ended:
+            return
+        is_full = len(self._queue) >= QUEUE_CHANGES or self._queue_bytes >= QUEUE_BYTES
+        # The client resumes after the revision of its last event, so a watch must not end within a revision.
+        if is_full and (event.revision != self._queue[-1].revision or event.type == "BOOKMARK"):
+            self.end()
+            return
+        self._queue.append(event)
+        self._queue_bytes += len(event.object)
+        self._wake_reader()
+
+    def _wake_reader(self) -> None:
+        if self._waiter and not self._waiter.done():
+            self._waiter.set_result(None)
 
 
-INDEXED_FIELDS = ("metadata.name", "spec.nodeName")
+def _take_backlog_events(backlog: Iterator[WatchEvent], size: int) -> list[WatchEvent]:
+    events = []
+    size_bytes = 0
+    for event in backlog:
+        events.append(event)
+        size_bytes += len(event.object)
+        if len(events) >= size or size_bytes >= _BACKLOG_BATCH_BYTES:
+            break
+    return events
 
 
-def _index_bucket_key(selection: WatchSelection) -> tuple[str, str]:
-    if selection.exact:
-        return selection.exact
-    return ("metadata.namespace", selection.namespace) if selection.namespace else ("", "")
+def _index_keys_of_change(change: ObjectChange) -> Iterable[_IndexKey]:
+    """Returns the keys of all watches that may select the object before or after a change, each key once."""
+    keys = [_UNINDEXED]
+    for entry in (change.after, change.before):
+        if entry is None:
+            continue
+        keys.append(("metadata.namespace", entry.namespace))
+        for name in INDEXED_FIELDS:
+            if name in entry.fields:
+                keys.append((name, entry.fields[name]))
+    return dict.fromkeys(keys)
+
+
+def _index_key_of_watch(selection: WatchSelection) -> _IndexKey:
+    if selection.index_key:
+        return selection.index_key
+    return ("metadata.namespace", selection.namespace) if selection.namespace else _UNINDEXED
 
 
 def bookmark_event(kind: str, api_version: str, revision: int, annotation: str = "") -> WatchEvent:
