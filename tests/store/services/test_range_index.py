@@ -4,8 +4,7 @@ import itertools
 import random
 
 from minik8s.store.services.range_index import RangeIndex
-from minik8s.store.state.key_versions import FROM_KEY
-from minik8s.store.state.mvcc import in_range
+from minik8s.store.state.key_versions import FROM_KEY, in_range
 
 KEYS = [bytes(key) for length in (1, 2, 3) for key in itertools.product((0, 1, 2, 255), repeat=length)]
 

@@ -8,7 +8,7 @@ import random
 import pytest
 
 from minik8s.store.errors import NO_LEADER, EtcdError
-from minik8s.store.state.mvcc import in_range
+from minik8s.store.state.key_versions import in_range
 from minik8s.store.steps import finish
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.store.services.watched_history import WatchedHistory, events

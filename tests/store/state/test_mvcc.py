@@ -5,8 +5,8 @@ import random
 import pytest
 
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
-from minik8s.store.state.key_versions import FROM_KEY
-from minik8s.store.state.mvcc import Mvcc, in_range
+from minik8s.store.state.key_versions import FROM_KEY, in_range
+from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.steps import finish
 from minik8s.wire.etcd import kv_pb2
 

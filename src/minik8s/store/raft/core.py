@@ -7,6 +7,7 @@ return the steps of its work. The core does no I/O and never waits. It reaches t
 S1 to S11 are the bugs listed in DESIGN.md.
 """
 
+import math
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -38,6 +39,8 @@ from minik8s.store.raft.unanswered_heartbeats import UnansweredHeartbeats
 
 log = get_logger(__name__)
 
+_AT_ONCE = -math.inf  # a deadline that has always passed
+
 
 class RaftCore(PeerTrackingMixin):
     """The Raft state machine of one member. `make_core` combines it with a private copy of PySyncObj's SyncObj."""
@@ -64,15 +67,15 @@ class RaftCore(PeerTrackingMixin):
         self._replicator = LogReplicator(
             config, journal, clock, self, send=send, is_writable=is_writable, needs_snapshot=needs_snapshot
         )
-        self._transfer_term = 0
-        self._won_term = 0
-        self._handled_epoch = 0
-        self._commit_floor = 0
-        self._heartbeat_sent_s = float("-inf")
+        self._transfer_term = 0  # the term of the election that a leader has asked this member to start
+        self._won_term = 0  # the last term in which a majority has voted for this member
+        self._handled_epoch = 0  # of the last AppendEntries, for the reply
+        self._commit_floor = 0  # the commit index before PySyncObj's tick, which may raise it too far
+        self._heartbeat_sent_s = -math.inf
         self._unanswered_heartbeats = UnansweredHeartbeats(config)
         super().__init__(config, journal, clock)
         if self._is_only_voter():
-            self._set_election_due_s(float("-inf"))
+            self._set_election_due_s(_AT_ONCE)
 
     def next_wake_s(self) -> float:
         """The time when `tick` is due if nothing else happens."""
@@ -100,11 +103,10 @@ class RaftCore(PeerTrackingMixin):
             self._step_down()
         if self.is_leader():
             is_due = now_s >= self._heartbeat_due_s() or self._may_commit()
-        elif is_due := now_s >= self._election_due_s():
-            if self.elections.should_wait_after_own_pause(now_s - self._election_due_s()):
-                self._set_election_due_s(now_s + self.config.heartbeat_s / 2)
-            else:
-                self._start_pre_vote()
+        else:
+            is_due = now_s >= self._election_due_s()
+            if is_due:
+                self._on_election_timeout(now_s)
         # PySyncObj's tick is expensive, and most turns have nothing for it to decide.
         if is_due:
             self._tick_pysyncobj()
@@ -113,6 +115,30 @@ class RaftCore(PeerTrackingMixin):
             self._commit_and_apply()
         if self._leaving and not self.is_leader():
             self._forget_removed_members()
+
+    def step(self, peer: str, message: Message) -> None:
+        """Process a Raft message of a peer."""
+        match message:
+            case AppendEntries():
+                self._on_append(peer, message)
+            case AppendEntriesReply():
+                self._on_ack(peer, message)
+            case RequestVote():
+                self._on_request_vote(peer, message)
+            case VoteGranted():
+                self._on_vote(peer, message)
+            case PreVote():
+                self._on_pre_vote(peer, message)
+            case PreVoteReply():
+                self._on_pre_vote_reply(peer, message)
+            case TimeoutNow():
+                self._on_timeout_now(peer, message)
+            case StaleTerm():
+                self._follow_later_term(message.term)
+            case ConfirmLeadership():
+                self._on_probe(peer, message)
+            case LeadershipConfirmed():
+                self._on_probe_reply(peer, message)
 
     def append(self, command: bytes) -> None:
         """Propose an entry. This member must be the leader."""
@@ -144,7 +170,7 @@ class RaftCore(PeerTrackingMixin):
 
     def acknowledge(self, peer: str, index: int) -> None:
         """Acknowledge all entries up to `index` to the leader, once they are durable."""
-        self._send(peer, AppendEntriesReply(self.term(), self._handled_epoch, index + 1, True))
+        self._send(peer, AppendEntriesReply(self.term(), self._handled_epoch, index + 1, success=True))
 
     def send_timeout_now(self, peer: str) -> None:
         """Ask a voter whose log equals ours to start an election at once, to transfer leadership to it."""
@@ -155,7 +181,7 @@ class RaftCore(PeerTrackingMixin):
         self._connect_node(self._pysyncobj_node(peer))
         self._update_followers()
         if self.is_leader():
-            self._set_heartbeat_due_s(float("-inf"))
+            self._set_heartbeat_due_s(_AT_ONCE)
             self._reset_progress(peer)
         elif not self.elections.is_leader_fresh and self._can_win_election() and not could_win:
             self._reset_election_deadline()
@@ -170,48 +196,13 @@ class RaftCore(PeerTrackingMixin):
             self._forget_leader()
             self._reset_election_deadline()
 
-    def step(self, peer: str, message: Message) -> None:
-        """Process a Raft message of a peer."""
-        match message:
-            case AppendEntries():
-                self._on_append(peer, message)
-            case AppendEntriesReply():
-                self._on_ack(peer, message)
-            case RequestVote():
-                self._on_request_vote(peer, message)
-            case VoteGranted(term):
-                is_voter = peer in self._configuration.voters
-                if term == self.term() and is_voter and self.elections.count_vote(peer, term=term):
-                    self._deliver_to_pysyncobj(peer, type="response_vote", term=term)
-            case PreVote():
-                self._on_pre_vote(peer, message)
-            case PreVoteReply(term, round_number):
-                # Meanwhile a leader may have returned, or a later term may have started.
-                is_current = term == self.term() and not self._has_live_leader()
-                if is_current and self.elections.count_pre_vote(
-                    peer, term=term, round_number=round_number, configuration=self._configuration
-                ):
-                    self._start_election()
-            case TimeoutNow(term):
-                if term == self.term() and peer == self.leader() and self._is_voter():
-                    self._transfer_term = term + 1
-                    self.elections.on_leader_lost()
-                    self._start_election()
-            case StaleTerm(term):
-                self._follow_later_term(term)
-            case ConfirmLeadership(term, number) if term == self.term():
-                self._send(peer, LeadershipConfirmed(term, number))
-                if not self.is_leader() and self.elections.on_unanswered_leader(-number):
-                    self._start_pre_vote()
-            case LeadershipConfirmed(term, number) if term == self.term() and self.is_leader():
-                self._unanswered_heartbeats.on_response(peer, -number)
-                if (node := self._pysyncobj_node(peer)) in self._response_times_s:
-                    self._response_times_s[node] = self._clock.monotonic_s()
+    # Elections: a timeout, PreVote, the votes, and a new leader.
 
-    # Elections.
-
-    def _reset_election_deadline(self) -> None:
-        self._set_election_due_s(self._clock.monotonic_s() + self.elections.timeout_s())
+    def _on_election_timeout(self, now_s: float) -> None:
+        if self.elections.should_wait_after_own_pause(now_s - self._election_due_s()):
+            self._set_election_due_s(now_s + self.config.heartbeat_s / 2)
+        else:
+            self._start_pre_vote()
 
     def _start_pre_vote(self) -> None:
         """Start a round of PreVote. An election starts only if a majority would vote for this member."""
@@ -230,12 +221,6 @@ class RaftCore(PeerTrackingMixin):
         if peer in self._configuration.voters:
             last_index = self.journal.last_index
             self._send(peer, PreVote(self.term(), round_number, last_index, self.journal.term_at(last_index)))
-
-    def _start_election(self) -> None:
-        if not self._may_lead():
-            return
-        self._set_election_due_s(float("-inf"))
-        self._tick_pysyncobj()
 
     def _on_pre_vote(self, peer: str, message: PreVote) -> None:
         if message.term < self.term():
@@ -256,6 +241,29 @@ class RaftCore(PeerTrackingMixin):
             if message.last_index != self.journal.last_index or peer > self.config.name:
                 self.elections.end_pre_vote()
 
+    def _on_pre_vote_reply(self, peer: str, message: PreVoteReply) -> None:
+        # Meanwhile a leader may have returned, or a later term may have started.
+        if message.term != self.term() or self._has_live_leader():
+            return
+        has_majority = self.elections.count_pre_vote(
+            peer, term=message.term, round_number=message.round, configuration=self._configuration
+        )
+        if has_majority:
+            self._start_election()
+
+    def _on_timeout_now(self, peer: str, message: TimeoutNow) -> None:
+        """Take over from a leader that asks for it, without PreVote."""
+        if message.term == self.term() and peer == self.leader() and self._is_voter():
+            self._transfer_term = message.term + 1
+            self.elections.on_leader_lost()
+            self._start_election()
+
+    def _start_election(self) -> None:
+        if not self._may_lead():
+            return
+        self._set_election_due_s(_AT_ONCE)
+        self._tick_pysyncobj()
+
     def _on_request_vote(self, peer: str, message: RequestVote) -> None:
         if message.term < self.term():
             self._send(peer, StaleTerm(self.term()))
@@ -268,6 +276,27 @@ class RaftCore(PeerTrackingMixin):
                 last_log_term=message.last_term,
             )
 
+    def _on_vote(self, peer: str, message: VoteGranted) -> None:
+        if message.term != self.term() or peer not in self._configuration.voters:
+            return
+        if self.elections.count_vote(peer, term=message.term):
+            self._deliver_to_pysyncobj(peer, type="response_vote", term=message.term)
+
+    def awaits_own_vote(self) -> bool:
+        """Whether this member has won an election, and leads as soon as its own vote is on disk."""
+        return self._won_term == self.term() and self._is_candidate()
+
+    def _on_election_won(self) -> None:
+        """PySyncObj counts a candidate's own vote at once. A sole voter that led before that vote is on disk would
+        lead the same term again after a crash."""
+        self._won_term = self.term()
+        if self.journal.durable_term < self.term():
+            self._reset_election_deadline()
+            return
+        for name in self.progress:
+            self._reset_progress(name)
+        self._become_leader()
+
     def _may_vote_for(self, candidate: PreVote | RequestVote) -> bool:
         # A candidate from before this member's addition may take it for an earlier member of its name.
         return self._life.abilities.votes and candidate.last_index >= self.journal.join_index
@@ -276,8 +305,7 @@ class RaftCore(PeerTrackingMixin):
         return self._life.abilities.leads and not self._is_disk_behind()
 
     def _has_live_leader(self) -> bool:
-        """Whether this member leads or hears from a leader, so that it votes for no other (stock: any higher term
-        deposes, S5)."""
+        """Whether this member leads or hears from a leader. It then votes for no other, whatever its term (S5)."""
         return self.is_leader() or self.elections.is_leader_fresh
 
     def _is_up_to_date(self, last_index: int, last_term: int) -> bool:
@@ -301,28 +329,17 @@ class RaftCore(PeerTrackingMixin):
         why = "the disk does not keep up" if self._is_disk_behind() else self._life.why_not_ready()
         log.warning("giving up leadership", member=self.config.name, term=self.term(), why=why)
         self.replicate(is_heartbeat=True)
-        if voters := [peer for peer in self.connected_peers() if peer in self._configuration.voters]:
+        voters = [peer for peer in self.connected_peers() if peer in self._configuration.voters]
+        if voters:
             self.send_timeout_now(max(voters, key=self.match_index))
         self._become_follower()
         self._reset_election_deadline()
 
+    def _reset_election_deadline(self) -> None:
+        self._set_election_due_s(self._clock.monotonic_s() + self.elections.timeout_s())
+
     def _election_timeout_s(self) -> float:
         return self.elections.timeout_s()
-
-    def awaits_own_vote(self) -> bool:
-        """Whether this member has won an election, and leads as soon as its own vote is on disk."""
-        return self._won_term == self.term() and self._is_candidate()
-
-    def _on_election_won(self) -> None:
-        """PySyncObj counts a candidate's own vote at once. A sole voter that led before that vote is on disk would
-        lead the same term again after a crash."""
-        self._won_term = self.term()
-        if self.journal.durable_term < self.term():
-            self._reset_election_deadline()
-            return
-        for name in self.progress:
-            self._reset_progress(name)
-        self._become_leader()
 
     # Replication, as follower.
 
@@ -395,9 +412,9 @@ class RaftCore(PeerTrackingMixin):
             return
         progress = self.progress[peer]
         if not message.success and message.epoch != progress.epoch:
-            return
+            return  # The leader has already reacted to an earlier rejection.
         if not 2 <= message.next_index <= self.journal.last_index + 1:
-            return
+            return  # Every log has entry 1, and no follower has more of this term than its leader.
         next_indexes = self._next_indexes
         unsent_index = next_indexes[node]
         self._deliver_to_pysyncobj(
@@ -436,9 +453,10 @@ class RaftCore(PeerTrackingMixin):
         and snapshots."""
         now_s = self._clock.monotonic_s()
         due_s = self._heartbeat_due_s()
-        if self._is_established() and due_s > float("-inf"):  # otherwise this is no periodic heartbeat
+        is_periodic = due_s != _AT_ONCE
+        if is_periodic and self._is_established():
             self.elections.on_own_heartbeat(now_s - due_s)
-            self._ask_followers_if_unanswered()
+            self._probe_if_unanswered()
         else:
             self._unanswered_heartbeats.end_series()
         self._heartbeat_sent_s = now_s
@@ -446,22 +464,6 @@ class RaftCore(PeerTrackingMixin):
         self._set_heartbeat_due_s(now_s + interval_s)
         self._forget_removed_members()
         self.replicate(is_heartbeat=True)
-
-    def _is_established(self) -> bool:
-        """As leader: whether a majority has responded in this term. Until then, responses may be on their way."""
-        return self.commit_index() >= self.own_term_index()
-
-    def _ask_followers_if_unanswered(self) -> None:
-        """If no majority has responded in time, ask the followers for a response that does not wait for their disks."""
-        times_s = self._response_times_s
-        responders = {node.id for node in self._voter_nodes if times_s[node] >= self._heartbeat_sent_s}
-        punctual_followers = self._unanswered_heartbeats.punctual_followers(responders)
-        if self._configuration.is_majority({self.config.name, *punctual_followers}):
-            self._unanswered_heartbeats.end_series()
-            return
-        self._unanswered_heartbeats.count += 1
-        for peer in self.followers:
-            self._send(peer, ConfirmLeadership(self.term(), -self._unanswered_heartbeats.count))
 
     # Commit and apply.
 
@@ -477,8 +479,9 @@ class RaftCore(PeerTrackingMixin):
         voters = self._voter_nodes
         if not voters:
             return self.journal.durable_index
-        indexes = sorted([self.journal.durable_index, *(self._match_indexes[node] for node in voters)])
-        index = indexes[len(voters) // 2]
+        match_indexes = [self._match_indexes[node] for node in voters]
+        indexes = sorted([self.journal.durable_index, *match_indexes])
+        index = indexes[len(voters) // 2]  # The members from this position on are a majority.
         return index if index >= self.own_term_index() else 0
 
     def _tick_pysyncobj(self) -> None:
@@ -496,6 +499,39 @@ class RaftCore(PeerTrackingMixin):
         self.journal.setRaftCommitIndex(commit_index)
         self.apply_scheduler.apply_entries(self.applied_index() + 1, commit_index)
 
+    # Probes, by which followers notice a leader that does not hear them (`unanswered_heartbeats`).
+
+    def _is_established(self) -> bool:
+        """As leader: whether a majority has responded in this term. Until then, responses may be on their way."""
+        return self.commit_index() >= self.own_term_index()
+
+    def _probe_if_unanswered(self) -> None:
+        """If no majority has responded in time, ask the followers for a response that does not wait for their disks."""
+        times_s = self._response_times_s
+        responders = {node.id for node in self._voter_nodes if times_s[node] >= self._heartbeat_sent_s}
+        punctual_followers = self._unanswered_heartbeats.punctual_followers(responders)
+        if self._configuration.is_majority({self.config.name, *punctual_followers}):
+            self._unanswered_heartbeats.end_series()
+            return
+        self._unanswered_heartbeats.count += 1
+        for peer in self.followers:
+            self._send(peer, ConfirmLeadership.probe(self.term(), self._unanswered_heartbeats.count))
+
+    def _on_probe(self, peer: str, message: ConfirmLeadership) -> None:
+        if message.term != self.term():
+            return
+        self._send(peer, LeadershipConfirmed(message.term, message.round))
+        if not self.is_leader() and self.elections.on_unanswered_leader(message.missed_heartbeats):
+            self._start_pre_vote()
+
+    def _on_probe_reply(self, peer: str, message: LeadershipConfirmed) -> None:
+        if not self.is_leader() or message.term != self.term():
+            return
+        self._unanswered_heartbeats.on_response(peer, message.missed_heartbeats)
+        node = self._pysyncobj_node(peer)
+        if node in self._response_times_s:
+            self._response_times_s[node] = self._clock.monotonic_s()
+
     # Conversion between PySyncObj's dictionaries and our messages.
 
     def _deliver_to_pysyncobj(self, peer: str, **message: object) -> None:
@@ -504,8 +540,9 @@ class RaftCore(PeerTrackingMixin):
     def on_outgoing(self, peer: str, message: dict[str, Any]) -> None:
         """Send what PySyncObj itself sends: requests for votes, and votes."""
         if message["type"] == "request_vote":
-            term, index, last_term = message["term"], message["last_log_index"], message["last_log_term"]
-            self._send(peer, RequestVote(term, index, last_term, term == self._transfer_term))
+            term = message["term"]
+            is_transfer = term == self._transfer_term
+            self._send(peer, RequestVote(term, message["last_log_index"], message["last_log_term"], is_transfer))
         else:
             assert message["type"] == "response_vote", message["type"]
             self._send(peer, VoteGranted(message["term"]))

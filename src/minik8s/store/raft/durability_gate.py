@@ -6,6 +6,7 @@ AppendEntries and questions promise nothing, and are sent at once.
 
 from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from minik8s.store.raft.journal import Journal
 from minik8s.store.raft.messages import AppendEntriesReply, Message, RequestVote, VoteGranted
@@ -14,24 +15,35 @@ from minik8s.store.raft.messages import AppendEntriesReply, Message, RequestVote
 _HELD_MAX = 8192
 
 
+@dataclass(slots=True)
+class _HeldMessage:
+    """A message that waits until the journal's records up to `sequence` are durable."""
+
+    sequence: int
+    peer: str
+    message: Message
+
+
 class DurabilityGate:
     """Sends the core's messages to the network, and holds back those that must be durable first."""
 
     def __init__(self, journal: Journal, send: Callable[[str, Message], None]) -> None:
         self._journal = journal
         self._send = send
-        self._held: deque[tuple[int, str, Message]] = deque()
+        self._held: deque[_HeldMessage] = deque()
 
     def send(self, peer: str, message: Message) -> None:
         """Send a message at once, or when everything recorded so far is durable."""
         is_promise = isinstance(message, AppendEntriesReply | VoteGranted | RequestVote)
-        if not is_promise or (not self._held and self._journal.durable_sequence >= self._journal.sequence):
+        is_durable = self._journal.durable_sequence >= self._journal.sequence
+        # Promises keep their order, so none overtakes one that is held.
+        if not is_promise or (is_durable and not self._held):
             self._send(peer, message)
         elif len(self._held) < _HELD_MAX:
-            self._held.append((self._journal.sequence, peer, message))
+            self._held.append(_HeldMessage(self._journal.sequence, peer, message))
 
     def release_messages(self) -> None:
         """Send the messages that waited for the write that has just finished."""
-        while self._held and self._held[0][0] <= self._journal.durable_sequence:
-            _, peer, message = self._held.popleft()
-            self._send(peer, message)
+        while self._held and self._held[0].sequence <= self._journal.durable_sequence:
+            held = self._held.popleft()
+            self._send(held.peer, held.message)

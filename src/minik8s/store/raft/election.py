@@ -6,6 +6,7 @@ vote for it (PreVote, Raft thesis §9.6). So a member that was cut off or paused
 short timeouts are safe. A leader that sends, but hears its followers late or not at all, counts as lost, too.
 """
 
+import math
 import random
 
 from minik8s.kit.time.clock import Clock
@@ -15,8 +16,15 @@ from minik8s.store.raft.leader_silence import LeaderSilenceLimit
 
 # After the loss of a leader, the first attempt starts within 50 to 300 ms (for a timeout of 1 s). Each failed attempt
 # doubles the range, so that candidates on slow disks do not collide.
-_FIRST_TRY = 0.3
-_SHORTEST = 1 / 6
+_FIRST_RANGE = 0.3  # in election timeouts, as is the next one
+_LONGEST_RANGE = 2.0
+_DOUBLINGS_MAX = 8
+_SHORTEST_SHARE = 1 / 6  # of the range
+
+# These are in heartbeat intervals.
+_PROBE_GAP_MAX = 2  # A longer gap between two probes begins a new series.
+_FIRST_PROBE_DELAY = 1.75  # about how long a leader has heard nothing when it sends its first probe
+_OWN_PAUSE_MIN = 1 / 8  # A timer that is less late is no sign of a pause.
 
 
 class ElectionState:
@@ -26,108 +34,95 @@ class ElectionState:
         self._config = config
         self._clock = clock
         self._rng = rng
-        self._heard_s: float | None = None
-        self._heard_term = 0
-        self._silence_limit = LeaderSilenceLimit(config)
-        self._question_series = (0, 0.0)
-        """The number in the leader's last question whether it is heard, and when the first of its series arrived."""
-        self._last_question_s = float("-inf")
-        self._deaf_until_s = float("-inf")
+
+        self._leader_heard_s: float | None = None
+        self._leader_term = 0
         self._failed_attempts = 0
-        self._round = 0
-        self._round_term = 0
-        self._open_round = 0
-        self._supporters: set[str] = set()
+        self._silence_limit = LeaderSilenceLimit(config)
+
+        self._pre_vote_round = 0
+        self._pre_vote_term = 0
+        self._is_pre_vote_open = False
+        self._pre_voters: set[str] = set()
         self._vote_term = 0
         self._voters: set[str] = set()
 
-    def on_leader_message(self, term: int = 0) -> None:
-        """Record a message from the leader of the current term."""
-        now_s = self._clock.monotonic_s()
-        if term != self._heard_term:
-            self._heard_term, self._question_series, self._deaf_until_s = term, (0, 0.0), float("-inf")
-        elif self._heard_s is not None and (delay_s := now_s - self._heard_s - self._config.heartbeat_s) > 0:
-            self._silence_limit.record_delay(delay_s, now_s)
-        self._heard_s = now_s
-        self._failed_attempts = 0
+        # A leader that hears no majority sends a series of probes (`unanswered_heartbeats`).
+        self._missed_heartbeats = 0
+        self._first_probe_s = 0.0
+        self._last_probe_s = -math.inf
+        self._leader_deaf_until_s = -math.inf
 
-    def on_own_heartbeat(self, delay_s: float) -> None:
-        """Record how late this member sends a heartbeat. If that costs it the leadership, it is more patient with its
-        successor. A longer delay than the election timeout is a failure, and no sign of a busy machine."""
-        if delay_s < self._config.election_timeout_s:
-            self._silence_limit.record_delay(delay_s, self._clock.monotonic_s())
-
-    def on_unanswered_leader(self, number: int) -> bool:
-        """Record that the leader has heard no majority for `number` heartbeats in a row. Returns whether it is deaf.
-
-        This member responds to each such message. If they still keep coming, the responses are lost. A member that was
-        only too busy to respond receives all of them at once. After a gap, such as a pause of either member, the count
-        of the time starts again.
-        """
-        now_s = self._clock.monotonic_s()
-        previous, since_s = self._question_series
-        continues = 0 < previous < number and now_s - self._last_question_s < 2 * self._config.heartbeat_s
-        self._question_series, self._last_question_s = (number, since_s if continues else now_s), now_s
-        if now_s - self._question_series[1] < self._silence_limit.limit_s(now_s) - 1.75 * self._config.heartbeat_s:
-            return False
-        self._deaf_until_s = now_s + self._config.heartbeat_s
-        return True
-
-    def should_wait_after_own_pause(self, late_s: float) -> bool:
-        """The election timer has fired `late_s` too late. Returns whether to wait for the leader once more: what has
-        delayed this member, such as a pause of the whole machine, may have delayed the leader as well."""
-        now_s = self._clock.monotonic_s()
-        if self._heard_s is None or late_s < self._config.heartbeat_s / 8:
-            return False
-        return now_s - self._heard_s < self._config.election_timeout_s
-
-    def on_leader_lost(self) -> None:
-        """Record that the leader is gone, because its connection ended."""
-        self._heard_s = None
-
-    @property
-    def is_leader_fresh(self) -> bool:
-        """Whether a leader was heard from within the shortest election timeout, and hears its followers."""
-        now_s = self._clock.monotonic_s()
-        if self._heard_s is None or now_s < self._deaf_until_s:
-            return False
-        return now_s - self._heard_s < self._silence_limit.limit_s(now_s)
-
-    @property
-    def fresh_until_s(self) -> float:
-        """The time at which a fresh leader stops being fresh, unless it is heard from again."""
-        assert self._heard_s is not None
-        return self._heard_s + self._silence_limit.limit_s(self._clock.monotonic_s())
+    # When to start an election.
 
     def timeout_s(self) -> float:
         """How long to wait before starting an election."""
         if self.is_leader_fresh:
             return self._silence_limit.election_timeout_s(self._clock.monotonic_s(), self._rng.random())
-        longest_s = self._config.election_timeout_s * min(2.0, _FIRST_TRY * 2 ** min(self._failed_attempts, 8))
-        return longest_s * (_SHORTEST + (1 - _SHORTEST) * self._rng.random())
+        doublings = min(self._failed_attempts, _DOUBLINGS_MAX)
+        range_s = self._config.election_timeout_s * min(_LONGEST_RANGE, _FIRST_RANGE * 2**doublings)
+        return range_s * self._rng.uniform(_SHORTEST_SHARE, 1)
+
+    @property
+    def is_leader_fresh(self) -> bool:
+        """Whether a leader was heard from within the shortest election timeout, and hears its followers."""
+        now_s = self._clock.monotonic_s()
+        if self._leader_heard_s is None or now_s < self._leader_deaf_until_s:
+            return False
+        return now_s - self._leader_heard_s < self._silence_limit.limit_s(now_s)
+
+    @property
+    def fresh_until_s(self) -> float:
+        """The time at which a fresh leader stops being fresh, unless it is heard from again."""
+        assert self._leader_heard_s is not None
+        return self._leader_heard_s + self._silence_limit.limit_s(self._clock.monotonic_s())
+
+    def on_leader_message(self, term: int = 0) -> None:
+        """Record a message from the leader of the current term."""
+        now_s = self._clock.monotonic_s()
+        if term != self._leader_term:
+            self._leader_term = term
+            self._missed_heartbeats = 0
+            self._leader_deaf_until_s = -math.inf
+        elif self._leader_heard_s is not None:
+            delay_s = now_s - self._leader_heard_s - self._config.heartbeat_s
+            if delay_s > 0:
+                self._silence_limit.record_delay(delay_s, now_s)
+        self._leader_heard_s = now_s
+        self._failed_attempts = 0
+
+    def on_leader_lost(self) -> None:
+        """Record that the leader is gone, because its connection ended."""
+        self._leader_heard_s = None
+
+    # PreVote, and then the votes.
 
     def begin_pre_vote(self, term: int) -> int:
         """Start a round of PreVote in `term`. Returns its number."""
         self._failed_attempts += 1
-        self._round += 1
-        self._round_term, self._open_round = term, self._round
-        self._supporters = {self._config.name}
-        return self._round
+        self._pre_vote_round += 1
+        self._pre_vote_term = term
+        self._is_pre_vote_open = True
+        self._pre_voters = {self._config.name}
+        return self._pre_vote_round
 
     def open_pre_vote_round(self, term: int) -> int:
         """Return the number of the round of PreVote in `term` that this member has not given up; 0 if there is none."""
-        return self._round if (self._open_round, self._round_term) == (self._round, term) else 0
+        return self._pre_vote_round if self._is_pre_vote_open and self._pre_vote_term == term else 0
 
     def end_pre_vote(self) -> None:
         """Give up the current round of PreVote, in favour of another member."""
-        self._round += 1
+        self._is_pre_vote_open = False
+        self._pre_vote_round += 1  # Replies that are on their way no longer count.
 
     def count_pre_vote(self, peer: str, *, term: int, round_number: int, configuration: ClusterConfiguration) -> bool:
         """Record that a peer would vote for this member. Returns True once in a round, when a majority would."""
-        if round_number != self._round or term != self._round_term or configuration.is_majority(self._supporters):
+        if round_number != self._pre_vote_round or term != self._pre_vote_term:
             return False
-        self._supporters.add(peer)
-        return configuration.is_majority(self._supporters)
+        if configuration.is_majority(self._pre_voters):
+            return False
+        self._pre_voters.add(peer)
+        return configuration.is_majority(self._pre_voters)
 
     def count_vote(self, peer: str, *, term: int) -> bool:
         """Record a vote. Returns False for a repeated one, which PySyncObj would count again."""
@@ -138,3 +133,40 @@ class ElectionState:
             return False
         self._voters.add(peer)
         return True
+
+    # Busy machines, and leaders that do not hear their followers.
+
+    def on_own_heartbeat(self, delay_s: float) -> None:
+        """Record how late this member sends a heartbeat. If that costs it the leadership, it is more patient with its
+        successor. A longer delay than the election timeout is a failure, and no sign of a busy machine."""
+        if delay_s < self._config.election_timeout_s:
+            self._silence_limit.record_delay(delay_s, self._clock.monotonic_s())
+
+    def on_unanswered_leader(self, missed_heartbeats: int) -> bool:
+        """Record a probe of a leader that has heard no majority for so many heartbeats. Returns whether it is deaf.
+
+        This member responds to each probe. If they still keep coming, the responses are lost. A member that was
+        only too busy to respond receives all of them at once. After a gap, such as a pause of either member, the count
+        of the time starts again.
+        """
+        now_s = self._clock.monotonic_s()
+        heartbeat_s = self._config.heartbeat_s
+        is_same_series = 0 < self._missed_heartbeats < missed_heartbeats
+        has_gap = now_s - self._last_probe_s >= _PROBE_GAP_MAX * heartbeat_s
+        if has_gap or not is_same_series:
+            self._first_probe_s = now_s
+        self._missed_heartbeats = missed_heartbeats
+        self._last_probe_s = now_s
+        patience_s = self._silence_limit.limit_s(now_s) - _FIRST_PROBE_DELAY * heartbeat_s
+        if now_s - self._first_probe_s < patience_s:
+            return False
+        self._leader_deaf_until_s = now_s + heartbeat_s
+        return True
+
+    def should_wait_after_own_pause(self, late_s: float) -> bool:
+        """The election timer has fired `late_s` too late. Returns whether to wait for the leader once more: what has
+        delayed this member, such as a pause of the whole machine, may have delayed the leader as well."""
+        now_s = self._clock.monotonic_s()
+        if self._leader_heard_s is None or late_s < self._config.heartbeat_s * _OWN_PAUSE_MIN:
+            return False
+        return now_s - self._leader_heard_s < self._config.election_timeout_s

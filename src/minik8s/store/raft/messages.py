@@ -108,11 +108,22 @@ class ProposalRefused(Message, tag=10):
 class ConfirmLeadership(Message, tag=11):
     """Asks a follower whether the sender is still its leader, before a linearizable read (ReadIndex).
 
-    With a negative `round`, the leader has heard no majority in time for that many heartbeats in a row.
+    A leader that hears no majority also sends it as a probe (`unanswered_heartbeats`). Earlier releases would refuse
+    another kind of message, so a probe has its count as a negative `round`.
     """
 
     term: int
     round: int
+
+    @classmethod
+    def probe(cls, term: int, missed_heartbeats: int) -> "ConfirmLeadership":
+        """Create the probe of a leader that has heard no majority in time for so many heartbeats in a row."""
+        return cls(term, -missed_heartbeats)
+
+    @property
+    def missed_heartbeats(self) -> int:
+        """The count of a probe; 0 if the message is for a read."""
+        return max(-self.round, 0)
 
 
 class LeadershipConfirmed(Message, tag=12):
@@ -120,6 +131,11 @@ class LeadershipConfirmed(Message, tag=12):
 
     term: int
     round: int
+
+    @property
+    def missed_heartbeats(self) -> int:
+        """The count of the probe that this message answers; 0 if it is for a read."""
+        return max(-self.round, 0)
 
 
 class ReadRequest(Message, tag=13):

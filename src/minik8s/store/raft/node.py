@@ -118,7 +118,7 @@ class RaftNode:
             clock,
             send=self._network.send,
             view=lambda: read_core_state(self._core),
-            hurry=self._replicate_now,
+            replicate_now=self._replicate_now,
             number=first_number,
         )
         self._leadership = LeadershipNotifier(self.name)
@@ -427,7 +427,7 @@ class RaftNode:
                 self._on_propose(peer, message)
             case ProposalRefused():
                 self._proposer.on_refused(message)
-            case ConfirmLeadership() | LeadershipConfirmed() if message.round < 0:
+            case ConfirmLeadership() | LeadershipConfirmed() if message.missed_heartbeats:
                 self._core.step(peer, message)
             case ConfirmLeadership() | LeadershipConfirmed() | ReadRequest() | ReadReply():
                 self._reads.on_message(peer, message)

@@ -22,6 +22,8 @@ from minik8s.store.raft.config import ITEM_OVERHEAD_BYTES, RaftConfig
 from minik8s.store.raft.errors import CommandTooLarge, NoLeader, NotStarted, ProposalTimeout, TooManyProposals
 from minik8s.store.raft.messages import CommandBatch, ProposalRefused, ProposeBatch, encode_batch
 
+_FULL_LINGER_LOAD = 8  # With so many times `linger_above` commands in flight, a batch waits for all of `linger_max_s`.
+
 
 @dataclass(slots=True)
 class Proposal:
@@ -31,6 +33,7 @@ class Proposal:
     deadline_s: float
     outcome: asyncio.Future[Any]
     is_settled: bool = False
+    """Whether it no longer counts as pending. `outcome` can be done earlier, if the caller has cancelled it."""
 
 
 @dataclass(slots=True)
@@ -66,16 +69,16 @@ class Proposer:
     send: Callable[[str, ProposeBatch | ProposalRefused], None]
     is_open: bool = False
     _queue: deque[Proposal] = field(default_factory=deque)
-    _in_flight: dict[int, SentBatch] = field(default_factory=dict)
-    _sequence: int = 0
+    _in_flight: dict[int, SentBatch] = field(default_factory=dict)  # by sequence
+    _last_sequence: int = 0
     _applied_term: int = 0
-    _pending_count: int = 0
+    _pending_count: int = 0  # of the commands that are queued or in flight
     _pending_bytes: int = 0
     _linger_until_s: float | None = None
-    _last_batch_count: int = 0
-    _accepted: dict[str, AcceptedBatch] = field(default_factory=dict)
+    _last_batch_commands: int = 0
+    _accepted_by_peer: dict[str, AcceptedBatch] = field(default_factory=dict)
 
-    # Called by RaftNode for its callers.
+    # The way of a command: queued, sent in a batch, logged by the leader, applied.
 
     def queue_command(self, command: bytes) -> asyncio.Future[Any]:
         """Queue a command. Raises a subclass of CommandNotProposed if it cannot be proposed."""
@@ -93,19 +96,6 @@ class Proposer:
         self._pending_bytes += len(command)
         return outcome
 
-    @property
-    def is_batching(self) -> bool:
-        """Whether another command would have to wait: the batches in flight must finish, or the next batch is
-        growing."""
-        return len(self._in_flight) >= self.config.batches_in_flight or self._linger_until_s is not None
-
-    @property
-    def has_work(self) -> bool:
-        """Whether commands are waiting for a batch, for a result, or for their timeout."""
-        return bool(self._queue or self._in_flight)
-
-    # Called by RaftNode.
-
     def send_batches(self, *, term: int, leader: str | None, connection: int) -> float | None:
         """Send batches to `leader`, which may be this member. Returns when to call again, if a batch waits to grow.
 
@@ -115,24 +105,23 @@ class Proposer:
             return None
         self._resend_batches(term, leader, connection)
         while self._queue and len(self._in_flight) < self.config.batches_in_flight:
-            wait_until_s = self._batch_deadline_s()
+            wait_until_s = self._linger()
             if wait_until_s is not None:
                 return wait_until_s
             self._send_batch(self._take_batch(), term=term, leader=leader, connection=connection)
         return None
 
-    def fail_timed_out(self) -> None:
-        """Fail commands whose time is up: NoLeader if they are still queued, ProposalTimeout if they were sent."""
-        now_s = self.clock.monotonic_s()
-        while self._queue and (self._queue[0].deadline_s <= now_s or self._queue[0].outcome.done()):
-            proposal = self._queue.popleft()
-            self._resolve_proposal(proposal, error=NoLeader("no leader took the command in time"))
-        for sequence, sent in list(self._in_flight.items()):
-            for proposal in sent.proposals:
-                if proposal.deadline_s <= now_s:
-                    self._resolve_proposal(proposal, error=ProposalTimeout("request timed out"))
-            if all(proposal.is_settled for proposal in sent.proposals):
-                del self._in_flight[sequence]
+    def on_propose(self, peer: str, message: ProposeBatch, *, term: int, is_leader: bool) -> None:
+        """Log a peer's batch, if this member leads the batch's term. Otherwise refuse it."""
+        accepted = self._accepted_by_peer.get(peer)
+        if accepted and accepted.incarnation == message.incarnation and message.sequence <= accepted.sequence:
+            # Already logged. If it were refused, the peer would send it again.
+            return
+        if is_leader and message.term == term:
+            self._accepted_by_peer[peer] = AcceptedBatch(message.incarnation, message.sequence)
+            self.append(message.command)
+        else:
+            self.send(peer, ProposalRefused(message.incarnation, message.sequence))
 
     def on_batch_applied(self, batch: CommandBatch, results: Sequence[Any]) -> None:
         """Return the results of an applied entry to the callers, if it is a batch of this member."""
@@ -144,76 +133,72 @@ class Proposer:
         for proposal, result in zip(sent.proposals, results, strict=True):
             self._resolve_proposal(proposal, result=result)
 
+    @property
+    def is_batching(self) -> bool:
+        """Whether another command would have to wait: the batches in flight must finish, or the next batch is
+        growing."""
+        return len(self._in_flight) >= self.config.batches_in_flight or self._linger_until_s is not None
+
+    @property
+    def has_work(self) -> bool:
+        """Whether commands are waiting for a batch, for a result, or for their timeout."""
+        return bool(self._queue or self._in_flight)
+
+    # A batch that certainly was not committed is sent again. Other failures go to the callers.
+
     def requeue_older_term_batches(self, term: int) -> None:
-        """Queue batches of terms before `term` again: an entry of `term` was applied, so they cannot be committed any
-        more."""
+        """Queue the batches of earlier terms again: an entry of `term` was applied, so they cannot be committed."""
         if term == self._applied_term:
             return
         self._applied_term = term
-        for sequence in [sequence for sequence, sent in self._in_flight.items() if sent.term < term]:
-            self._requeue_batch(sequence)
-
-    def on_entries_skipped(self) -> None:
-        """Fail the batches in flight with an unknown outcome: a snapshot replaced entries that may have contained
-        them."""
-        for sent in self._in_flight.values():
-            for proposal in sent.proposals:
-                self._resolve_proposal(
-                    proposal,
-                    error=ProposalTimeout(
-                        "a snapshot replaced the log meanwhile: the outcome of the command is unknown"
-                    ),
-                )
-        self._in_flight.clear()
+        for sequence, sent in list(self._in_flight.items()):
+            if sent.term < term:
+                self._requeue_batch(sequence)
 
     def on_refused(self, message: ProposalRefused) -> None:
         """Queue a batch again that the leader did not log."""
         if message.incarnation == self.incarnation and message.sequence in self._in_flight:
             self._requeue_batch(message.sequence)
 
-    def on_propose(self, peer: str, message: ProposeBatch, *, term: int, is_leader: bool) -> None:
-        """Log a peer's batch, if this member leads the batch's term. Otherwise refuse it."""
-        accepted = self._accepted.get(peer)
-        if accepted and accepted.incarnation == message.incarnation and message.sequence <= accepted.sequence:
-            # Already logged. If it were refused, the peer would send it again.
-            return
-        if is_leader and message.term == term:
-            self._accepted[peer] = AcceptedBatch(message.incarnation, message.sequence)
-            self.append(message.command)
-        else:
-            self.send(peer, ProposalRefused(message.incarnation, message.sequence))
+    def fail_timed_out(self) -> None:
+        """Fail commands whose time is up: NoLeader if they are still queued, ProposalTimeout if they were sent."""
+        now_s = self.clock.monotonic_s()
+        while self._queue:
+            proposal = self._queue[0]
+            if proposal.deadline_s > now_s and not proposal.outcome.done():
+                break
+            self._queue.popleft()
+            self._resolve_proposal(proposal, error=NoLeader("no leader took the command in time"))
+        for sequence, sent in list(self._in_flight.items()):
+            for proposal in sent.proposals:
+                if proposal.deadline_s <= now_s:
+                    self._resolve_proposal(proposal, error=ProposalTimeout("request timed out"))
+            if all(proposal.is_settled for proposal in sent.proposals):
+                del self._in_flight[sequence]
+
+    def on_entries_skipped(self) -> None:
+        """Fail the batches in flight, as a snapshot replaced entries that may have contained them."""
+        self._fail_in_flight("a snapshot replaced the log meanwhile: the outcome of the command is unknown")
 
     def close(self) -> None:
         """Fail all commands, as the member stops."""
         self.is_open = False
         while self._queue:
             self._resolve_proposal(self._queue.popleft(), error=NotStarted("the member is stopping"))
+        self._fail_in_flight("the member is stopping")
+
+    def _fail_in_flight(self, reason: str) -> None:
         for sent in self._in_flight.values():
             for proposal in sent.proposals:
-                self._resolve_proposal(proposal, error=ProposalTimeout("the member is stopping"))
+                self._resolve_proposal(proposal, error=ProposalTimeout(reason))
         self._in_flight.clear()
-
-    def _batch_deadline_s(self) -> float | None:
-        """Until when the next batch should wait for more commands; None if few commands are in flight."""
-        command_count = max(self._pending_count, 2 * self._last_batch_count)
-        if command_count < self.config.linger_above or not self._in_flight:
-            self._linger_until_s = None
-            return None
-        now_s = self.clock.monotonic_s()
-        if self._linger_until_s is None:
-            share = min(1.0, command_count / (8 * self.config.linger_above))
-            self._linger_until_s = now_s + share * self.config.linger_max_s
-        if now_s < self._linger_until_s:
-            return self._linger_until_s
-        self._linger_until_s = None
-        return None
 
     def _take_batch(self) -> list[Proposal]:
         batch: list[Proposal] = []
         size_bytes = 0
         while self._queue and size_bytes < self.config.max_batch_bytes:
             proposal = self._queue.popleft()
-            if proposal.outcome.done():
+            if proposal.outcome.done():  # The caller has given up.
                 self._resolve_proposal(proposal)
                 continue
             batch.append(proposal)
@@ -223,15 +208,15 @@ class Proposer:
     def _send_batch(self, proposals: list[Proposal], *, term: int, leader: str, connection: int) -> None:
         if not proposals:
             return
-        self._sequence += 1
+        self._last_sequence += 1
         commands = [proposal.command for proposal in proposals]
-        entry = encode_batch(CommandBatch(self.config.name, self.incarnation, self._sequence, commands))
-        self._last_batch_count = len(proposals)
-        self._in_flight[self._sequence] = SentBatch(term, leader, connection, entry, proposals)
+        entry = encode_batch(CommandBatch(self.config.name, self.incarnation, self._last_sequence, commands))
+        self._last_batch_commands = len(proposals)
+        self._in_flight[self._last_sequence] = SentBatch(term, leader, connection, entry, proposals)
         if leader == self.config.name:
             self.append(entry)
         else:
-            self.send(leader, ProposeBatch(term, self.incarnation, self._sequence, entry))
+            self.send(leader, ProposeBatch(term, self.incarnation, self._last_sequence, entry))
 
     def _resend_batches(self, term: int, leader: str, connection: int) -> None:
         """Repeat batches that a broken connection may have lost. Only the same leader of the same term remembers which
@@ -243,7 +228,8 @@ class Proposer:
                 self.send(leader, ProposeBatch(term, self.incarnation, sequence, sent.entry))
 
     def _requeue_batch(self, sequence: int) -> None:
-        self._queue.extendleft(reversed(self._in_flight.pop(sequence).proposals))
+        sent = self._in_flight.pop(sequence)
+        self._queue.extendleft(reversed(sent.proposals))
 
     def _resolve_proposal(self, proposal: Proposal, *, result: Any = None, error: Exception | None = None) -> None:
         if proposal.is_settled:
@@ -257,3 +243,22 @@ class Proposer:
             proposal.outcome.set_result(result)
         else:
             proposal.outcome.set_exception(error)
+
+    def _linger(self) -> float | None:
+        """Return until when the next batch waits for more commands; None if it is sent now.
+
+        Each entry costs a write to the disk, so the wait grows with the load.
+        """
+        # The callers of the last batches are likely to send their next commands soon.
+        command_count = max(self._pending_count, 2 * self._last_batch_commands)
+        if command_count < self.config.linger_above or not self._in_flight:
+            self._linger_until_s = None
+            return None
+        now_s = self.clock.monotonic_s()
+        if self._linger_until_s is None:
+            share = min(1.0, command_count / (_FULL_LINGER_LOAD * self.config.linger_above))
+            self._linger_until_s = now_s + share * self.config.linger_max_s
+        if now_s < self._linger_until_s:
+            return self._linger_until_s
+        self._linger_until_s = None
+        return None

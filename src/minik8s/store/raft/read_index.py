@@ -4,12 +4,16 @@ A follower requests a read index from the leader. The leader notes its commit in
 still leads its term, and responds. The reader waits until it has applied that index. Simultaneous reads share one
 request. No clock is trusted. A leader gives no read index before it has committed an entry of its own term, as its
 commit index may be old until then.
+
+`ReadIndex` follows the reads of one member. While that member leads, `_ConfirmationRounds` gets the confirmations.
 """
 
 import asyncio
 import heapq
+import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration
@@ -41,12 +45,27 @@ class ReadIndexRequest:
     reads: list[PendingRead]
 
 
+class _FollowerRequest(NamedTuple):
+    """A ReadRequest that the leader has received."""
+
+    peer: str
+    number: int
+
+
+class _ConfirmedReads(NamedTuple):
+    """Reads that have their read index, and wait until it is applied. They are ordered by the first two fields."""
+
+    read_index: int
+    arrival: int
+    reads: list[PendingRead]
+
+
 @dataclass(slots=True)
 class PendingReads:
     """The reads that wait for a read index from this member as leader: its own ones, and those of followers."""
 
     reads: list[PendingRead] = field(default_factory=list)
-    questions: list[tuple[str, int]] = field(default_factory=list)
+    follower_requests: list[_FollowerRequest] = field(default_factory=list)
 
 
 @dataclass(slots=True)
@@ -56,8 +75,8 @@ class LeadershipConfirmation:
     number: int
     term: int
     index: int
-    askers: PendingReads
-    confirmed: set[str]
+    pending: PendingReads
+    confirmed_by: set[str]
 
 
 @dataclass(slots=True)
@@ -88,183 +107,259 @@ def read_core_state(core: RaftCore) -> RaftStateForReads:
     )
 
 
-@dataclass(slots=True)
 class ReadIndex:
-    """Processes linearizable reads of a member, as follower and as leader."""
+    """Gets a read index for each linearizable read of a member, and completes the read when that index is applied."""
 
-    config: RaftConfig
-    clock: Clock
-    send: Callable[[str, Message], None]
-    view: Callable[[], RaftStateForReads]
-    is_open: bool = False
-    hurry: Callable[[str, int], None] = lambda peer, index: None
-    """Is called with a follower and the read index that it was sent, which it must apply soon."""
-    _waiting: list[PendingRead] = field(default_factory=list)
-    _request: ReadIndexRequest | None = None
-    _next_round_reads: PendingReads = field(default_factory=PendingReads)
-    """As leader: the reads that wait for the next round."""
-    _round: LeadershipConfirmation | None = None
-    _reads_per_round: float = 0.0
-    """The estimated number of reads that share a round."""
-    _linger_until_s: float = float("-inf")
-    """The next round does not start before this time."""
-    _last_responder: str = ""
-    """The peer that responded last. It is asked first, as two of three members are a majority."""
-    number: int = 0
-    """The number of the last request."""
-    _awaiting_apply: list[tuple[int, int, PendingRead]] = field(default_factory=list)
-    _arrival_number: int = 0
+    def __init__(
+        self,
+        config: RaftConfig,
+        clock: Clock,
+        send: Callable[[str, Message], None],
+        view: Callable[[], RaftStateForReads],
+        is_open: bool = False,
+        replicate_now: Callable[[str, int], None] = lambda peer, index: None,
+        *,
+        number: int = 0,
+    ) -> None:
+        """`replicate_now` is called with a follower and the read index that it was sent, which it must apply soon."""
+        self.config = config
+        self.clock = clock
+        self.send = send
+        self.view = view
+        self.is_open = is_open
+        self.number = number
+        """The number of the last request or round."""
+        self._replicate_now = replicate_now
+        # A read is first new, then in a follower's request or in a leader's rounds, and then confirmed.
+        self._new_reads: list[PendingRead] = []
+        self._request: ReadIndexRequest | None = None
+        self._rounds = _ConfirmationRounds(config, send)
+        self._confirmed: list[_ConfirmedReads] = []  # a heap
+        self._arrivals = 0
 
     def register_read(self) -> asyncio.Future[None]:
         """Register a read. The future is done when the caller may read."""
         if not self.is_open:
             raise NotStarted("the member is not running")
-        if len(self._waiting) >= self.config.max_pending_commands:
+        if len(self._new_reads) >= self.config.max_pending_commands:
             raise TooManyProposals("too many reads are already waiting")
-        read = PendingRead(
-            self.clock.monotonic_s() + self.config.read_timeout_s, asyncio.get_running_loop().create_future()
-        )
-        self._waiting.append(read)
+        deadline_s = self.clock.monotonic_s() + self.config.read_timeout_s
+        read = PendingRead(deadline_s, asyncio.get_running_loop().create_future())
+        self._new_reads.append(read)
         return read.done
-
-    @property
-    def is_batching(self) -> bool:
-        """Whether another read would have to wait for the next request to the leader."""
-        lingers = bool(self._next_round_reads.reads) and self.clock.monotonic_s() < self._linger_until_s
-        return lingers or self._request is not None or self._round is not None
-
-    @property
-    def has_work(self) -> bool:
-        return bool(
-            self._waiting or self._request or self._next_round_reads.reads or self._round or self._awaiting_apply
-        )
 
     def process_reads(self) -> float | None:
         """Process everything that can proceed. Returns when to call again, if a round waits for more reads."""
-        if not self.has_work and not self._next_round_reads.questions:
+        if not self.has_work and not self._rounds.queued.follower_requests:
             return None
         view = self.view()
-        while self._awaiting_apply and self._awaiting_apply[0][0] <= view.applied_index:
-            _complete_read(heapq.heappop(self._awaiting_apply)[2])
-        if self._request and view.leader != self._request.leader:
-            # Repeating the request is harmless, whichever member responds.
-            self._waiting = self._request.reads + self._waiting
-            self._request = None
-        elif self._request and self._is_overdue(self._request):
-            # With another number, no reply would ever count on a network that is slower than the retries.
-            self._request.sent_s = self.clock.monotonic_s()
-            self.send(self._request.leader, ReadRequest(self._request.number))
-        if not view.is_leader or (self._round and self._round.term != view.term):
-            self._stop_leading()
-        if self._waiting and view.is_leader:
-            self._next_round_reads.reads += self._waiting
-            self._waiting = []
-        elif self._waiting and view.leader and not self._request:
-            reads, self._waiting = self._waiting, []
-            self.number += 1
-            self._request = ReadIndexRequest(self.number, view.leader, self.clock.monotonic_s(), reads)
-            self.send(view.leader, ReadRequest(self.number))
-        return self._advance_confirmation_round(view)
-
-    def fail_timed_out(self) -> None:
-        """Fail reads whose time is up."""
-        now_s = self.clock.monotonic_s()
-        for read in self._all_reads():
-            if read.deadline_s <= now_s and not read.done.done():
-                read.done.set_exception(ReadTimeout("request timed out"))
-        self._waiting = [read for read in self._waiting if not read.done.done()]
-        self._awaiting_apply = [item for item in self._awaiting_apply if not item[2].done.done()]
-        heapq.heapify(self._awaiting_apply)
-        if self._round:
-            # A ConfirmLeadership may have been lost with a connection, or the peer may be gone.
-            self._request_confirmations(self._round, self.view(), everyone=True)
+        while self._confirmed and self._confirmed[0].read_index <= view.applied_index:
+            _complete_reads(heapq.heappop(self._confirmed).reads)
+        self._retry_request(view)
+        self._new_reads += self._rounds.abandon_if_deposed(view)
+        if view.is_leader:
+            return self._process_as_leader(view)
+        self._request_read_index(view)
+        return None
 
     def on_message(self, peer: str, message: Message) -> None:
         view = self.view()
         match message:
             case ReadRequest(number):
                 # No response if this member does not lead: the follower learns of the new leader, or tries again.
-                if view.is_leader and len(self._next_round_reads.questions) < self.config.max_pending_commands:
-                    self._next_round_reads.questions.append((peer, number))
-            case ReadReply(number, index):
-                if self._request and self._request.number == number and self._request.leader == peer:
-                    reads, self._request = self._request.reads, None
-                    self._wait_until_applied(reads, index)
+                requests = self._rounds.queued.follower_requests
+                if view.is_leader and len(requests) < self.config.max_pending_commands:
+                    requests.append(_FollowerRequest(peer, number))
             case ConfirmLeadership(term, number):
-                # The same term is the whole proof: only one member leads it, and this member has not voted in a later
-                # one.
+                # The same term is the whole proof: it has one leader, and this member has not voted in a later one.
                 if term == view.term:
                     self.send(peer, LeadershipConfirmed(term, number))
-            case LeadershipConfirmed(term, number):
-                if self._round and (term, number) == (self._round.term, self._round.number):
-                    self._round.confirmed.add(peer)
-                    self._last_responder = peer
+            case LeadershipConfirmed():
+                self._rounds.on_confirmed(peer, message)
+            case ReadReply(number, index):
+                request = self._request
+                if request and request.number == number and request.leader == peer:
+                    self._request = None
+                    self._wait_until_applied(request.reads, index)
+
+    @property
+    def is_batching(self) -> bool:
+        """Whether another read would have to wait for the next request or round."""
+        rounds = self._rounds
+        is_lingering = bool(rounds.queued.reads) and self.clock.monotonic_s() < rounds.linger_until_s
+        return is_lingering or self._request is not None or rounds.current is not None
+
+    @property
+    def has_work(self) -> bool:
+        rounds = self._rounds
+        return bool(self._new_reads or self._request or rounds.queued.reads or rounds.current or self._confirmed)
+
+    def fail_timed_out(self) -> None:
+        """Fail reads whose time is up."""
+        now_s = self.clock.monotonic_s()
+        for read in _unfinished(self._all_reads()):
+            if read.deadline_s <= now_s:
+                read.done.set_exception(ReadTimeout("request timed out"))
+        self._new_reads = _unfinished(self._new_reads)
+        self._confirmed = [confirmed for confirmed in self._confirmed if _unfinished(confirmed.reads)]
+        heapq.heapify(self._confirmed)
+        if self._rounds.current:
+            # A ConfirmLeadership may have been lost with a connection, or the peer may be gone.
+            self._rounds.request_confirmations(self.view(), from_all=True)
 
     def close(self) -> None:
+        """Fail all reads, as the member stops."""
         self.is_open = False
-        for read in self._all_reads():
-            if not read.done.done():
-                read.done.set_exception(NotStarted("the member is stopping"))
+        for read in _unfinished(self._all_reads()):
+            read.done.set_exception(NotStarted("the member is stopping"))
 
-    def _all_reads(self) -> list[PendingRead]:
-        reads = [*self._waiting, *self._next_round_reads.reads, *(read for _, _, read in self._awaiting_apply)]
-        reads += self._request.reads if self._request else []
-        return reads + (self._round.askers.reads if self._round else [])
+    # As follower.
 
-    def _stop_leading(self) -> None:
-        """Requeue this member's reads for the next leader. Followers repeat their requests."""
-        self._waiting += self._next_round_reads.reads + (self._round.askers.reads if self._round else [])
-        self._next_round_reads = PendingReads()
-        self._round = None
+    def _request_read_index(self, view: RaftStateForReads) -> None:
+        """Send one request for all new reads. They cannot join an open one, whose index may be older than they are."""
+        if self._new_reads and view.leader and not self._request:
+            self.number += 1
+            self._request = ReadIndexRequest(self.number, view.leader, self.clock.monotonic_s(), self._new_reads)
+            self._new_reads = []
+            self.send(view.leader, ReadRequest(self.number))
 
-    def _advance_confirmation_round(self, view: RaftStateForReads) -> float | None:
-        if self._round and view.configuration.is_majority(self._round.confirmed):
-            confirmation, self._round = self._round, None
-            self._wait_until_applied(confirmation.askers.reads, confirmation.index)
-            for peer, number in confirmation.askers.questions:
-                self.send(peer, ReadReply(number, confirmation.index))
-                self.hurry(peer, confirmation.index)
-        count = len(self._next_round_reads.reads) + len(self._next_round_reads.questions)
-        if not count or not view.is_leader or self._round or view.commit_index < view.own_term_index:
+    def _retry_request(self, view: RaftStateForReads) -> None:
+        if not self._request:
+            return
+        if view.leader != self._request.leader:
+            # Repeating the request is harmless, whichever member responds.
+            self._new_reads = self._request.reads + self._new_reads
+            self._request = None
+        elif self.clock.monotonic_s() - self._request.sent_s > self.config.read_retry_s:
+            # With another number, no reply would ever count on a network that is slower than the retries.
+            self._request.sent_s = self.clock.monotonic_s()
+            self.send(self._request.leader, ReadRequest(self._request.number))
+
+    # As leader.
+
+    def _process_as_leader(self, view: RaftStateForReads) -> float | None:
+        rounds = self._rounds
+        rounds.queued.reads += self._new_reads
+        self._new_reads = []
+        self._answer_confirmed_round(view)
+        if not rounds.can_begin(view):
             return None
         now_s = self.clock.monotonic_s()
-        if now_s < self._linger_until_s:
-            return self._linger_until_s
-        self._reads_per_round = max(float(count), self._reads_per_round * _ESTIMATE_DECAY)
-        if self._reads_per_round >= 2:
-            # A round costs far more than a read. If several reads arrive at a time, wait for more of them.
-            self._linger_until_s = now_s + min(self.config.linger_max_s, self._reads_per_round * _LINGER_PER_READ_S)
-        askers, self._next_round_reads = self._next_round_reads, PendingReads()
+        if now_s < rounds.linger_until_s:
+            return rounds.linger_until_s
         self.number += 1
-        self._round = LeadershipConfirmation(self.number, view.term, view.commit_index, askers, {self.config.name})
-        self._request_confirmations(self._round, view)
-        return self._advance_confirmation_round(view) if view.configuration.quorum == 1 else None
+        rounds.begin(self.number, view, now_s)
+        if view.configuration.quorum == 1:
+            self._answer_confirmed_round(view)
+        return None
 
-    def _request_confirmations(
-        self, confirmation: LeadershipConfirmation, view: RaftStateForReads, *, everyone: bool = False
-    ) -> None:
-        """Ask only enough peers for a majority; `everyone` asks all, when responses take too long."""
-        targets = set(confirmation.confirmed)
-        for peer in sorted(view.peers, key=lambda peer: peer != self._last_responder):
-            if not everyone and view.configuration.is_majority(targets):
-                return
-            if peer not in confirmation.confirmed:
-                targets.add(peer)
-                self.send(peer, ConfirmLeadership(confirmation.term, confirmation.number))
+    def _answer_confirmed_round(self, view: RaftStateForReads) -> None:
+        confirmation = self._rounds.take_confirmed(view)
+        if confirmation is None:
+            return
+        self._wait_until_applied(confirmation.pending.reads, confirmation.index)
+        for request in confirmation.pending.follower_requests:
+            self.send(request.peer, ReadReply(request.number, confirmation.index))
+            self._replicate_now(request.peer, confirmation.index)
 
-    def _is_overdue(self, request: ReadIndexRequest) -> bool:
-        return self.clock.monotonic_s() - request.sent_s > self.config.read_retry_s
+    # In both roles.
 
     def _wait_until_applied(self, reads: list[PendingRead], index: int) -> None:
         applied_index = self.view().applied_index
-        for read in reads:
-            if applied_index >= index:
-                _complete_read(read)
-            else:
-                self._arrival_number += 1
-                heapq.heappush(self._awaiting_apply, (index, self._arrival_number, read))
+        if applied_index >= index:
+            _complete_reads(reads)
+        elif reads:
+            self._arrivals += 1
+            heapq.heappush(self._confirmed, _ConfirmedReads(index, self._arrivals, reads))
+
+    def _all_reads(self) -> list[PendingRead]:
+        reads = self._new_reads + self._rounds.own_reads()
+        for confirmed in self._confirmed:
+            reads += confirmed.reads
+        if self._request:
+            reads += self._request.reads
+        return reads
 
 
-def _complete_read(read: PendingRead) -> None:
-    if not read.done.done():
+class _ConfirmationRounds:
+    """The rounds in which a leader asks a majority whether it still leads. One runs at a time.
+
+    A round proves nothing for a read that has arrived after its start, so such reads are queued for the next one.
+    """
+
+    def __init__(self, config: RaftConfig, send: Callable[[str, Message], None]) -> None:
+        self._config = config
+        self._send = send
+        self.current: LeadershipConfirmation | None = None
+        self.queued = PendingReads()
+        self.linger_until_s = -math.inf
+        """The next round does not start before this time."""
+        self._reads_per_round = 0.0  # an estimate
+        self._last_responder = ""
+
+    def can_begin(self, view: RaftStateForReads) -> bool:
+        """Whether reads wait for a round, none is running, and the leader has committed an entry of its term."""
+        if self.current or view.commit_index < view.own_term_index:
+            return False
+        return bool(self.queued.reads or self.queued.follower_requests)
+
+    def begin(self, number: int, view: RaftStateForReads, now_s: float) -> None:
+        """Start a round for the queued reads. The present commit index becomes their read index."""
+        pending = self.queued
+        self.queued = PendingReads()
+        self.current = LeadershipConfirmation(number, view.term, view.commit_index, pending, {self._config.name})
+        self.request_confirmations(view)
+        self._delay_next_round(len(pending.reads) + len(pending.follower_requests), now_s)
+
+    def request_confirmations(self, view: RaftStateForReads, *, from_all: bool = False) -> None:
+        """Ask only enough peers for a majority, unless `from_all`. The one that has responded last comes first."""
+        assert self.current
+        expected = set(self.current.confirmed_by)
+        for peer in sorted(view.peers, key=lambda peer: peer != self._last_responder):
+            if not from_all and view.configuration.is_majority(expected):
+                return
+            if peer not in self.current.confirmed_by:
+                expected.add(peer)
+                self._send(peer, ConfirmLeadership(self.current.term, self.current.number))
+
+    def on_confirmed(self, peer: str, message: LeadershipConfirmed) -> None:
+        if self.current and message.term == self.current.term and message.round == self.current.number:
+            self.current.confirmed_by.add(peer)
+            self._last_responder = peer
+
+    def take_confirmed(self, view: RaftStateForReads) -> LeadershipConfirmation | None:
+        """End and return the current round, if a majority has confirmed it."""
+        confirmation = self.current
+        if confirmation and view.configuration.is_majority(confirmation.confirmed_by):
+            self.current = None
+            return confirmation
+        return None
+
+    def abandon_if_deposed(self, view: RaftStateForReads) -> list[PendingRead]:
+        """After a loss of leadership, return this member's reads for the next leader. Followers repeat theirs."""
+        if view.is_leader and (self.current is None or self.current.term == view.term):
+            return []
+        reads = self.own_reads()
+        self.queued = PendingReads()
+        self.current = None
+        return reads
+
+    def own_reads(self) -> list[PendingRead]:
+        """Return the reads of this member that wait for a confirmation."""
+        current_reads = self.current.pending.reads if self.current else []
+        return self.queued.reads + current_reads
+
+    def _delay_next_round(self, read_count: int, now_s: float) -> None:
+        """A round costs far more than a read. If several reads arrive at a time, wait for more of them."""
+        self._reads_per_round = max(read_count, self._reads_per_round * _ESTIMATE_DECAY)
+        if self._reads_per_round >= 2:
+            self.linger_until_s = now_s + min(self._config.linger_max_s, self._reads_per_round * _LINGER_PER_READ_S)
+
+
+def _unfinished(reads: list[PendingRead]) -> list[PendingRead]:
+    return [read for read in reads if not read.done.done()]
+
+
+def _complete_reads(reads: list[PendingRead]) -> None:
+    for read in _unfinished(reads):
         read.done.set_result(None)

@@ -6,8 +6,7 @@ Only ranges that are neither one key nor a whole prefix can be visited in vain.
 
 from bisect import bisect_left
 
-from minik8s.store.state.key_versions import FROM_KEY
-from minik8s.store.state.mvcc import in_range
+from minik8s.store.state.key_versions import FROM_KEY, in_range
 
 KeyRange = tuple[bytes, bytes]
 """The key and the range end of a request."""

@@ -13,7 +13,7 @@ from minik8s.store.errors import (
     VALUE_PROVIDED,
     EtcdError,
 )
-from minik8s.store.state.mvcc import in_range
+from minik8s.store.state.key_versions import in_range
 from minik8s.wire.etcd import rpc_pb2
 
 Selector = tuple[bytes, bytes]

@@ -58,9 +58,9 @@ VERSION = "3.6.4"
 
 _T = TypeVar("_T")
 _LEASE_TTL_MAX_S = 9_000_000_000
-_UNPINNED_TXN_S = 0.02
+_UNPINNED_TXN_S = 0.02  # A read-only transaction that takes longer begins again, in steps.
 _LONG_COMMAND_POLL_S = 0.002
-_KEPT_BYTES_MAX = 64 << 20
+_KEPT_BYTES_MAX = 64 << 20  # of the values that the puts in flight keep by `ignore_value`
 
 
 class KvWatchLeaseService:
@@ -78,18 +78,15 @@ class KvWatchLeaseService:
         self.config = config
         self.machine = machine
         self.consensus = consensus
+        self.clock = clock
+        self.rng = rng
         self.life = consensus.life
         self.mvcc = machine.space.mvcc
+        self.auth = machine.auth
+
         self.expiry = LeaseTimers(clock, lambda lease: machine.space.leases.checkpointed_age_s(lease))
         self.hub = WatchHub(self.mvcc)
         self.streams: set[WatchStream] = set()
-        self.pending = 0
-        self.failed = 0  # proposals that failed, as far as is known
-        self.comparisons = 0  # of this member's state with the others' that came to a result
-        self.saw_release_without_sessions_s = -math.inf  # when a member last ran one, as far as this one knows
-        self.clock = clock
-        self.rng = rng
-        self.auth = machine.auth
         self.callers = CallerIdentifier(
             machine.auth,
             self.read_index,
@@ -98,9 +95,15 @@ class KvWatchLeaseService:
             accepts_certificates=config.accepts_certificate_users,
         )
         self.step_runner = StepRunner(clock, duty=config.step_duty, activity=self.activity)
+        self._headers = ResponseHeaderEncoder()
+
+        self.pending = 0  # proposals in flight
+        self.failed = 0  # proposals that failed, as far as is known
+        self.comparisons = 0  # of this member's state with the others' that came to a result
+        self.saw_release_without_sessions_s = -math.inf  # when a member last ran one, as far as this one knows
         self._call_count = 0
         self._kept_bytes_in_flight = 0
-        self._headers = ResponseHeaderEncoder()
+
         machine.observers += [self.hub, self.expiry]
         machine.step_observers.append(self.expiry.command_continues)
         machine.token_observers.append(self.callers.token_issued)
@@ -111,7 +114,10 @@ class KvWatchLeaseService:
     async def range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         decoded = protobuf_encoding.decode(rpc_pb2.RangeRequest, request)
         request_validation.check_range(decoded)
-        await (self.admit(CallKind.LOCAL_READ) if decoded.serializable else self.read_index())
+        if decoded.serializable:
+            await self.admit(CallKind.LOCAL_READ)
+        else:
+            await self.read_index()
         if decoded.range_end and self._must_wait_for_turn(decoded.key, decoded.range_end):
             await self._wait_for_first_step()
         if self.auth.is_enabled:
@@ -126,28 +132,107 @@ class KvWatchLeaseService:
         decoded = protobuf_encoding.decode(rpc_pb2.PutRequest, request)
         request_validation.check_put(decoded)
         kept_keys = [decoded.key] if decoded.ignore_value else []
-        return self._encode_response(await self._propose_puts(commands.PUT + request, caller, kept_keys))
+        result = await self._propose_puts(commands.PUT + request, caller, kept_keys)
+        return self._encode_response(result)
 
     async def delete_range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
-        request_validation.check_delete_range(protobuf_encoding.decode(rpc_pb2.DeleteRangeRequest, request))
-        return await self.encode_large_response(await self.propose(commands.DELETE_RANGE + request, caller))
+        decoded = protobuf_encoding.decode(rpc_pb2.DeleteRangeRequest, request)
+        request_validation.check_delete_range(decoded)
+        result = await self.propose(commands.DELETE_RANGE + request, caller)
+        return await self.encode_large_response(result)
 
     async def txn(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         decoded = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
         request_validation.check_txn(decoded, self.config.operations_max)
-        if not txn.is_read_only(decoded):
+        if txn.is_read_only(decoded):
+            result = await self._read_only_txn(decoded, caller)
+        else:
             result = await self._propose_puts(commands.TXN + request, caller, txn.kept_value_keys(decoded))
-            return await self.encode_large_response(result)
-        await (self.admit(CallKind.LOCAL_READ) if txn.is_serializable(decoded) else self.read_index())
+        return await self.encode_large_response(result)
+
+    async def compact(self, request: rpc_pb2.CompactionRequest) -> rpc_pb2.CompactionResponse:
+        result = await self.propose(commands.COMPACT + request.SerializeToString())
+        await self.purge_compacted()
+        return rpc_pb2.CompactionResponse(header=self.response_header(result.revision))
+
+    async def _read_only_txn(self, request: rpc_pb2.TxnRequest, caller: Caller) -> ApplyResult:
+        if txn.is_serializable(request):
+            await self.admit(CallKind.LOCAL_READ)
+        else:
+            await self.read_index()
         if self._must_wait_for_turn(b"", FROM_KEY):
             await self._wait_for_first_step()
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
-            key_permissions.check_txn(self.auth, user, decoded)
+            key_permissions.check_txn(self.auth, user, request)
         self.machine.alarms.check_read()
         revision = self.mvcc.revision
-        body = await self._read_txn(decoded)
-        return await self.encode_large_response(ApplyResult(revision, body))
+        body = await self._execute_read_only_txn(request)
+        return ApplyResult(revision, body)
+
+    # Consensus: every linearizable read waits for a read index, and every write is proposed.
+
+    async def read_index(self) -> None:
+        """Wait until this member has applied all earlier writes. Raises EtcdError."""
+        await self.admit(CallKind.CURRENT)
+        try:
+            await self.consensus.read_index()
+        except raft.RaftError as error:
+            raise to_etcd_error(error) from error
+
+    async def propose(self, command: bytes, caller: Caller | None = None) -> ApplyResult:
+        """Apply `command` on every member, for a caller or for this member itself.
+
+        Raises EtcdError, from the state machine or from consensus.
+        """
+        await self.admit(CallKind.CURRENT)
+        user = ANONYMOUS
+        if self.auth.is_enabled and caller is not None:
+            user = await self.callers.user_of(caller)
+            self.auth.check_authenticated(user)
+        await self._check_limits(command, caller)
+
+        write = caller if isinstance(caller, IdentifiedWrite) else None
+        wrapped = commands.with_id(write.id, command) if write else command
+        if user:
+            wrapped = commands.as_user(user, wrapped)
+        self.pending += 1
+        try:
+            result: object = await self.consensus.propose(wrapped)
+        except raft.RaftError as error:
+            self.failed += 1
+            raise to_etcd_error(error) from error
+        finally:
+            self.pending -= 1
+
+        if isinstance(result, ApplyResult):
+            return result
+        assert isinstance(result, EtcdError)
+        if result.kind == USER_EMPTY and not user and self.auth.is_enabled:
+            # Authentication was enabled while the command was on its way. It had no effect, and now needs its user.
+            return await KvWatchLeaseService.propose(self, command, caller or ANONYMOUS)
+        if write:
+            write.has_failed_in_log = True
+        # Raise a new exception: several callers may have the same value.
+        raise EtcdError(result.kind)
+
+    async def _check_limits(self, command: bytes, caller: Caller | None) -> None:
+        """Raise EtcdError for a command that must not reach the log."""
+        if caller is not None and len(command) > self.config.request_bytes_max:
+            raise EtcdError(REQUEST_TOO_LARGE)
+        if isinstance(caller, IdentifiedWrite) and not self.machine.sessions.head.incarnation:
+            await self._require_sessions()
+        if self.pending >= self.config.pending_max:
+            raise EtcdError(TOO_MANY_REQUESTS)
+        if space_quota.is_exceeded_by(command, self.config, self.mvcc):
+            await space_quota.raise_alarm(self.config, self.machine, self.propose)
+            raise EtcdError(NO_SPACE)
+
+    async def _require_sessions(self) -> None:
+        """Before the first session, a member may run a release that would stop at a command with an id."""
+        await self.read_index()
+        if not self.machine.sessions.head.incarnation:
+            raise EtcdError(SESSION_NOT_FOUND)
 
     async def _propose_puts(self, command: bytes, caller: Caller, kept_keys: list[bytes]) -> ApplyResult:
         """Limit the kept values in flight. Each is copied, so many tiny requests could overrun the quota by far."""
@@ -155,53 +240,13 @@ class KvWatchLeaseService:
             return await self.propose(command, caller)
         if self._kept_bytes_in_flight > _KEPT_BYTES_MAX:
             raise EtcdError(TOO_MANY_REQUESTS)
-        size_bytes = sum(len(record.framed) for key in kept_keys if (record := self.mvcc.get(key)))
+        kept_records = [self.mvcc.get(key) for key in kept_keys]
+        size_bytes = sum(len(record.framed) for record in kept_records if record)
         self._kept_bytes_in_flight += size_bytes
         try:
             return await self.propose(command, caller)
         finally:
             self._kept_bytes_in_flight -= size_bytes
-
-    async def _read_txn(self, request: rpc_pb2.TxnRequest) -> bytes:
-        """Try a read-only transaction without a pause first, as pinning all keys takes longer than most do."""
-        deadline_s = self.clock.monotonic_s() + _UNPINNED_TXN_S
-        with closing(txn.txn_steps(self.machine.space, self.mvcc, request)) as steps:
-            try:
-                while self.clock.monotonic_s() < deadline_s:
-                    next(steps)
-            except StopIteration as end:
-                return cast(bytes, end.value)
-        return await self.run_steps(txn.read_only_txn_steps(self.machine.space, request))
-
-    async def compact(self, request: rpc_pb2.CompactionRequest) -> rpc_pb2.CompactionResponse:
-        result = await self.propose(commands.COMPACT + request.SerializeToString())
-        await self.purge_compacted()
-        return rpc_pb2.CompactionResponse(header=self.response_header(result.revision))
-
-    async def purge_compacted(self) -> None:
-        """Delete the versions that are compacted, in steps between which requests are served."""
-        await self.run_steps(self.mvcc.purge_steps())
-
-    async def run_steps(self, steps: Steps[_T]) -> _T:
-        """Run the first step at once, and give way to other requests between the further ones."""
-        return await self.step_runner.run(steps)
-
-    def activity(self) -> int:
-        """Return a number that changes with each call to this member, and with each write to any member."""
-        return self._call_count + self.consensus.last_index
-
-    def _must_wait_for_turn(self, key: bytes, range_end: bytes) -> bool:
-        return self.step_runner.is_busy() and long_reads.may_be_long(self.mvcc, key, range_end)
-
-    async def _wait_for_first_step(self) -> None:
-        """Wait for a turn. The first step of a read is its longest, so those of many must not run together."""
-        await self.step_runner.pause()
-        await self.admit(CallKind.LOCAL_READ)
-
-    async def _wait_for_keys_of_leases(self) -> None:
-        """Wait for the end of a long command. The lists of a lease's keys have no versions that could hide it."""
-        while self.mvcc.hides_pending:  # noqa: ASYNC110  The state is pure, and has no events.
-            await sleep(_LONG_COMMAND_POLL_S)
 
     # Watch
 
@@ -297,56 +342,18 @@ class KvWatchLeaseService:
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
             await self._wait_for_keys_of_leases()
-            keys = [key for lease in self.machine.space.leases for key in lease.keys]
+            for lease in self.machine.space.leases:
+                keys += lease.keys
         response = rpc_pb2.LeaseLeasesResponse(header=self.response_header(self.mvcc.revision))
         lease_ids = [lease.id for lease in self.machine.space.leases]
         await self.run_steps(self.auth.check_keys_steps(user, READ, keys))
         await self.run_steps(_add_leases(response, lease_ids))
         return response
 
-    # Used by the calls above, the server and the periodic tasks.
+    def _new_lease_id(self) -> int:
+        return self.rng.getrandbits(62) + 1
 
-    @property
-    def leader_id(self) -> int:
-        """The leader's id; 0 if there is none."""
-        if self.consensus.is_leader:
-            return self.config.member_id
-        return self.member_by_name(self.consensus.leader).ID if self.consensus.leader else 0
-
-    @property
-    def is_learner(self) -> bool:
-        """Whether this member has no vote: not yet, or not any more."""
-        _, is_learner = self.consensus.configuration.get(self.consensus.name, (None, True))
-        return is_learner
-
-    def member_by_name(self, name: str) -> rpc_pb2.Member:
-        """Return what is known of a member by its name in Raft; an empty message if nothing is."""
-        published = (member for member in self.machine.members.values() if member.name == name)
-        return next(published, None) or self.config.members.get(name) or rpc_pb2.Member()
-
-    def member_name(self, member_id: int) -> str | None:
-        """Return the name of a member in Raft, or None if there is no such member."""
-        return next((name for name in self.consensus.configuration if member_id == self.member_by_name(name).ID), None)
-
-    def corrupt_members(self) -> dict[int, rpc_pb2.Member]:
-        """Return the members whose state differs from that of the majority, by id."""
-        members = map(self.member_by_name, self.consensus.configuration)
-        return {member.ID: member for member in members if member.isCorrupt}
-
-    def list_alarms(self, kind: int = rpc_pb2.NONE) -> list[rpc_pb2.AlarmMember]:
-        """Return the alarms of one kind as clients see them; with NONE, all alarms."""
-        return self.machine.alarms.list_alarms(kind, self.corrupt_members())
-
-    def members_of_older_releases(
-        self, state_format: int = snapshot.FORMAT, *, with_this_one: bool = False
-    ) -> list[str]:
-        """Return the names of the members that last ran a release which cannot apply the commands of a format.
-
-        This member counts only `with_this_one`, and only until it has published its new format.
-        """
-        names = (name for name in self.consensus.configuration if with_this_one or name != self.consensus.name)
-        members = map(self.member_by_name, names)
-        return sorted(member.name for member in members if member.clientURLs and member.stateFormat < state_format)
+    # Whether this member answers a call
 
     async def admit(self, kind: CallKind) -> None:
         """Wait until this member may answer a call of this kind. Raises EtcdError."""
@@ -373,62 +380,61 @@ class KvWatchLeaseService:
         if not self.consensus.leader:
             raise EtcdError(NO_LEADER)
 
-    async def read_index(self) -> None:
-        """Wait until this member has applied all earlier writes. Raises EtcdError."""
-        await self.admit(CallKind.CURRENT)
-        try:
-            await self.consensus.read_index()
-        except raft.RaftError as error:
-            raise to_etcd_error(error) from error
+    # Members
 
-    async def propose(self, command: bytes, caller: Caller | None = None) -> ApplyResult:
-        """Apply `command` on every member, for a caller or for this member itself. Raises EtcdError, from the state
-        machine or from consensus."""
-        await self.admit(CallKind.CURRENT)
-        user = ANONYMOUS
-        if self.auth.is_enabled and caller is not None:
-            user = await self.callers.user_of(caller)
-            self.auth.check_authenticated(user)
-        if caller is not None and len(command) > self.config.request_bytes_max:
-            raise EtcdError(REQUEST_TOO_LARGE)
-        write = caller if isinstance(caller, IdentifiedWrite) else None
-        if write and not self.machine.sessions.head.incarnation:
-            await self._require_sessions()
-        if self.pending >= self.config.pending_max:
-            raise EtcdError(TOO_MANY_REQUESTS)
-        if space_quota.is_exceeded_by(command, self.config, self.mvcc):
-            await space_quota.raise_alarm(self.config, self.machine, self.propose)
-            raise EtcdError(NO_SPACE)
-        logged = commands.with_id(write.id, command) if write else command
-        self.pending += 1
-        try:
-            result: object = await self.consensus.propose(commands.as_user(user, logged) if user else logged)
-        except raft.RaftError as error:
-            self.failed += 1
-            raise to_etcd_error(error) from error
-        finally:
-            self.pending -= 1
-        if isinstance(result, EtcdError):
-            if result.kind == USER_EMPTY and not user and self.auth.is_enabled:
-                # Authentication was enabled while the command was on its way. It had no effect, and now needs its user.
-                return await KvWatchLeaseService.propose(self, command, caller or ANONYMOUS)
-            if write:
-                write.has_failed_in_log = True
-            # Raise a new exception: several callers may have the same value.
-            raise EtcdError(result.kind)
-        assert isinstance(result, ApplyResult)
-        return result
+    @property
+    def leader_id(self) -> int:
+        """The leader's id; 0 if there is none."""
+        if self.consensus.is_leader:
+            return self.config.member_id
+        return self.member_by_name(self.consensus.leader).ID if self.consensus.leader else 0
 
-    async def _require_sessions(self) -> None:
-        """Before the first session, a member may run a release that would stop at a command with an id."""
-        await self.read_index()
-        if not self.machine.sessions.head.incarnation:
-            raise EtcdError(SESSION_NOT_FOUND)
+    @property
+    def is_learner(self) -> bool:
+        """Whether this member has no vote: not yet, or not any more."""
+        _, is_learner = self.consensus.configuration.get(self.consensus.name, (None, True))
+        return is_learner
+
+    def member_by_name(self, name: str) -> rpc_pb2.Member:
+        """Return what is known of a member by its name in Raft; an empty message if nothing is."""
+        for member in self.machine.members.values():
+            if member.name == name:
+                return member
+        return self.config.members.get(name) or rpc_pb2.Member()
+
+    def member_name(self, member_id: int) -> str | None:
+        """Return the name of a member in Raft, or None if there is no such member."""
+        for name in self.consensus.configuration:
+            if member_id == self.member_by_name(name).ID:
+                return name
+        return None
+
+    def corrupt_members(self) -> dict[int, rpc_pb2.Member]:
+        """Return the members whose state differs from that of the majority, by id."""
+        members = map(self.member_by_name, self.consensus.configuration)
+        return {member.ID: member for member in members if member.isCorrupt}
+
+    def list_alarms(self, kind: int = rpc_pb2.NONE) -> list[rpc_pb2.AlarmMember]:
+        """Return the alarms of one kind as clients see them; with NONE, all alarms."""
+        return self.machine.alarms.list_alarms(kind, self.corrupt_members())
+
+    def members_of_older_releases(
+        self, state_format: int = snapshot.FORMAT, *, with_this_one: bool = False
+    ) -> list[str]:
+        """Return the names of the members that last ran a release which cannot apply the commands of a format.
+
+        This member counts only `with_this_one`, and only until it has published its new format.
+        """
+        names = (name for name in self.consensus.configuration if with_this_one or name != self.consensus.name)
+        members = map(self.member_by_name, names)
+        return sorted(member.name for member in members if member.clientURLs and member.stateFormat < state_format)
 
     async def transfer_leadership(self, name: str) -> None:
         """Transfer leadership to another member. Raises EtcdError."""
         with convert_consensus_errors():
             await self.consensus.transfer_leadership(name)
+
+    # Responses
 
     @property
     def cluster_id(self) -> int:
@@ -456,12 +462,48 @@ class KvWatchLeaseService:
             return self._encode_response(result)
         return await self.run_steps(join_steps([self._encode_header(result.revision), result.body]))
 
-    def _new_lease_id(self) -> int:
-        return self.rng.getrandbits(62) + 1
+    # Long work, in steps
+
+    async def purge_compacted(self) -> None:
+        """Delete the versions that are compacted, in steps between which requests are served."""
+        await self.run_steps(self.mvcc.purge_steps())
+
+    async def run_steps(self, steps: Steps[_T]) -> _T:
+        """Run the first step at once, and give way to other requests between the further ones."""
+        return await self.step_runner.run(steps)
+
+    def activity(self) -> int:
+        """Return a number that changes with each call to this member, and with each write to any member."""
+        return self._call_count + self.consensus.last_index
+
+    def _must_wait_for_turn(self, key: bytes, range_end: bytes) -> bool:
+        return self.step_runner.is_busy() and long_reads.may_be_long(self.mvcc, key, range_end)
+
+    async def _wait_for_first_step(self) -> None:
+        """Wait for a turn. The first step of a read is its longest, so those of many must not run together."""
+        await self.step_runner.pause()
+        await self.admit(CallKind.LOCAL_READ)
+
+    async def _wait_for_keys_of_leases(self) -> None:
+        """Wait for the end of a long command. The lists of a lease's keys have no versions that could hide it."""
+        while self.mvcc.hides_pending:  # noqa: ASYNC110  The state is pure, and has no events.
+            await sleep(_LONG_COMMAND_POLL_S)
+
+    async def _execute_read_only_txn(self, request: rpc_pb2.TxnRequest) -> bytes:
+        """Try a read-only transaction without a pause first, as pinning all keys takes longer than most do."""
+        deadline_s = self.clock.monotonic_s() + _UNPINNED_TXN_S
+        with closing(txn.txn_steps(self.machine.space, self.mvcc, request)) as steps:
+            try:
+                while self.clock.monotonic_s() < deadline_s:
+                    next(steps)
+            except StopIteration as end:
+                return cast(bytes, end.value)
+        return await self.run_steps(txn.read_only_txn_steps(self.machine.space, request))
 
 
 def _add_keys(response: rpc_pb2.LeaseTimeToLiveResponse, keys: list[bytes]) -> Steps[None]:
-    for part in in_parts((yield from sort_steps(keys))):
+    sorted_keys = yield from sort_steps(keys)
+    for part in in_parts(sorted_keys):
         response.keys.extend(part)
         yield from pause_after(part)
 

@@ -153,9 +153,9 @@ class WatchStream:
     async def __anext__(self) -> bytes:
         """Return the next response. Raises StopAsyncIteration after `close`, and EtcdError after `fail`."""
         while not self._outgoing:
-            if self._behind and self._hub.changes_read > _VISITS_PER_TURN:
+            if self._behind and self._hub.events.changes_read > _VISITS_PER_TURN:
                 await self._pause()
-                self._hub.changes_read = 0
+                self._hub.events.changes_read = 0
             if self._error:
                 raise self._error
             if self._closed:
@@ -255,7 +255,7 @@ class WatchStream:
         revision = watcher.next_revision
         stop = min(mvcc.revision, revision + _VISITS_PER_TURN - 1)
         while revision <= stop and revisions < _REVISIONS_PER_RESPONSE and size_bytes < _RESPONSE_BYTES:
-            changes, positions = mvcc.changes_at(revision), self._hub.candidate_positions(watcher, revision)
+            changes, positions = mvcc.changes_at(revision), self._hub.events.candidate_positions(watcher, revision)
             if len(positions) > _EVENTS_AT_ONCE_MAX or visited > _VISITS_PER_TURN:
                 break
             visited += len(positions)
@@ -277,7 +277,7 @@ class WatchStream:
 
     def _read_large_revision(self, watchers: list[Watcher]) -> Iterator[list[bytes] | None]:
         """Yield the responses of each watcher for its next revision, and None between the steps that make them."""
-        events = yield from self._hub.encode_steps(watchers[0])
+        events = yield from self._hub.events.encode_steps(watchers[0])
         for watcher in watchers:
             responses = []
             if events and watcher.fragment:

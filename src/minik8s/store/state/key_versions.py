@@ -7,6 +7,7 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
+from minik8s.store.protobuf_encoding import integer_field, message_field
 from minik8s.store.steps import Steps
 from minik8s.wire.etcd import kv_pb2
 
@@ -28,6 +29,16 @@ class KeyVersion(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fi
     lease: int
     framed: bytes  # the whole as mvccpb.KeyValue, as field 2: of RangeResponse (kvs), Event (kv), PutResponse (prev_kv)
 
+    @classmethod
+    def tombstones(cls, keys: list[bytes], revision: int) -> list["KeyVersion"]:
+        """Create the versions that record the deletion of keys. Their KeyValues have only key and mod_revision."""
+        mod_revision = integer_field(3, revision)
+        records = []
+        for key in keys:
+            framed = message_field(2, message_field(1, key) + mod_revision)
+            records.append(cls(key, create_revision=0, mod_revision=revision, version=0, lease=0, framed=framed))
+        return records
+
     @property
     def value(self) -> bytes:
         """The value, decoded at each access: most readers need only the encoded record."""
@@ -36,6 +47,13 @@ class KeyVersion(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fi
     def key_value(self) -> kv_pb2.KeyValue:
         """Decode the record to a message."""
         return kv_pb2.Event.FromString(self.framed).kv
+
+
+def in_range(candidate: bytes, key: bytes, end: bytes) -> bool:
+    """Whether a key is in the range [key, end) of a request."""
+    if not end:
+        return candidate == key
+    return key <= candidate and (end == FROM_KEY or candidate < end)
 
 
 def _mod_revision(record: KeyVersion) -> int:

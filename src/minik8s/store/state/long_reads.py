@@ -117,7 +117,7 @@ def _read_sorted_runs(keys: Keys, request: rpc_pb2.RangeRequest) -> Steps[tuple[
                 return runs, known_count
             yield
     if isinstance(keys, Mvcc) and known_count is None:
-        keys.remember_count(*where, count)
+        keys.past_counts.remember(*where, count)
     return runs, count
 
 

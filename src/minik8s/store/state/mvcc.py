@@ -16,15 +16,15 @@ A long command changes the keys in steps. Between them, `hides_pending` hides it
 import math
 import zlib
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from itertools import chain, islice
+from itertools import islice
 
 from sortedcontainers import SortedList
 
-from minik8s.kit.data.bounded_cache import BoundedCache
 from minik8s.store import protobuf_encoding
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
+from minik8s.store.state.key_counts import PastKeyCounter
 from minik8s.store.state.key_versions import (
     FROM_KEY,
     KeyVersion,
@@ -38,7 +38,6 @@ from minik8s.store.steps import Steps, finish, in_parts, pause_after, sort_steps
 from minik8s.wire.etcd import kv_pb2
 
 _PURGED_AT_ONCE = 2000  # versions; a few milliseconds
-_COUNTS_MAX = 64
 _VERSION_OVERHEAD_BYTES = 400  # the objects of a version that has a key and a revision to itself
 
 
@@ -53,21 +52,127 @@ class Mvcc:
         self._versions: dict[bytes, list[KeyVersion]] = {}  # oldest first; never empty
         self._keys = SortedList()  # the keys of _versions
         self._live_keys = SortedList()  # those whose newest version is no tombstone
-        self._batches: list[tuple[KeyVersion, ...]] = []
+        self._batches: list[tuple[KeyVersion, ...]] = []  # the changes of each revision
         self._first_batch = 2  # the revision of _batches[0]
-        self._pending: list[KeyVersion] = []
+        self._pending: list[KeyVersion] = []  # the changes since the last commit
         self.hides_pending = False
         self._committed_key_count = 0
-        self._pins: list[PinnedRange] = []
+        self._pins: list[PinnedRange] = []  # of the long reads in progress
         # For each compaction, the changes whose keys may have versions to delete.
         self._unpurged_changes: deque[Iterator[KeyVersion]] = deque()
-        # The last count of a range at a past revision, for its next page: (end, revision) → (key, count).
-        self._counts: BoundedCache[tuple[bytes, int], tuple[bytes, int]] = BoundedCache(_COUNTS_MAX)
+        self.past_counts = PastKeyCounter()
+
+    def get(self, key: bytes, revision: int = 0) -> KeyVersion | None:
+        """Return the version of `key` at an available revision (0: now), or None if it did not exist then."""
+        versions = self._versions.get(key)
+        if self.hides_pending:
+            revision = revision or self.revision
+        return find_version(versions, revision) if versions else None
+
+    def put(self, key: bytes, value: bytes, lease: int) -> None:
+        """Write a new version of `key`."""
+        old = self.get(key)
+        revision = self.revision + 1
+        created = old.create_revision if old else revision
+        version = old.version + 1 if old else 1
+        key_value = kv_pb2.KeyValue(
+            key=key, create_revision=created, mod_revision=revision, version=version, value=value, lease=lease
+        )
+        if old is None:
+            self._live_keys.add(key)
+        framed = protobuf_encoding.message_field(2, key_value.SerializeToString())
+        self._append_record(KeyVersion(key, created, revision, version, lease, framed))
+
+    def delete(self, key: bytes) -> None:
+        """Delete `key`, which must exist, by writing a tombstone."""
+        finish(self.delete_steps([key]))
+
+    def commit(self) -> bool:
+        """Make all changes since the last commit one revision. Returns False if there are none."""
+        if not self._pending:
+            return False
+        self.revision += 1
+        self._batches.append(tuple(self._pending))
+        self._pending.clear()
+        self._committed_key_count = len(self._live_keys)
+        return True
+
+    def compact(self, revision: int) -> None:
+        """Delete the versions that no read from `revision` on can see. Raises EtcdError if it is too old or new.
+
+        Of each key, the newest version at or below `revision` is kept. A tombstone is kept only if it is exactly at
+        that revision: a watch may start there and must see it (etcd's issues 18089, 19179). The next compaction deletes
+        it. Only keys that changed since the last compaction are checked. If they are many, `purge_compacted` must
+        follow.
+        """
+        assert not self._pending
+        if revision <= self.compact_revision:
+            raise EtcdError(COMPACTED)
+        if revision > self.revision:
+            raise EtcdError(FUTURE_REVISION)
+        compacted_count = max(revision - self._first_batch + 1, 0)
+        compacted_batches = deque(self._batches[:compacted_count])
+        self._unpurged_changes.append(_drain(compacted_batches))
+        self.compact_revision = revision
+        dropped_count = max(compacted_count - 1, 0)  # A watch may still start at `revision`.
+        del self._batches[:dropped_count]
+        self._first_batch += dropped_count
+        self.purge_compacted()
+
+    # Ranges and the history.
+
+    def range(self, key: bytes, end: bytes, *, revision: int = 0, limit: int = 0) -> tuple[list[KeyVersion], int]:
+        """Return the first `limit` (0: all) records of [key, end) in the order of keys, and the number of all.
+
+        Raises EtcdError if `revision` is not available.
+        """
+        read_revision = self.resolve_revision(revision)
+        if not end:
+            record = self.get(key, read_revision)
+            return ([record], 1) if record else ([], 0)
+        if self._is_newest(read_revision):
+            first, last = self._range_bounds(self._live_keys, key, end)
+            stop = min(last, first + limit) if limit else last
+            records = [self._versions[live_key][-1] for live_key in self._live_keys[first:stop]]
+            return records, max(last - first, 0)
+        count_max = min(limit, len(self._keys))  # A client's limit can be too large for islice.
+        records = list(islice(self.records_at(key, end, read_revision), count_max or None))
+        if limit and len(records) == limit:
+            return records, self.count(key, end, revision=read_revision)
+        return records, len(records)
+
+    def records_at(self, key: bytes, end: bytes, revision: int, visits_max: int | None = None) -> Iterator[KeyVersion]:
+        """Yield the records of [key, end) at an available revision, from at most `visits_max` keys."""
+        keys = self._keys.irange(key, None if end == FROM_KEY else end, inclusive=(True, False))
+        for candidate in islice(keys, visits_max):
+            if record := self.get(candidate, revision):
+                yield record
+
+    def live_records(self) -> Iterator[KeyVersion]:
+        """Yield the newest version of every key that exists now, without order."""
+        return (versions[-1] for versions in self._versions.values() if versions[-1].version)
 
     @property
     def read_revision(self) -> int:
         """The revision that a read sees: in a transaction that has written, the one that it will create."""
         return self.revision + 1 if self._pending and not self.hides_pending else self.revision
+
+    def resolve_revision(self, revision: int) -> int:
+        """Return the revision to read at; 0 or less means now. Raises EtcdError if it is compacted or in the future."""
+        return available_revision(revision, self.compact_revision, self.read_revision)
+
+    def changes_at(self, revision: int) -> tuple[KeyVersion, ...]:
+        """Return the changes of `revision`, which must be between the compact revision and the current one."""
+        return self._batches[revision - self._first_batch] if revision >= self._first_batch else ()
+
+    def changes_since(self, revision: int) -> list[Sequence[KeyVersion]] | None:
+        """Return the changes of each later revision, and the pending ones. None while those are hidden."""
+        if self.hides_pending and self._pending:
+            return None
+        first = max(revision + 1 - self._first_batch, 0)
+        return [*self._batches[first:], self._pending]
+
+    # Counts.
 
     @property
     def key_count(self) -> int:
@@ -80,83 +185,30 @@ class Mvcc:
         finish(self.purge_steps())
         return sum(map(len, self._versions.values()))
 
-    def get(self, key: bytes, revision: int = 0) -> KeyVersion | None:
-        """Return the version of `key` at `revision` (0: now), or None if it did not exist then. The revision must be
-        available."""
-        versions = self._versions.get(key)
-        if self.hides_pending:
-            revision = revision or self.revision
-        return find_version(versions, revision) if versions else None
-
-    def range(self, key: bytes, end: bytes, *, revision: int = 0, limit: int = 0) -> tuple[list[KeyVersion], int]:
-        """Return the first `limit` (0: all) records of [key, end) in the order of keys, and the number of all matching
-        keys.
-
-        Raises EtcdError if `revision` is not available.
-        """
-        read_revision = self.resolve_revision(revision)
-        if not end:
-            record = self.get(key, read_revision)
-            return ([record], 1) if record else ([], 0)
-        if self._is_newest(read_revision):
-            first, last = self._range_bounds(self._live_keys, key, end)
-            stop = min(last, first + limit) if limit else last
-            return [self._versions[live_key][-1] for live_key in self._live_keys[first:stop]], max(last - first, 0)
-        records = list(islice(self._records_at(key, end, read_revision), min(limit, len(self._keys)) or None))
-        if limit and len(records) == limit:
-            return records, self.count(key, end, revision=read_revision)
-        return records, len(records)
-
     def count(self, key: bytes, end: bytes, *, revision: int = 0) -> int:
         """Return the number of keys in [key, end) at `revision`. Raises the same errors as `range`."""
         return self.try_count(key, end, self.resolve_revision(revision), visits_max=math.inf) or 0
 
     def try_count(self, key: bytes, end: bytes, revision: int, *, visits_max: float) -> int | None:
-        """Count the keys of a range at an available revision. Returns None if that would visit too many keys.
-
-        For a past revision, it takes the cheapest of three ways: from the count for an earlier page, from today's count
-        and the changes since, or key by key.
-        """
+        """Count the keys of a range at an available revision. Returns None if that would visit too many keys."""
         if not end:
             return int(self.get(key, revision) is not None)
         if self._is_newest(revision):
             return self.count_candidates(key, end, revision)
-        first, last = self._range_bounds(self._keys, key, end)
-        visits_max = min(visits_max, max(last - first, 0))
-        earlier_key, count = self._counts.get((end, revision), (key, None))
-        skipped_count = first - self._keys.bisect_left(earlier_key)
-        changes = self._count_changes_since(revision, visits_max) if skipped_count or count is None else math.inf
-        if count is not None and earlier_key <= key and skipped_count <= min(changes, visits_max):
-            count -= sum(1 for _ in self._records_at(earlier_key, key, revision)) if skipped_count else 0
-        elif changes < visits_max:
-            later_changes = chain(*self._batches_since(revision), self._pending)
-            # Version 1 creates a key, and version 0 deletes it.
-            count = self.count(key, end) + sum(
-                -1 if record.version else 1
-                for record in later_changes
-                if record.version < 2 and in_range(record.key, key, end)
-            )
-        elif last - first <= visits_max:
-            count = sum(1 for _ in self._records_at(key, end, revision))
-        else:
-            return None
-        self.remember_count(key, end, revision, count)
-        return count
-
-    def remember_count(self, key: bytes, end: bytes, revision: int, count: int) -> None:
-        """Keep the number of keys in a range at a committed revision, for the next page of a list."""
-        if end == FROM_KEY or key < end:
-            self._counts.put((end, revision), (key, count))
+        return self.past_counts.try_count(self, key, end, revision, visits_max)
 
     def can_fill_page(self, key: bytes, end: bytes, revision: int, count: int, visits_max: int) -> bool:
         """Whether `count` of the first `visits_max` keys of a range existed at `revision`."""
-        return sum(1 for _ in islice(self._records_at(key, end, revision, visits_max), count)) == count
+        page = list(islice(self.records_at(key, end, revision, visits_max), count))
+        return len(page) == count
 
     def count_candidates(self, key: bytes, end: bytes, revision: int) -> int:
         """Return how many keys `range` visits without a limit. Raises the same errors."""
         keys = self._live_keys if self._is_newest(self.resolve_revision(revision)) else self._keys
         first, last = self._range_bounds(keys, key, end)
         return max(last - first, 0)
+
+    # Long work, in steps.
 
     @contextmanager
     def pin_range(self, key: bytes, end: bytes) -> Iterator[PinnedRange]:
@@ -170,82 +222,26 @@ class Mvcc:
         finally:
             pins.remove(pin)
 
-    def resolve_revision(self, revision: int) -> int:
-        """Return the revision to read at; 0 or less means now. Raises EtcdError if it is compacted or in the future."""
-        return available_revision(revision, self.compact_revision, self.read_revision)
-
-    def changes_at(self, revision: int) -> tuple[KeyVersion, ...]:
-        """Return the changes of `revision`, which must be between the compact revision and the current one."""
-        return self._batches[revision - self._first_batch] if revision >= self._first_batch else ()
-
-    def put(self, key: bytes, value: bytes, lease: int) -> None:
-        """Write a new version of `key`."""
-        old = self.get(key)
-        revision = self.revision + 1
-        created, version = (old.create_revision, old.version + 1) if old else (revision, 1)
-        key_value = kv_pb2.KeyValue(
-            key=key, create_revision=created, mod_revision=revision, version=version, value=value, lease=lease
-        )
-        if old is None:
-            self._live_keys.add(key)
-        self._append_record(KeyVersion(key, created, revision, version, lease, _encode_key_value(key_value)))
-
-    def delete(self, key: bytes) -> None:
-        """Delete `key`, which must exist, by writing a tombstone."""
-        finish(self.delete_steps([key]))
-
     def delete_steps(self, keys: list[bytes]) -> Steps[None]:
         """Delete keys, which must exist, in the given order."""
-        revision = self.revision + 1
-        field, mod_revision = protobuf_encoding.message_field, protobuf_encoding.integer_field(3, revision)
         rebuilds_index = len(keys) * 4 > len(self._live_keys)  # Then a new list takes less time.
         for part in in_parts(keys):
-            for key in part:
-                self._append_record(KeyVersion(key, 0, revision, 0, 0, field(2, field(1, key) + mod_revision)))
+            for tombstone in KeyVersion.tombstones(part, self.revision + 1):
+                self._append_record(tombstone)
                 if not rebuilds_index:
-                    self._live_keys.remove(key)
+                    self._live_keys.remove(tombstone.key)
             yield from pause_after(part)
         if rebuilds_index:
-            yield from self._index_live_keys(self._live_keys)
+            yield from self._drop_deleted_from_live_keys()
         yield from pause_after(keys)
-
-    def commit(self) -> bool:
-        """Make all changes since the last commit one revision. Returns False if there are none."""
-        if not self._pending:
-            return False
-        self.revision += 1
-        self._batches.append(tuple(self._pending))
-        self._pending.clear()
-        self._committed_key_count = len(self._live_keys)
-        return True
-
-    def compact(self, revision: int) -> None:
-        """Delete the versions that no read at or after `revision` can see. Raises EtcdError if there is nothing to
-        compact.
-
-        Of each key, the newest version at or below `revision` is kept. A tombstone is kept only if it is exactly at
-        that revision: a watch may start there and must see it (etcd's issues 18089, 19179). The next compaction deletes
-        it. Only keys that changed since the last compaction are checked. If they are many, `purge_compacted` must
-        follow.
-        """
-        assert not self._pending
-        if revision <= self.compact_revision:
-            raise EtcdError(COMPACTED)
-        if revision > self.revision:
-            raise EtcdError(FUTURE_REVISION)
-        self._unpurged_changes.append(_drain(deque(self._batches[: max(revision - self._first_batch + 1, 0)])))
-        self.compact_revision = revision
-        dropped_count = max(revision - self._first_batch, 0)
-        del self._batches[:dropped_count]
-        self._first_batch += dropped_count
-        self.purge_compacted()
 
     def purge_compacted(self) -> bool:
         """Delete some of the versions that are compacted. Returns whether more are left."""
         room = _PURGED_AT_ONCE
         while self._unpurged_changes and room:
             records = list(islice(self._unpurged_changes[0], room))
-            if room := room - len(records):
+            room -= len(records)
+            if room:
                 self._unpurged_changes.popleft()
             for record in records:
                 self._drop_compacted_versions(record.key, self.compact_revision)
@@ -256,6 +252,8 @@ class Mvcc:
         while self.purge_compacted():
             yield
 
+    # The whole state: restores, hashes and snapshots.
+
     def skip_revisions(self, revisions: int) -> None:
         """Increase the revision as if there had been more changes, all compacted. Clients with an earlier revision must
         list again."""
@@ -265,7 +263,9 @@ class Mvcc:
         finish(self.purge_steps())
         last_changes = self.changes_at(self.revision)
         self.revision += revisions
-        self.compact_revision, self._batches, self._first_batch = self.revision, [], self.revision + 1
+        self.compact_revision = self.revision
+        self._batches = []
+        self._first_batch = self.revision + 1
         for record in last_changes:
             self._drop_compacted_versions(record.key, self.revision)  # Compaction keeps deletions at that revision.
 
@@ -301,72 +301,71 @@ class Mvcc:
     def load_steps(cls, pin: MvccSnapshot, old: Iterable[KeyVersion]) -> Steps["Mvcc"]:
         """Do `from_snapshot` in steps."""
         mvcc = cls()
-        mvcc.revision, mvcc.compact_revision, mvcc._first_batch = pin.revision, pin.compact_revision, pin.first_batch
+        mvcc.revision = pin.revision
+        mvcc.compact_revision = pin.compact_revision
+        mvcc._first_batch = pin.first_batch
         mvcc._batches = pin.batches
         if pin.first_batch + len(pin.batches) != pin.revision + 1:
             raise ValueError(f"{len(pin.batches)} batches from {pin.first_batch} on do not end at {pin.revision}")
-        versions = mvcc._versions
-        for part in in_parts(old):
-            for record in part:
-                if record.mod_revision >= pin.first_batch or record.key in versions:
-                    raise ValueError(f"a version of revision {record.mod_revision} among the old ones")
-                versions[record.key] = [record]
-            mvcc._add_sizes(part)
-            yield
-        for part in in_parts(_checked_changes(pin)):
-            for record in part:
-                if (key_versions := versions.get(record.key)) is None:
-                    versions[record.key] = [record]
-                    continue
-                if record.mod_revision == pin.compact_revision:
-                    # The key was put and deleted in one revision, and compaction kept only the deletion.
-                    mvcc._add_sizes([key_versions.pop()], sign=-1)
-                key_versions.append(record)
-            mvcc._add_sizes(part)
-            yield
-        mvcc._keys = SortedList((yield from sort_steps(versions)))
-        # Looking up each key in sorted order would miss the CPU's cache each time.
-        deleted_keys: set[bytes] = set()
-        for histories in in_parts(versions.values()):
-            deleted_keys.update([history[-1].key for history in histories if not history[-1].version])
-            yield
-        live_keys: list[bytes] = []
-        for keys in in_parts(mvcc._keys):
-            live_keys += [key for key in keys if key not in deleted_keys] if deleted_keys else keys
-            yield
-        mvcc._live_keys = SortedList(live_keys)
-        yield
-        mvcc._committed_key_count = len(mvcc._live_keys)
+        yield from mvcc._load_old_versions(old)
+        yield from mvcc._load_changes(_checked_changes(pin))
+        yield from mvcc._index_loaded_keys()
         return mvcc
 
     def replace_state(self, other: "Mvcc") -> None:
         """Take over the state of `other`, which must not be used any more."""
         self.__dict__.update(other.__dict__)
 
-    def live_records(self) -> Iterator[KeyVersion]:
-        """Yield the newest version of every key that exists now, without order."""
-        return (versions[-1] for versions in self._versions.values() if versions[-1].version)
+    def _load_old_versions(self, old: Iterable[KeyVersion]) -> Steps[None]:
+        versions = self._versions
+        for part in in_parts(old):
+            for record in part:
+                if record.mod_revision >= self._first_batch or record.key in versions:
+                    raise ValueError(f"a version of revision {record.mod_revision} among the old ones")
+                versions[record.key] = [record]
+            self._add_sizes(part)
+            yield
+
+    def _load_changes(self, changes: Iterable[KeyVersion]) -> Steps[None]:
+        versions = self._versions
+        for part in in_parts(changes):
+            for record in part:
+                key_versions = versions.get(record.key)
+                if key_versions is None:
+                    versions[record.key] = [record]
+                    continue
+                if record.mod_revision == self.compact_revision:
+                    # The key was put and deleted in one revision, and compaction kept only the deletion.
+                    self._add_sizes([key_versions.pop()], sign=-1)
+                key_versions.append(record)
+            self._add_sizes(part)
+            yield
+
+    def _index_loaded_keys(self) -> Steps[None]:
+        sorted_keys = yield from sort_steps(self._versions)
+        self._keys = SortedList(sorted_keys)
+        # Looking up each key in sorted order would miss the CPU's cache each time.
+        deleted_keys: set[bytes] = set()
+        for histories in in_parts(self._versions.values()):
+            deleted_keys.update([history[-1].key for history in histories if not history[-1].version])
+            yield
+        live_keys: list[bytes] = []
+        for keys in in_parts(sorted_keys):
+            live_keys += [key for key in keys if key not in deleted_keys] if deleted_keys else keys
+            yield
+        self._live_keys = SortedList(live_keys)
+        yield
+        self._committed_key_count = len(self._live_keys)
+
+    # The indexes and sizes.
 
     def _is_newest(self, revision: int) -> bool:
         """Whether `_live_keys` and the last version of each key show this revision."""
         return revision == self.revision + bool(self._pending)
 
-    def _records_at(self, key: bytes, end: bytes, revision: int, visits_max: int | None = None) -> Iterator[KeyVersion]:
-        keys = self._keys.irange(key, None if end == FROM_KEY else end, inclusive=(True, False))
-        return (record for candidate in islice(keys, visits_max) if (record := self.get(candidate, revision)))
-
-    def _batches_since(self, revision: int) -> list[tuple[KeyVersion, ...]]:
-        return self._batches[max(revision + 1 - self._first_batch, 0) :]
-
-    def _count_changes_since(self, revision: int, count_max: float) -> float:
-        """Count the changes after a revision. Infinity means too many, or that `_live_keys` is half changed."""
-        if self.revision - revision > count_max or (self.hides_pending and self._pending):
-            return math.inf
-        return sum(map(len, self._batches_since(revision))) + len(self._pending)
-
-    def _index_live_keys(self, sorted_keys: Iterable[bytes]) -> Steps[None]:
+    def _drop_deleted_from_live_keys(self) -> Steps[None]:
         live: list[bytes] = []
-        for part in in_parts(sorted_keys):
+        for part in in_parts(self._live_keys):
             live += [key for key in part if self._versions[key][-1].version]
             yield from pause_after(part)
         self._live_keys = SortedList(live)
@@ -406,7 +405,8 @@ class Mvcc:
 
     @staticmethod
     def _range_bounds(keys: SortedList, key: bytes, end: bytes) -> tuple[int, int]:
-        return keys.bisect_left(key), len(keys) if end == FROM_KEY else keys.bisect_left(end)
+        last = len(keys) if end == FROM_KEY else keys.bisect_left(end)
+        return keys.bisect_left(key), last
 
 
 def _drain(batches: deque[tuple[KeyVersion, ...]]) -> Iterator[KeyVersion]:
@@ -421,14 +421,3 @@ def _checked_changes(pin: MvccSnapshot) -> Iterator[KeyVersion]:
             if record.mod_revision != revision:
                 raise ValueError(f"a version of revision {record.mod_revision} in the batch of {revision}")
             yield record
-
-
-def _encode_key_value(key_value: kv_pb2.KeyValue) -> bytes:
-    return protobuf_encoding.message_field(2, key_value.SerializeToString())
-
-
-def in_range(candidate: bytes, key: bytes, end: bytes) -> bool:
-    """Whether a key is in the range [key, end) of a request."""
-    if not end:
-        return candidate == key
-    return key <= candidate and (end == FROM_KEY or candidate < end)

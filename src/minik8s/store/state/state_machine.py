@@ -14,8 +14,6 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import NamedTuple, Protocol, cast
 
-from google.protobuf.message import Message
-
 from minik8s.store.errors import RESPONSE_FORGOTTEN, USER_EMPTY, EtcdError
 from minik8s.store.state import commands, key_permissions, snapshot, txn
 from minik8s.store.state.alarms import Alarms
@@ -96,58 +94,50 @@ class StoreStateMachine:
 
     def apply_steps(self, command: bytes) -> Steps[ApplyResult | EtcdError]:
         """Do `apply` in steps. Run all of them, unless a snapshot replaces the state."""
-        kind, payload, user = command[:1], command[1:], ""
-        if kind == commands.AS_USER:
-            user, command = commands.split_name(payload)
-            kind, payload = command[:1], command[1:]
-        write = None
+        # A command may be wrapped in the name of its user, and within that in the id of its write.
+        user = ""
+        if command[:1] == commands.AS_USER:
+            user, command = commands.split_name(command[1:])
+        kind = command[:1]
+        payload = command[1:]
+        write_id = None
         if kind == commands.WITH_ID:
-            write, kind, payload = commands.split_write_id(payload)
-            if outcome := self._outcome_unless_new(write, user):
+            write_id, kind, payload = commands.split_write_id(payload)
+            if outcome := self._outcome_unless_new(write_id, user):
                 return outcome
+
         try:
-            self.alarms.check_command(kind, payload)
-            if kind == commands.OPEN_SESSION:
-                body: bytes | Steps[bytes] = self._open_session(user, payload)
-            elif self.auth.is_enabled:
-                body = self._apply_as_user(user, kind, payload)
-            else:
-                body = self._handlers[kind](payload)
+            body = self._execute(user, kind, payload)
             if not isinstance(body, bytes):
                 body = yield from self._hide_between_steps(body)
         except EtcdError as error:
-            if write:
-                self.sessions.record(write, 0, b"", error.kind)
+            if write_id:
+                self.sessions.record(write_id, 0, b"", error.kind)
             return error
+
         mvcc = self.space.mvcc
         if mvcc.commit():
             for observer in self.observers:
                 observer.revision_committed(mvcc.revision)
-        if write:
-            self.sessions.record(write, mvcc.revision, body, None)
+        if write_id:
+            self.sessions.record(write_id, mvcc.revision, body, None)
         return ApplyResult(mvcc.revision, body)
 
-    @property
-    def raised_alarms(self) -> set[tuple[int, int]]:
-        return self.alarms.raised
+    def _execute(self, user: str, kind: bytes, payload: bytes) -> bytes | Steps[bytes]:
+        """Return the body of the response, or for a command that may be long, the steps that lead to it."""
+        self.alarms.check_command(kind, payload)
+        if kind == commands.OPEN_SESSION:
+            return self._open_session(user, payload)
+        if self.auth.is_enabled:
+            return self._apply_as_user(user, kind, payload)
+        return self._handlers[kind](payload)
 
-    def snapshot(self) -> Iterator[bytes]:
-        """Return the state at the time of the call, in chunks. Commands may be applied while it is read."""
-        return snapshot.encode_state(self)
-
-    def restore(self, stream: Iterable[bytes]) -> None:
-        """Replace the state by a later one. Raises SnapshotUnreadable, and then changes nothing."""
-        self._replace_state(snapshot.decode_state(stream))
-
-    def load_steps(self, stream: Iterable[bytes]) -> Steps[Callable[[], None]]:
-        """Prepare `restore` in steps, which change nothing. Returns the function that completes it."""
-        return partial(self._replace_state, (yield from snapshot.decode_steps(stream)))
-
-    def _outcome_unless_new(self, write: commands.WriteId, user: str) -> ApplyResult | EtcdError | None:
+    def _outcome_unless_new(self, write_id: commands.WriteId, user: str) -> ApplyResult | EtcdError | None:
+        """Return the first outcome of a repeated write, or why its id is refused. None means that it is new."""
         if self.auth.is_enabled and not user:
             return EtcdError(USER_EMPTY)
         try:
-            session = self.sessions.find_repeat(write, user if self.auth.is_enabled else None)
+            session = self.sessions.find_repeat(write_id, user if self.auth.is_enabled else None)
         except EtcdError as error:
             return error
         return _first_outcome(session) if session else None
@@ -155,9 +145,12 @@ class StoreStateMachine:
     def _apply_as_user(self, user: str, kind: bytes, payload: bytes) -> Steps[bytes]:
         yield from key_permissions.check_command_steps(self.auth, self.space.leases, user, kind, payload)
         body = self._handlers[kind](payload)
-        return body if isinstance(body, bytes) else (yield from body)
+        if isinstance(body, bytes):
+            return body
+        return (yield from body)
 
     def _hide_between_steps(self, steps: Steps[bytes]) -> Steps[bytes]:
+        """Run the steps of a command, and hide its changes from the readers that run between them."""
         is_first = True
         while True:
             try:
@@ -171,23 +164,7 @@ class StoreStateMachine:
             yield
             self.space.mvcc.hides_pending = False
 
-    def _replace_state(self, loaded: LoadedSnapshot) -> None:
-        revision_before = self.space.mvcc.revision
-        ended_lease_ids = [lease.id for lease in self.space.leases if not loaded.space.leases.find(lease.id)]
-        # Change the state in place, as watchers and services refer to it.
-        self.space.mvcc.replace_state(loaded.space.mvcc)
-        self.space.leases = loaded.space.leases
-        self.members, self.cluster_id, self.alarms.raised = loaded.members, loaded.cluster_id, loaded.raised_alarms
-        self.auth.restore(loaded.auth.records)
-        self.sessions = loaded.sessions
-        for lease_id in ended_lease_ids:
-            for observer in self.observers:
-                observer.lease_ended(lease_id)
-        for lease in self.space.leases:
-            self._notify_lease_renewed(lease)
-        for observer in self.observers:
-            observer.state_restored(revision_before)
-        self._notify_members_changed()
+    # Keys.
 
     def _apply_put(self, payload: bytes) -> bytes:
         return txn.put(self.space, rpc_pb2.PutRequest.FromString(payload))
@@ -202,10 +179,13 @@ class StoreStateMachine:
         self.space.mvcc.compact(rpc_pb2.CompactionRequest.FromString(payload).revision)
         return b""
 
+    # Leases.
+
     def _apply_lease_grant(self, payload: bytes) -> bytes:
         request = rpc_pb2.LeaseGrantRequest.FromString(payload)
-        self._notify_lease_renewed(self.space.leases.grant(request.ID, request.TTL))
-        return _serialize_message(rpc_pb2.LeaseGrantResponse(ID=request.ID, TTL=request.TTL))
+        lease = self.space.leases.grant(request.ID, request.TTL)
+        self._notify_lease_renewed(lease)
+        return rpc_pb2.LeaseGrantResponse(ID=request.ID, TTL=request.TTL).SerializeToString()
 
     def _apply_lease_revoke(self, payload: bytes) -> Steps[bytes]:
         yield from self._end_lease(rpc_pb2.LeaseRevokeRequest.FromString(payload).ID)
@@ -218,11 +198,12 @@ class StoreStateMachine:
             self.space.leases.renew(lease)
             self._notify_lease_renewed(lease)
         # A TTL of 0 tells the client that the lease does not exist any more.
-        return _serialize_message(rpc_pb2.LeaseKeepAliveResponse(ID=lease_id, TTL=lease.ttl_s if lease else 0))
+        return rpc_pb2.LeaseKeepAliveResponse(ID=lease_id, TTL=lease.ttl_s if lease else 0).SerializeToString()
 
     def _apply_lease_expire(self, payload: bytes) -> Steps[bytes]:
         term, lease_id, renewals = commands.decode_lease_expiration(payload)
         lease = self.space.leases.find(lease_id)
+        # A new leader or a renewal may have restarted the timer since this expiry was proposed.
         if lease and term == self.space.leases.term and renewals == lease.renewals:
             yield from self._end_lease(lease_id)
         return b""
@@ -242,11 +223,28 @@ class StoreStateMachine:
             self.space.leases.checkpoints += 1
         return b""
 
+    def _notify_lease_renewed(self, lease: Lease) -> None:
+        for observer in self.observers:
+            observer.lease_renewed(lease)
+
+    def _end_lease(self, lease_id: int) -> Steps[None]:
+        yield from txn.revoke_lease_steps(self.space, lease_id)
+        for observer in self.observers:
+            observer.lease_ended(lease_id)
+
+    # Users and sessions.
+
     def _apply_auth_change(self, payload: bytes) -> bytes:
         call, request = commands.split_name(payload)
         self.auth.apply_change(call, request)
         if call == "UserDelete":
             self.sessions.end_sessions_of(rpc_pb2.AuthUserDeleteRequest.FromString(request).name)
+        return b""
+
+    def _apply_issue_token(self, payload: bytes) -> bytes:
+        token = commands.decode_issued_token(payload)
+        for observer in self.token_observers:
+            observer(token)
         return b""
 
     def _open_session(self, user: str, payload: bytes) -> bytes:
@@ -261,15 +259,15 @@ class StoreStateMachine:
     def _apply_refusal(self, payload: bytes) -> bytes:
         raise EtcdError(commands.decode_refusal(payload))
 
-    def _apply_issue_token(self, payload: bytes) -> bytes:
-        token = commands.decode_issued_token(payload)
-        for observer in self.token_observers:
-            observer(token)
-        return b""
+    # Members and alarms.
 
     def was_in_cluster(self, name: str) -> bool:
         """Whether a member with this name has been part of the cluster."""
         return any(member.name == name and member.clientURLs for member in self.members.values())
+
+    @property
+    def raised_alarms(self) -> set[tuple[int, int]]:
+        return self.alarms.raised
 
     def _apply_publish_member(self, payload: bytes) -> bytes:
         member = rpc_pb2.Member.FromString(payload)
@@ -292,20 +290,46 @@ class StoreStateMachine:
         if alarms and request.action != request.ACTIVATE:
             for on_disarmed in self.disarm_observers:
                 on_disarmed(alarms[0])
-        return _serialize_message(rpc_pb2.AlarmResponse(alarms=alarms))
+        return rpc_pb2.AlarmResponse(alarms=alarms).SerializeToString()
 
     def _notify_members_changed(self) -> None:
         for observer in self.member_observers:
             observer()
 
-    def _notify_lease_renewed(self, lease: Lease) -> None:
-        for observer in self.observers:
-            observer.lease_renewed(lease)
+    # Snapshots.
 
-    def _end_lease(self, lease_id: int) -> Steps[None]:
-        yield from txn.revoke_lease_steps(self.space, lease_id)
+    def snapshot(self) -> Iterator[bytes]:
+        """Return the state at the time of the call, in chunks. Commands may be applied while it is read."""
+        return snapshot.encode_state(self)
+
+    def restore(self, stream: Iterable[bytes]) -> None:
+        """Replace the state by a later one. Raises SnapshotUnreadable, and then changes nothing."""
+        self._replace_state(snapshot.decode_state(stream))
+
+    def load_steps(self, stream: Iterable[bytes]) -> Steps[Callable[[], None]]:
+        """Prepare `restore` in steps, which change nothing. Returns the function that completes it."""
+        loaded = yield from snapshot.decode_steps(stream)
+        return partial(self._replace_state, loaded)
+
+    def _replace_state(self, loaded: LoadedSnapshot) -> None:
+        revision_before = self.space.mvcc.revision
+        ended_lease_ids = [lease.id for lease in self.space.leases if not loaded.space.leases.find(lease.id)]
+        # Change the state in place, as watchers and services refer to it.
+        self.space.mvcc.replace_state(loaded.space.mvcc)
+        self.space.leases = loaded.space.leases
+        self.members = loaded.members
+        self.cluster_id = loaded.cluster_id
+        self.alarms.raised = loaded.raised_alarms
+        self.auth.restore(loaded.auth.records)
+        self.sessions = loaded.sessions
+        for lease_id in ended_lease_ids:
+            for observer in self.observers:
+                observer.lease_ended(lease_id)
+        for lease in self.space.leases:
+            self._notify_lease_renewed(lease)
         for observer in self.observers:
-            observer.lease_ended(lease_id)
+            observer.state_restored(revision_before)
+        self._notify_members_changed()
 
 
 def _first_outcome(session: WriteSession) -> ApplyResult | EtcdError:
@@ -314,7 +338,3 @@ def _first_outcome(session: WriteSession) -> ApplyResult | EtcdError:
     if session.response is None:
         return EtcdError(RESPONSE_FORGOTTEN)
     return ApplyResult(session.revision, session.response)
-
-
-def _serialize_message(message: Message) -> bytes:
-    return message.SerializeToString()

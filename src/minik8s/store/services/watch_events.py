@@ -1,0 +1,132 @@
+"""Finds the changes of a revision that a watcher wants, and encodes them as events. Pure; `watch_stream` calls it.
+
+Many watchers read the same revision, so two results are shared: the encoded events, and for a large revision the order
+of its keys, in which each watcher finds its range by bisection.
+"""
+
+from array import array
+from bisect import bisect_left
+from collections.abc import Sequence
+from contextlib import nullcontext
+from typing import Protocol
+
+from minik8s.kit.data.bounded_cache import BoundedCache, SizeLimitedCache
+from minik8s.store import protobuf_encoding
+from minik8s.store.state.key_versions import FROM_KEY, KeyVersion
+from minik8s.store.state.mvcc import Mvcc
+from minik8s.store.steps import Steps, in_parts
+
+_CACHED_EVENTS_BYTES = 4 << 20
+_CACHE_ENTRY_BYTES = 1024  # for the entry itself, and the version that it keeps in memory
+_SCANNED_CHANGES_MAX = 32  # of one revision; more are searched in the order of their keys
+_SORTED_REVISIONS_MAX = 16
+
+
+class EventFilter(Protocol):
+    """The parts of a `watch.Watcher` that decide which events it gets."""
+
+    key: bytes
+    end: bytes
+    next_revision: int
+    prev_kv: bool
+    fragment: bool
+
+    def matches(self, record: KeyVersion) -> bool: ...
+
+
+class WatchEventReader:
+    """Reads events from the history of the keys, for all watchers of a member."""
+
+    def __init__(self, mvcc: Mvcc) -> None:
+        self._mvcc = mvcc
+        self._encoded_events = _new_event_cache()
+        self._key_orders: BoundedCache[int, Sequence[int]] = BoundedCache(_SORTED_REVISIONS_MAX)  # by revision
+        self.changes_read = 0
+        """The changes of large revisions that all streams have read since the last commit, or the last pause of one."""
+
+    def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> bytes:
+        """Encode the Event of a change as field 11 of WatchResponse (events)."""
+        if encoded := self._encoded_events.get((record, prev_kv)):
+            return encoded
+        previous = None
+        if prev_kv and record.mod_revision > self._mvcc.compact_revision:
+            previous = self._mvcc.get(record.key, record.mod_revision - 1)
+        return self._encoded_events.put((record, prev_kv), _event_field(record, previous))
+
+    def candidate_positions(self, watcher: EventFilter, revision: int) -> Sequence[int]:
+        """Return the positions of those changes in an available revision that may match the watcher, without order."""
+        changes = self._mvcc.changes_at(revision)
+        if len(changes) <= _SCANNED_CHANGES_MAX:
+            return range(len(changes))
+
+        def key_at(position: int) -> bytes:
+            return changes[position].key
+
+        order = self._key_orders.get(revision)
+        if order is None:
+            order = self._key_orders.put(revision, _positions_by_key(changes))
+        end = watcher.end or watcher.key + b"\0"
+        first = bisect_left(order, watcher.key, key=key_at)
+        last = len(order) if end == FROM_KEY else bisect_left(order, end, key=key_at)
+        self.changes_read += last - first
+        return order[first:last]
+
+    def encode_steps(self, watcher: EventFilter) -> Steps[list[bytes]]:
+        """Encode the events of the watcher's next revision, as they are in the first step.
+
+        They are too many for the cache. Unless the watcher wants fragments, those of one step are joined.
+        """
+        revision = watcher.next_revision
+        changes = self._mvcc.changes_at(revision)
+        has_previous = watcher.prev_kv and revision > self._mvcc.compact_revision
+        positions = self.candidate_positions(watcher, revision)
+        encoded: list[bytes] = []
+        # Any pin keeps the versions that all keys have now. Only previous values need them.
+        pinning = self._mvcc.pin_range(b"", b"") if has_previous else nullcontext()
+        with pinning as pin:
+            yield
+            for part in in_parts(sorted(positions)):
+                events = []
+                for position in part:
+                    record = changes[position]
+                    if watcher.matches(record):
+                        previous = pin.version_at(record.key, revision - 1) if pin else None
+                        events.append(_event_field(record, previous))
+                if watcher.fragment:
+                    encoded += events
+                elif events:
+                    encoded.append(b"".join(events))
+                yield
+        return encoded
+
+    def check_key_order(self, keys: list[bytes], revision: int) -> bool:
+        """Return whether some keys of a revision are many and sorted. If they are all its keys, remember that."""
+        is_sorted = len(keys) > _SCANNED_CHANGES_MAX and keys == sorted(keys)
+        if is_sorted and len(keys) == len(self._mvcc.changes_at(revision)):
+            self._key_orders.put(revision, range(len(keys)))
+        return is_sorted
+
+    def clear_caches(self) -> None:
+        """Forget what was read from a state that a snapshot has replaced."""
+        self._encoded_events = _new_event_cache()
+        self._key_orders.clear()
+
+
+def _positions_by_key(changes: Sequence[KeyVersion]) -> Sequence[int]:
+    keys = [record.key for record in changes]
+    positions = range(len(keys))
+    if keys == sorted(keys):  # The largest revisions are deletions, which are in order.
+        return positions
+    return array("I", sorted(positions, key=keys.__getitem__))
+
+
+def _event_field(record: KeyVersion, previous: KeyVersion | None) -> bytes:
+    is_deletion = not record.version
+    event = protobuf_encoding.integer_field(1, is_deletion) + record.framed
+    if previous:
+        event += protobuf_encoding.renumber_field(3, previous.framed)
+    return protobuf_encoding.message_field(11, event)
+
+
+def _new_event_cache() -> SizeLimitedCache[tuple[KeyVersion, bool], bytes]:
+    return SizeLimitedCache(_CACHED_EVENTS_BYTES, lambda _, encoded: len(encoded) + _CACHE_ENTRY_BYTES)
