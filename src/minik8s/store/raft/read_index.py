@@ -118,7 +118,6 @@ class ReadIndex:
         view: Callable[[], RaftStateForReads],
         is_open: bool = False,
         replicate_now: Callable[[str, int], None] = lambda peer, index: None,
-        *,
         number: int = 0,
     ) -> None:
         """`replicate_now` is called with a follower and the read index that it was sent, which it must apply soon."""
@@ -129,7 +128,7 @@ class ReadIndex:
         self.is_open = is_open
         self.number = number
         """The number of the last request or round."""
-        self._replicate_now = replicate_now
+        self.replicate_now = replicate_now
         # A read is first new, then in a follower's request or in a leader's rounds, and then confirmed.
         self._new_reads: list[PendingRead] = []
         self._request: ReadIndexRequest | None = None
@@ -260,7 +259,7 @@ class ReadIndex:
         self._wait_until_applied(confirmation.pending.reads, confirmation.index)
         for request in confirmation.pending.follower_requests:
             self.send(request.peer, ReadReply(request.number, confirmation.index))
-            self._replicate_now(request.peer, confirmation.index)
+            self.replicate_now(request.peer, confirmation.index)
 
     # In both roles.
 
