@@ -194,9 +194,11 @@ def context_trusting_ca(
 
     Verification works as in Go on every Python version: each given certificate is trusted itself, even if it is an
     intermediate or a server certificate. The stricter checks of Python 3.13, for example for key identifiers, are off.
+    A host must be in the subjectAltName: the common name does not count.
     """
     context = ssl.create_default_context(purpose, cafile=cafile, cadata=cadata)
     context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
+    context.hostname_checks_common_name = False
     return context
 
 

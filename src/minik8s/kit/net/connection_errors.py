@@ -7,6 +7,10 @@ import ssl
 import aiohttp
 
 
+class LegacyCommonName(ssl.SSLCertVerificationError):
+    """A server's certificate has no subjectAltName. Its common name does not count as a host name."""
+
+
 def go_error_message(error: Exception) -> str:
     """Returns the message for an exception of aiohttp, or for TimeoutError."""
     match error:
@@ -37,6 +41,9 @@ def go_error_message(error: Exception) -> str:
 
 def _certificate_error_message(error: aiohttp.ClientConnectorCertificateError) -> str:
     cause = error.certificate_error
+    if isinstance(cause, LegacyCommonName):
+        why = "certificate relies on legacy Common Name field, use SANs instead"
+        return f"tls: failed to verify certificate: x509: {why}"
     if isinstance(cause, ssl.SSLCertVerificationError):
         if cause.verify_code in (62, 64):  # X509_V_ERR_HOSTNAME_MISMATCH, …_IP_ADDRESS_MISMATCH
             return f"tls: failed to verify certificate: x509: certificate is not valid for {error.host}"

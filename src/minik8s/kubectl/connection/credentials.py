@@ -80,6 +80,7 @@ def build_tls_context(cluster: Document, user: Document) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     # As in Go, an intermediate CA certificate is accepted as trust anchor.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.hostname_checks_common_name = False  # Go only reads the subjectAltName.
     authority = _read_pem(cluster, "certificate-authority")
     if authority and cluster.get("insecure-skip-tls-verify"):
         raise CommandError("specifying a root certificates file with the insecure flag is not allowed")

@@ -45,6 +45,16 @@ async def test_webhook_with_a_certificate_for_another_host_is_not_called(tmp_pat
         assert "x509: certificate is not valid for" in error.message
 
 
+@scenario
+async def test_webhook_with_its_host_only_as_common_name_is_not_called(tmp_path):
+    async with local_api() as api, webhook_server(tmp_path, hosts=(), common_name="localhost") as server:
+        server.handlers["/x"] = saying()
+        config = server.config("/x", url=f"https://localhost:{server.port}/x")
+        await install(api, "validating", {"clientConfig": config, "rules": [CONFIG_MAPS]})
+        error = await refused(Client(api).create("configmaps", CONFIG_MAP))
+        assert "x509: certificate relies on legacy Common Name field, use SANs instead" in error.message
+
+
 @world
 async def test_unreachable_webhook_is_an_error(api, client, server):
     hook = {"clientConfig": server.config("/x") | {"url": "https://127.0.0.1:1/x"}, "rules": [CONFIG_MAPS]}

@@ -30,14 +30,18 @@ class SameSubjectConnection(ssl.SSLObject):
         except ssl.SSLCertVerificationError as error:
             if error.verify_code != _DEPTH_ZERO_SELF_SIGNED_CERT:
                 raise
-            # Before Python 3.13, only the inner object has this method.
-            pem = vars(self)["_sslobj"].get_unverified_chain()[0].public_bytes()
+            pem = self.server_certificate()
             if not any(_is_server_of(pem, authority) for authority in self.context.get_ca_certs(binary_form=True)):
                 raise
             self.context.load_verify_locations(cadata=pem)
             trusted = _NewlyTrusted(*error.args)
             vars(trusted).update(vars(error))
             raise trusted from None
+
+    def server_certificate(self) -> str:
+        """Returns the certificate that the server has presented, as PEM, even if it was refused."""
+        # Before Python 3.13, only the inner object has this method.
+        return str(vars(self)["_sslobj"].get_unverified_chain()[0].public_bytes())
 
 
 async def reconnect_middleware(

@@ -22,7 +22,8 @@ from yarl import URL
 
 from minik8s.api.documents import Document
 from minik8s.control.apiserver.rules.clusterips import endpoints_in_primary_ip_family
-from minik8s.control.apiserver.webhooks.same_subject import SameSubjectConnection, reconnect_middleware
+from minik8s.control.apiserver.webhooks.legacy_common_name import WebhookConnection
+from minik8s.control.apiserver.webhooks.same_subject import reconnect_middleware
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential, credential_for
 from minik8s.kit.crypto.pem import use_in_memory_certificate
 from minik8s.kit.crypto.tls import context_trusting_ca
@@ -148,7 +149,7 @@ class WebhookClient:
         options = {"data": body, "headers": headers, "ssl": context, "server_hostname": name, "proxy": proxy}
         async with post(self._session, target, allow_redirects=False, **options) as response:
             content = await read_bounded_body(response)
-            if not 200 <= response.status < 300:
+            if not 200 <= response.status <= 206:  # as client-go
                 raise WebhookFailed(_failure_message(response.status, content))
             return content
 
@@ -243,7 +244,7 @@ def tls_context_for_bundle(ca_bundle: str) -> ssl.SSLContext:
     except (binascii.Error, UnicodeDecodeError, ssl.SSLError, ValueError):
         why = "unable to load root certificates: unable to parse bytes as PEM block"
         raise WebhookFailed(why) from None
-    context.sslobject_class = SameSubjectConnection
+    context.sslobject_class = WebhookConnection
     return context
 
 

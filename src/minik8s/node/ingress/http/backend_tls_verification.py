@@ -42,6 +42,7 @@ def verifying_tls_context(identity: ExpectedBackendIdentity, protocol: str = "")
     """
     context = context_trusting_ca(cadata=identity.authorities or None)
     context.check_hostname = not identity.names
+    context.hostname_checks_common_name = True  # as nginx, unlike Go
     if protocol:
         context.set_alpn_protocols([protocol])
     if identity.client_certificate:

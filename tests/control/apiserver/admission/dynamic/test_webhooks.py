@@ -172,7 +172,7 @@ async def _cut(request):
 
 GARBAGE = {
     "slow": (_slow, "context deadline exceeded"),
-    "text": (_text, "received invalid webhook response: couldn't get version/kind"),
+    "text": (_text, "failed to call webhook: couldn't get version/kind"),
     "error": (
         fails_within,
         'an error on the server ("boom") has prevented the request from succeeding',

@@ -53,10 +53,10 @@ def saying(**said):
 
 
 @contextlib.asynccontextmanager
-async def webhook_server(directory, hosts=("127.0.0.1",)):
+async def webhook_server(directory, hosts=("127.0.0.1",), common_name="webhook"):
     """A running server with certificates made in `directory`."""
     authority = tls.CertificateAuthority(directory)
-    identity = authority.issue("webhook", user="webhook", hosts=hosts)
+    identity = authority.issue("webhook", user=common_name, hosts=hosts)
     bundle = base64.b64encode(identity.ca_file.read_bytes()).decode()
     server = WebhookServer(bundle, 0)
     app = web.Application(client_max_size=16 * 1024 * 1024)

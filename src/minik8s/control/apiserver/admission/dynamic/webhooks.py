@@ -146,7 +146,7 @@ class _WebhookPlugin:
         started_s, refusal, failed = loop.time(), None, None
         response = None
         try:
-            response = await self._call_webhook(hook, shown, is_mutating=is_mutating)
+            response = await self._call_webhook(hook, shown, attributes, is_mutating=is_mutating)
         except PodsNotRunning as error:
             attributes.warn(f'webhook "{hook.name}" is not called: {error}')
             return None
@@ -156,10 +156,6 @@ class _WebhookPlugin:
             if not hook.ignores_failure:
                 refusal = errors.internal(f'failed calling webhook "{hook.name}": {error}')
         else:
-            for name, value in response.annotations.items():
-                attributes.audit_annotations[f"{hook.name}/{name}"] = value
-            for warning in response.warnings:
-                attributes.warn(warning)
             if not response.allowed:
                 refusal = review.webhook_denial_error(hook.name, response.status)
         call = WebhookCallSample(
@@ -178,9 +174,14 @@ class _WebhookPlugin:
         return response
 
     async def _call_webhook(
-        self, hook: AdmissionWebhook, shown: VersionedAdmissionRequest, *, is_mutating: bool
+        self,
+        hook: AdmissionWebhook,
+        shown: VersionedAdmissionRequest,
+        attributes: AdmissionAttributes,
+        *,
+        is_mutating: bool,
     ) -> review.WebhookResponse:
-        """Raises WebhookFailed, PodsNotRunning."""
+        """Calls a webhook, and records its warnings and audit annotations. Raises WebhookFailed, PodsNotRunning."""
         uid = ids.new_uuid(self._means.rng)
         try:
             version = review.choose_review_version(hook.config.get("admissionReviewVersions", []))
@@ -189,17 +190,24 @@ class _WebhookPlugin:
         body = review.encode_review_request(shown.with_objects(), uid, version)
         timeout_s = shorten_to_deadline(hook.config.get("timeoutSeconds", 10))
         try:
-            response = await self._means.client.post(
+            content = await self._means.client.post(
                 hook.config["clientConfig"], body, timeout_s=timeout_s, credentials=self._means.credentials
+            )
+            response = review.decode_review_response(
+                content, uid, version, is_mutating=is_mutating, is_custom=shown.version.custom is not None
             )
         except PodsNotRunning:
             raise
-        except WebhookFailed as failed:
-            raise WebhookFailed(f"failed to call webhook: {failed}") from None
-        try:
-            return review.decode_review_response(response, uid, version, is_mutating=is_mutating)
+        except (WebhookFailed, review.UndecodableResponse) as error:
+            raise WebhookFailed(f"failed to call webhook: {error}") from None
         except review.InvalidResponse as error:
             raise WebhookFailed(f"received invalid webhook response: {error}") from None
+        for name, value in response.annotations.items():
+            attributes.audit_annotations[f"{hook.name}/{name}"] = value
+        attributes.warnings.add(response.warnings)
+        if response.allowed and response.patch_error:
+            raise WebhookFailed(response.patch_error)
+        return response
 
 
 class WebhookRound(msgspec.Struct, frozen=True):

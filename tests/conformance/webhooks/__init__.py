@@ -1,0 +1,1 @@
+"""Compares what admission webhooks get, and what follows from their responses, with kube-apiserver."""
