@@ -8,7 +8,7 @@ resourceVersion. A write that changes nothing is not sent to the store.
 """
 
 import random
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import TypeVar
 
@@ -173,8 +173,9 @@ class WritePipeline:
         document = changed.document
         has_resource_version = is_post and bool(metadata.parse_resource_version(document))
         metadata.drop_system_fields(document)
-        preparation.set_defaults(call, document, None, timestamp(self._clock))
-        self._update_managed_fields(call, None, [], document, changed)
+        now = timestamp(self._clock)
+        preparation.set_defaults(call, document, None, now)
+        self._update_managed_fields(call, None, [], document, changed, now)
         return _NewObject(document, changed.warnings, has_resource_version)
 
     async def _attempt_create(
@@ -189,14 +190,16 @@ class WritePipeline:
             call, document, None, view, new.warnings, size_bytes=len(call.request.body), taken_values=taken.names
         )
         call.resource.default_stored(document)
-        with admitted.attach_warnings_to_errors():
-            write = partial(self._write_new_object, call, new, admitted)
-            try:
-                response = await self._commit(call, document, admitted, write)
-            except ObjectChangedSinceRead as existing:
-                if admitted.is_name_generated:
-                    raise
-                raise _already_exists_error(call.resource, document["metadata"]["name"], existing.current) from None
+        try:
+            response = await self._commit(
+                call, document, admitted, partial(self._write_new_object, call, new, admitted)
+            )
+        except ObjectChangedSinceRead as existing:
+            if admitted.is_name_generated:
+                raise
+            error = _already_exists_error(call.resource, document["metadata"]["name"], existing.current)
+            error.warnings = tuple(admitted.warnings)
+            raise error from None
         return _response_in_view(response, view, admitted)
 
     async def _write_new_object(
@@ -286,8 +289,9 @@ class WritePipeline:
         if call.request.verb == "update":
             metadata.check_uid_precondition(resource, new, old)
         requested_values = resource.claims(new)
-        preparation.set_defaults(call, new, old, timestamp(self._clock))
-        self._update_managed_fields(call, old, entries, new, changed)
+        now = timestamp(self._clock)
+        preparation.set_defaults(call, new, old, now)
+        self._update_managed_fields(call, old, entries, new, changed, now)
         return _UpdatedObject(old, new, requested_values, changed.warnings)
 
     async def _replace_if_changed(
@@ -326,7 +330,7 @@ class WritePipeline:
                 lease=lease,
                 acquire=acquired,
                 release=released,
-                also_write=[*charges, *self._ip_address_records(after[name] for name in acquired)],
+                also_write=[*charges, *self._ip_address_records([after[name] for name in acquired])],
                 also_delete=ip_address_keys_to_delete(before[name] for name in released),
             )
         add_revision_annotation(call.request.annotations, written.revision)
@@ -375,11 +379,19 @@ class WritePipeline:
                     raise
                 del document["metadata"]["managedFields"]
 
-    def _ip_address_records(self, claims: Iterable[ClusterUniqueValue]) -> list[RelatedObjectWrite]:
+    def _ip_address_records(self, claims: Sequence[ClusterUniqueValue]) -> list[RelatedObjectWrite]:
+        if not claims:
+            return []
         return ip_address_objects_to_create(claims, now=timestamp(self._clock), rng=self._rng)
 
     def _update_managed_fields(
-        self, call: WriteCall, old: Document | None, entries: list[Entry], new: Document, changed: ChangedObject
+        self,
+        call: WriteCall,
+        old: Document | None,
+        entries: list[Entry],
+        new: Document,
+        changed: ChangedObject,
+        now: str,
     ) -> None:
         """Updates the managedFields for this write, and puts them back into the object."""
         if changed.is_applied:
@@ -395,7 +407,7 @@ class WritePipeline:
                 entries,
                 new,
                 changed.managed_fields,
-                timestamp(self._clock),
+                now,
                 versions=call.versions,
             )
         if new_entries:

@@ -18,15 +18,13 @@ async def validation_errors(document: Document, attributes: AdmissionAttributes)
     """Returns the errors in a prepared object."""
     resource = attributes.resource
     old = attributes.old
-    run = partial(run_in_thread_if_large, resource, attributes.size_bytes)
-    causes: list[Cause] = await run(partial(_metadata_errors, resource, document, old))
+    find_errors = _metadata_errors if resource.custom else _builtin_object_errors
+    causes = await run_in_thread_if_large(resource, attributes.size_bytes, partial(find_errors, document, attributes))
     if not resource.custom:
-        causes += await run(partial(_builtin_object_errors, document, attributes))
-    elif old is not None and attributes.subresource == "status":
-        causes += await resource.custom.validate_status(document, old, causes)
-    else:
-        causes += await resource.custom.validate(document, old, causes)
-    return causes
+        return causes
+    if old is not None and attributes.subresource == "status":
+        return causes + await resource.custom.validate_status(document, old, causes)
+    return causes + await resource.custom.validate(document, old, causes)
 
 
 def add_warnings(document: Document, attributes: AdmissionAttributes) -> None:
@@ -37,11 +35,15 @@ def add_warnings(document: Document, attributes: AdmissionAttributes) -> None:
         attributes.warnings.add(attributes.resource.warn_status(document, attributes.old))
 
 
-def _metadata_errors(resource: Resource, document: Document, old: Document | None) -> list[Cause]:
-    return validate_until_cause_limit(partial(metadata.metadata_errors, resource, document, old))
+def _metadata_errors(document: Document, attributes: AdmissionAttributes) -> list[Cause]:
+    return validate_until_cause_limit(partial(metadata.metadata_errors, attributes.resource, document, attributes.old))
 
 
 def _builtin_object_errors(document: Document, attributes: AdmissionAttributes) -> list[Cause]:
+    return _metadata_errors(document, attributes) + _kind_errors(document, attributes)
+
+
+def _kind_errors(document: Document, attributes: AdmissionAttributes) -> list[Cause]:
     if attributes.old is None:
         return validate_until_cause_limit(partial(_create_errors, document, attributes))
     if not validate_until_cause_limit(partial(_update_errors, document, attributes.old, attributes)):
