@@ -59,7 +59,7 @@ def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
     except errors.StatusError as error:
         if not decoding.depends_on_stored_object(error):
             raise
-        sent = None
+        sent = None  # Each attempt decodes it, with the stored object at hand.
 
     def change(old: Document, entries: list[Entry]) -> ChangedObject:
         changed = sent.take() if sent else _decode_request_object(call, view, _as_read(view, old, entries))
@@ -77,7 +77,8 @@ def _as_read(view: SubresourceView, old: Document, entries: list[Entry]) -> Docu
 
 def _decode_request_object(call: WriteCall, view: SubresourceView, stored: Document | None = None) -> ChangedObject:
     """Returns the object in the request, with its managedFields separately."""
-    request, view_resource = call.request, view.resource or call.resource
+    request = call.request
+    view_resource = view.resource or call.resource
     document, warnings = decoding.decode_body(
         request.body, request.content_type, view_resource, call.field_validation, stored=stored
     )
@@ -99,7 +100,8 @@ def _clears_managed_fields(sent: Document) -> bool:
 
 def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
     """Returns the change for a PATCH that is not an apply. Both raise StatusError BadRequest, UnsupportedMediaType."""
-    request, view_resource = call.request, view.resource or call.resource
+    request = call.request
+    view_resource = view.resource or call.resource
     parsed_patch = patch.parse(request, call.resource)
     refuse = patch.invalid_result_error_factory(parsed_patch)
     # Keys in JSON may contain escapes, so this check is conservative.
@@ -143,15 +145,18 @@ class ServerSideApplyChange:
         self._call = call
         self._view = view
         self._now = now
-        request, view_resource = call.request, view.resource or call.resource
+        request = call.request
+        view_resource = view.resource or call.resource
         self._config, self._warnings = patch.parse_apply_configuration(request, view_resource, call.field_validation)
         if view.resource is SCALES:
             self._config = scale_to_apply_config(call.requested_resource, self._config, view.write)
 
     def __call__(self, old: Document | None, entries: list[Entry]) -> ChangedObject:
         """Returns the object after the apply. Raises StatusError BadRequest, Conflict."""
-        call, view = self._call, self._view
-        request, view_resource = call.request, view.resource or call.resource
+        call = self._call
+        view = self._view
+        request = call.request
+        view_resource = view.resource or call.resource
         is_scale = view.resource is SCALES
         if old is None:
             self._reject_stale_uid()
@@ -172,15 +177,13 @@ class ServerSideApplyChange:
             deep_copy(applied), view_resource, call.field_validation, stored=live
         )
         metadata.check_name_and_namespace(call.resource, checked, namespace=request.namespace, name=request.name)
-        return ChangedObject(
-            view.write(old or {}, checked), [*self._warnings, *warnings], managed_fields, is_applied=True
-        )
+        new = view.write(old or {}, checked)
+        return ChangedObject(new, [*self._warnings, *warnings], managed_fields, is_applied=True)
 
     def _reject_stale_uid(self) -> None:
         """Raises StatusError Conflict if the configuration has the uid of an object that does not exist any more."""
         if uid := self._config["metadata"].get("uid"):
-            resource, name = self._call.resource, self._call.request.name
-            raise metadata.uid_mismatch_error(resource, name, uid)
+            raise metadata.uid_mismatch_error(self._call.resource, self._call.request.name, uid)
 
 
 def make_binding_change(call: WriteCall, now: str) -> Change:
