@@ -12,21 +12,27 @@ their successors of the same name. Where the reason lies decides how a `Victim` 
     in other objects                        await Victim.confirmed(PODS, pods, node_is_absent)
 
 Only the last form costs a request. Each use has a row in the table of the controllers' design page.
+
+An object that clients write all the time never has the cached version. See `Victim.even_if_busy`.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Generic, TypeVar
 
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind, T
-from minik8s.api.meta_v1 import ObjectWithMetadata
-from minik8s.api.request import MERGE_PATCH, STRATEGIC_MERGE_PATCH
+from minik8s.api.meta_v1 import ObjectWithMetadata, document_of
+from minik8s.api.request import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.client.controller import Writes
 from minik8s.client.informer import Informer, reach_all
+from minik8s.client.unstructured import metadata_kind
 
 Chosen = TypeVar("Chosen", bound=ObjectWithMetadata)
+
+_OWNERSHIP_FIELDS = ("uid", "ownerReferences", "finalizers", "deletionTimestamp")
+_VERSIONED_ATTEMPTS = 3  # An object counts as busy after so many conflicts in a row.
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +67,13 @@ class Victim(Generic[Chosen]):
         """
         victims = [Victim(kind, obj, may_change) for obj in chosen]
         return victims if victims and await reason() else []
+
+    def even_if_busy(self, client: Client, *fields: str) -> "Victim[Chosen]":
+        """Let only a change of its owners, its finalizers, its deletion or these fields of metadata save the victim.
+
+        Its patches may only replace whole fields of metadata.
+        """
+        return _BusyVictim(self.kind, self.obj, self.may_change, client, (*_OWNERSHIP_FIELDS, *fields))
 
     async def delete(
         self, writer: Writes | Client, *, grace_period_s: int | None = None, propagation: str = "Background"
@@ -119,6 +132,65 @@ class Victim(Generic[Chosen]):
             return await self.patch(writer, patch, patch_type=STRATEGIC_MERGE_PATCH)
         left = [name for name in finalizers if name != finalizer]
         return await self.patch(writer, {"metadata": {"finalizers": left or None}})
+
+
+@dataclass(frozen=True, slots=True)
+class _BusyVictim(Victim[Chosen]):
+    """A victim that is read again after a conflict. If it keeps changing, it is written without its version."""
+
+    client: Client
+    fields: tuple[str, ...]  # of metadata; the reason holds while they stay the same
+
+    async def delete(
+        self, writer: Writes | Client, *, grace_period_s: int | None = None, propagation: str = "Background"
+    ) -> None:
+        latest: Victim[Any] = Victim.unchanged(self.kind, self.obj)
+        for _ in range(_VERSIONED_ATTEMPTS):
+            try:
+                return await latest.delete(writer, grace_period_s=grace_period_s, propagation=propagation)
+            except StatusError as error:
+                latest = await self._read_after_conflict(error)
+        # A deletion cannot test single fields. As upstream's garbage collector, it then relies on the last read.
+        latest = Victim(self.kind, self.obj, may_change=True)
+        return await latest.delete(writer, grace_period_s=grace_period_s, propagation=propagation)
+
+    async def patch(
+        self, writer: Writes | Client, patch: Mapping[str, Any], *, patch_type: str = MERGE_PATCH, subresource: str = ""
+    ) -> "Victim[Chosen] | None":
+        assert list(patch) == ["metadata"]
+        latest: Victim[Any] = Victim.unchanged(self.kind, self.obj)
+        for _ in range(_VERSIONED_ATTEMPTS):
+            try:
+                patched = await latest.patch(writer, patch, patch_type=patch_type, subresource=subresource)
+                return replace(self, obj=patched.obj) if patched else None
+            except StatusError as error:
+                latest = await self._read_after_conflict(error)
+        return await self._patch_if_fields_match(writer, patch["metadata"])
+
+    async def _patch_if_fields_match(self, writer: Writes | Client, changes: Mapping[str, Any]) -> "Victim[Chosen]":
+        """Send a JSON patch, whose tests take the place of the version."""
+        operations = []
+        for name, value in self._fields_of(self.obj).items():
+            operations.append({"op": "test", "path": f"/metadata/{name}", "value": value})
+        for name, value in changes.items():
+            if name != "resourceVersion":
+                operations.append({"op": "add", "path": f"/metadata/{name}", "value": value})
+        meta = self.obj.metadata
+        namespace = meta.namespace or ""
+        patched = await writer.patch(self.kind, meta.name, operations, namespace=namespace, patch_type=JSON_PATCH)
+        return replace(self, obj=patched)
+
+    async def _read_after_conflict(self, error: StatusError) -> Victim[Any]:
+        """Return the victim in its latest version. Raises `error` unless a change that does not matter caused it."""
+        if error.reason != "Conflict":
+            raise error
+        live = await read_again(self.client, metadata_kind(self.kind), self.obj)
+        if live is None or self._fields_of(live) != self._fields_of(self.obj):
+            raise error
+        return Victim.unchanged(self.kind, live)
+
+    def _fields_of(self, obj: ObjectWithMetadata) -> dict[str, Any]:
+        return {name: document_of(getattr(obj.metadata, name)) for name in self.fields}
 
 
 async def catch_up(client: Client, *informers: Informer[Any]) -> None:

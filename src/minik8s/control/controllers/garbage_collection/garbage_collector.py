@@ -259,7 +259,7 @@ class GarbageCollector:
         dependents = [dependent for _, dependent in self._dependents_of(obj.metadata.uid)]
         verdict = dependent_action(obj.metadata.finalizers or (), states, has_dependents=bool(dependents))
         # The server has confirmed the states. The version matters, too: a reference may just have been removed.
-        victim: Victim[ObjectWithMetadata] | None = Victim.unchanged(kind, obj)
+        victim: Victim[ObjectWithMetadata] | None = Victim.unchanged(kind, obj).even_if_busy(self._client)
         if victim and verdict.drop:
             await victim.patch(self._client, remove_owners_patch(obj, verdict.drop))
         if victim and verdict.delete and WAITING in states.values() and any(map(is_deleting_dependents, dependents)):
@@ -360,7 +360,7 @@ class GarbageCollector:
 
         async def orphan(dependent_kind: Kind[Any], dependent: ObjectWithMetadata) -> None:
             patch = remove_owners_patch(dependent, [obj.metadata.uid])
-            await Victim.unchanged(dependent_kind, dependent).patch(self._client, patch)
+            await Victim.unchanged(dependent_kind, dependent).even_if_busy(self._client).patch(self._client, patch)
 
         cached, listed, skipped = await self._all_dependents(obj)
         await write_concurrently([*cached, *listed], lambda entry: orphan(*entry))
@@ -371,7 +371,7 @@ class GarbageCollector:
                 self._skipping_since_s.put(obj.metadata.uid, since_s := now_s)
             if now_s - since_s < BROKEN_AFTER_S:
                 return _LOOK_AGAIN_S
-        await Victim.unchanged(kind, obj).remove_finalizer(self._client, ORPHAN)
+        await Victim.unchanged(kind, obj).even_if_busy(self._client).remove_finalizer(self._client, ORPHAN)
         return None
 
     async def _delete_in_foreground(self, kind: Kind[Any], obj: ObjectWithMetadata) -> float | None:
@@ -387,7 +387,7 @@ class GarbageCollector:
         await write_concurrently(living, lambda entry: self._collect_if_ownerless(*entry))
         if is_deletion_blocked(uid, (dependent for _, dependent in [*cached, *listed])):
             return _LOOK_AGAIN_S if listed or skipped else None
-        await Victim.unchanged(kind, obj).remove_finalizer(self._client, FOREGROUND)
+        await Victim.unchanged(kind, obj).even_if_busy(self._client).remove_finalizer(self._client, FOREGROUND)
         return None
 
     async def _all_dependents(self, obj: ObjectWithMetadata) -> tuple[Dependents, Dependents, list[Kind[Any]]]:

@@ -48,13 +48,13 @@ async def adopt_and_release(
             if finalizer:
                 patch["metadata"] |= {"finalizers": [*_other_finalizers(orphan, finalizer), finalizer]}
             with attempt():
-                await writes.patch(children, orphan.metadata.name, patch, namespace=namespace)
+                await Victim.unchanged(children, orphan).even_if_busy(client, "labels").patch(writes, patch)
         for victim in released:
             patch = dict(release_patch(owner, victim.obj))
             if finalizer:
                 patch["metadata"] |= {"finalizers": _other_finalizers(victim.obj, finalizer) or None}
             with attempt():
-                await victim.patch(writes, patch)
+                await victim.even_if_busy(client, "labels").patch(writes, patch)
 
 
 def _other_finalizers(obj: ObjectWithMetadata, finalizer: str) -> list[str]:

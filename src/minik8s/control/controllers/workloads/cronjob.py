@@ -153,7 +153,7 @@ class CronJobController:
 
     async def _delete_job(self, cronjob: CronJob, victim: Victim[Job], writes: Writes) -> None:
         try:
-            await victim.delete(writes)
+            await victim.even_if_busy(self._context.client).delete(writes)
         except StatusError as error:
             if error.reason != "Conflict":
                 self._emit_event(cronjob, WARNING, "FailedDelete", f"Deleted job: {error.message}")

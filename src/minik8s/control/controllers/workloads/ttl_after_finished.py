@@ -25,6 +25,7 @@ class TtlAfterFinishedController:
     name = "ttlafterfinished"
 
     def __init__(self, context: Context) -> None:
+        self._client = context.client
         self._context = context
         self._jobs = context.informer(JOBS)
 
@@ -36,5 +37,5 @@ class TtlAfterFinishedController:
         left_s = expires_in_s(job, self._context.clock.now_s()) if job else None
         if job is None or left_s is None or left_s > 0:
             return left_s
-        await Victim.unchanged(JOBS, job).delete(writes)
+        await Victim.unchanged(JOBS, job).even_if_busy(self._client, "generation").delete(writes)
         return None
