@@ -166,6 +166,11 @@ def host_ports(pod: Object) -> set[int]:
 
 def is_updated(obj: Object, workload: Object) -> bool:
     """Whether a pod or a revision has the template of a workload. Each template has an image of its own."""
+    if generation := obj.labels.get("pod-template-generation"):
+        # As upstream, a DaemonSet takes an adopted pod of the same generation for one of its own template.
+        annotations = workload["metadata.annotations"] or {}
+        if generation == annotations.get("deprecated.daemonset.template.generation"):
+            return True
     template = obj["spec.template"] or obj["data.spec.template"] or obj.document
     containers = template["spec"]["containers"]
     return containers[0]["image"] == workload["spec.template.spec.containers"][0]["image"]

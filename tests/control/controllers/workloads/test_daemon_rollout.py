@@ -3,8 +3,10 @@
 import msgspec
 import pytest
 
+from minik8s.api.core_v1 import Taint
+from minik8s.control.controllers.workloads.daemonset import plan_daemonset
 from tests.control.controllers.daemons import daemon, decide, names, nodes
-from tests.control.controllers.factories import at, node
+from tests.control.controllers.factories import NOW_S, at, daemonset, node
 
 
 def test_missing_daemon_pod_is_created_and_the_newer_duplicate_is_deleted():
@@ -71,3 +73,26 @@ def test_rolling_update_removes_old_pods_from_nodes_whose_taint_forbids_new_ones
     tainted = node("tainted", taints=[{"key": "gpu", "effect": "NoSchedule"}])
     decided = decide([*nodes(1), tainted], pods, **spec)
     assert (decided.create, names(decided.delete)) == ([], delete)
+
+
+@pytest.mark.parametrize(("is_successor_ready", "deleted"), [(False, []), (True, ["old"])])
+def test_old_pod_on_a_tainted_node_waits_for_its_successor(is_successor_ready, deleted):
+    tainted, other = nodes(2)
+    tainted.spec.taints = [Taint(key="maintenance", effect="NoSchedule")]
+    pods = [daemon("old", "n0", revision="old"), daemon("new", "n0", ready=is_successor_ready), daemon("other", "n1")]
+    strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 2, "maxUnavailable": 0}}
+    assert names(decide([tainted, other], pods, updateStrategy=strategy).delete) == deleted
+
+
+@pytest.mark.parametrize(
+    ("revision", "generation", "deleted"),
+    [("new", None, []), ("new", "1", []), ("old", "2", []), ("old", "1", ["a"]), ("old", None, ["a"])],
+    ids=["pod of an earlier release", "rollback", "adopted", "outdated", "outdated pod of an earlier release"],
+)
+def test_pod_is_up_to_date_by_its_hash_or_its_template_generation(revision, generation, deleted):
+    agent = daemonset()
+    agent.metadata.annotations = {"deprecated.daemonset.template.generation": "2"}
+    running = daemon("a", "n0", revision=revision)
+    if generation:
+        running.metadata.labels["pod-template-generation"] = generation
+    assert names(plan_daemonset(agent, nodes(1), [running], revision="new", now_s=NOW_S).delete) == deleted

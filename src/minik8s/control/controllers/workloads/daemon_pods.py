@@ -9,6 +9,8 @@ from minik8s.api.nodes.taints import tolerates
 from minik8s.control.controllers.shared.pod_control import generate_name, pod_document
 from minik8s.control.controllers.workloads.revision_history import HASH
 
+GENERATION_LABEL = "pod-template-generation"
+
 # As upstream: daemon pods tolerate the taints of unhealthy nodes.
 _TOLERATED = (
     ("not-ready", "NoExecute"),
@@ -54,10 +56,17 @@ def target_node_name(pod: Pod) -> str:
     return ""
 
 
+def template_generation(daemonset: DaemonSet) -> str | None:
+    """Returns the number of the DaemonSet's template, which the API server raises with each change."""
+    return (daemonset.metadata.annotations or {}).get("deprecated.daemonset.template.generation")
+
+
 def daemon_pod_document(daemonset: DaemonSet, node: str, suffix: str, *, revision: str) -> dict[str, Any]:
     """Returns the DaemonSet's pod for a node."""
     pod = pod_document(daemonset, DAEMONSETS, generate_name(f"{daemonset.metadata.name}-", suffix))
     pod["metadata"]["labels"][HASH] = revision
+    if generation := template_generation(daemonset):
+        pod["metadata"]["labels"][GENERATION_LABEL] = generation
     spec = pod["spec"]
     # Replaces the template's required node affinity, which `node_eligibility` has checked already.
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}

@@ -15,6 +15,7 @@ from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import is_terminating
 from minik8s.control.controllers.shared import pod_states as pod_rules
+from minik8s.control.controllers.workloads.daemon_pods import GENERATION_LABEL
 from minik8s.control.controllers.workloads.revision_history import HASH
 from minik8s.control.controllers.workloads.rollout import resolve_int_or_percent
 
@@ -27,10 +28,17 @@ class NodeWithDaemonPods(msgspec.Struct, frozen=True):
     revision: str
     min_ready_s: int
     now_s: float
+    template_generation: str | None = None
 
     def is_pod_updated(self, pod: Pod) -> bool:
-        """Whether the pod was created from the current template."""
-        return (pod.metadata.labels or {}).get(HASH) == self.revision
+        """Whether the pod has the hash or the generation of the current template.
+
+        As upstream, an adopted pod therefore stays if its former DaemonSet had another template of the same generation.
+        """
+        labels = pod.metadata.labels or {}
+        if self.template_generation and labels.get(GENERATION_LABEL) == self.template_generation:
+            return True
+        return labels.get(HASH) == self.revision
 
     def pod_available_in_s(self, pod: Pod) -> float | None:
         """Returns the seconds until a pod is available, as `pod_states.available_in_s`."""
@@ -56,17 +64,19 @@ def plan_rolling_update(
 ) -> tuple[list[str], list[Pod]]:
     """Returns the nodes on which to create a pod, and the pods to delete.
 
-    On the nodes of `tolerated`, a taint lets pods stay but forbids new ones. Their old pods go without a successor.
+    On the nodes of `tolerated`, a taint lets pods stay but forbids new ones. An old pod there waits for its
+    successor if it has one already, and otherwise goes without one.
     """
     strategy = daemonset.spec.updateStrategy
     rolling = strategy.rollingUpdate if strategy else None
     surge = resolve_int_or_percent((rolling and rolling.maxSurge) or 0, len(places), math.ceil)
-    delete = [pod for place in places for pod in _surplus_pods(place, surge=surge)]
+    delete = [pod for place in (*places, *tolerated) for pod in _surplus_pods(place, surge=surge)]
     create = [place.node for place in places if not place.pods]
     if strategy is not None and strategy.type == "OnDelete":
         return create, delete
     if surge:
-        more, less = _plan_with_surge(places, surge)
+        surging = [place for place in tolerated if place.live_pods(new=True)]
+        more, less = _plan_with_surge([*places, *surging], surge)
         # As upstream, a pod that terminates does not delay its successor.
         create = [place.node for place in places if all(map(is_terminating, place.pods))]
         return create + more, delete + less + _pods_without_successor(places, tolerated)
@@ -127,6 +137,8 @@ def _pods_without_successor(places: Sequence[NodeWithDaemonPods], tolerated: Seq
     useless: list[Pod] = []
     useful: list[Pod] = []
     for place in tolerated:
+        if place.live_pods(new=True):
+            continue
         for pod in place.live_pods(new=False)[:1]:
             (useful if place.pod_available_in_s(pod) == 0 else useless).append(pod)
     return useless + useful[: max(0, available - len(places))]

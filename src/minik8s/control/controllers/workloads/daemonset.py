@@ -77,10 +77,12 @@ def plan_daemonset(
     places: list[NodeWithDaemonPods] = []
     tolerated: list[NodeWithDaemonPods] = []
     misplaced = 0
+    min_ready_s = daemonset.spec.minReadySeconds or 0
+    generation = daemon_pods.template_generation(daemonset)
     for node in sorted(nodes, key=lambda node: node.metadata.name):
         here = by_node.pop(node.metadata.name, [])
         fits, may_stay = daemon_pods.node_eligibility(daemonset, node)
-        place = NodeWithDaemonPods(node.metadata.name, here, revision, daemonset.spec.minReadySeconds or 0, now_s)
+        place = NodeWithDaemonPods(node.metadata.name, here, revision, min_ready_s, now_s, generation)
         if fits:
             places.append(place)
         elif here:
