@@ -45,7 +45,7 @@ def endpoints_are_mirrored(world: World, state: State, endpoints: Object) -> str
         return None
     mirrored = set()
     for part in slices:
-        mirrored.update((endpoint["addresses"][0], part["ports"][0]["port"]) for endpoint in part["endpoints"])
+        mirrored.update((endpoint["addresses"][0], part["ports"][0]["port"]) for endpoint in part["endpoints"] or ())
     return None if mirrored == (_ready_addresses(endpoints) if service else set()) else "is not mirrored in slices"
 
 

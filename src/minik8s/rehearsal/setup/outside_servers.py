@@ -136,7 +136,7 @@ def _addresses(document: Document) -> list[str]:
     if document["kind"] == "Endpoints":
         return [address["ip"] for subset in document["subsets"] for address in subset.get("addresses") or ()]
     if document["kind"] == "EndpointSlice":
-        return [address for endpoint in document["endpoints"] for address in endpoint["addresses"]]
+        return [address for endpoint in document.get("endpoints") or () for address in endpoint["addresses"]]
     return []
 
 

@@ -18,10 +18,17 @@ _PLACES = ("nodeName", "hostIP", "hostIPs", "podIP", "podIPs", "clusterIP", "clu
 _PORTS = ("nodePort", "healthCheckNodePort")
 _IN_STATUS = ("message", *_COUNTERS, *_REVISIONS, *_PLACES, *_PORTS)
 """Custom resources copy these fields from other objects to any place in their status."""
-_LABELS = ("pod-template-hash", "controller-revision-hash", "controller-uid", "batch.kubernetes.io/controller-uid")
+_LABELS = (
+    "pod-template-hash",
+    "controller-revision-hash",
+    "pod-template-generation",
+    "controller-uid",
+    "batch.kubernetes.io/controller-uid",
+)
 _ANNOTATIONS = (
     "deployment.kubernetes.io/revision",
     "deprecated.daemonset.template.generation",
+    "endpoints.kubernetes.io/last-change-trigger-time",
     "kubectl.kubernetes.io/last-applied-configuration",
 )
 IGNORED_FIELDS = {

@@ -40,7 +40,7 @@ def _loopback_address_errors(document: Document, old: Document | None) -> list[C
 def _endpoint_addresses(document: Document) -> Iterator[tuple[str, str]]:
     """Returns (field path, address) of all endpoints."""
     if document.get("addressType") != "FQDN":
-        for index, endpoint in enumerate(document.get("endpoints", ())):
+        for index, endpoint in enumerate(document.get("endpoints") or ()):
             for place, text in enumerate(endpoint.get("addresses", ())):
                 yield f"endpoints[{index}].addresses[{place}]", text
     for index, subset in enumerate(document.get("subsets", ())):

@@ -336,8 +336,8 @@ def service_endpoints_error(
     if not mine:
         return "EndpointsNotFound", f"cannot find endpointslices for {where}"
     for piece in mine:
-        has_port = any(each.get("name", "") == port.get("name", "") for each in piece.get("ports", ()))
-        is_ready = any(each.get("conditions", {}).get("ready", True) for each in piece.get("endpoints", ()))
+        has_port = any(each.get("name", "") == port.get("name", "") for each in piece.get("ports") or ())
+        is_ready = any(each.get("conditions", {}).get("ready", True) for each in piece.get("endpoints") or ())
         if has_port and is_ready:
             return None
     shown = port.get("name", "")

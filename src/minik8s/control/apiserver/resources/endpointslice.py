@@ -30,18 +30,14 @@ _CONTROLLERS = ("endpointslice-controller.k8s.io", "endpointslicemirroring-contr
 
 
 def _set_defaults(endpointslice: Document) -> None:
-    for port in endpointslice.get("ports", ()):
+    for name in ("endpoints", "ports"):  # As upstream, these lists are null if they are empty.
+        endpointslice[name] = endpointslice.get(name) or None
+    for port in endpointslice.get("ports") or ():
         port.setdefault("name", "")
         port.setdefault("protocol", "TCP")
-    for endpoint in endpointslice.get("endpoints", ()):
+    for endpoint in endpointslice.get("endpoints") or ():
         endpoint.setdefault("conditions", {})
         endpoint.pop("deprecatedTopology", None)  # A field of v1beta1.
-
-
-def _keep_empty_ports_list(new: Document, old: Document) -> None:
-    """Leaves an empty list when an update removes all ports. The client then owns the field."""
-    if "ports" in old:
-        new.setdefault("ports", [])
 
 
 def _prepare_for_update(new: Document, old: Document) -> None:
@@ -53,11 +49,11 @@ def _prepare_for_update(new: Document, old: Document) -> None:
 def _validate(endpointslice: Document) -> list[Cause]:
     kind = endpointslice.get("addressType", "")
     causes = validate_one_of("addressType", kind, ADDRESS_TYPES) if kind else [required("addressType")]
-    return causes + _validate_ports(endpointslice.get("ports", []), "ports")
+    return causes + _validate_ports(endpointslice.get("ports") or [], "ports")
 
 
 def _validate_endpoints(endpointslice: Document) -> list[Cause]:
-    kind, endpoints = endpointslice.get("addressType", ""), endpointslice.get("endpoints", [])
+    kind, endpoints = endpointslice.get("addressType", ""), endpointslice.get("endpoints") or []
     if len(endpoints) > ENDPOINTS_MAX:
         return [too_many("endpoints", len(endpoints), ENDPOINTS_MAX)]
     return [
@@ -145,7 +141,7 @@ def _collect_warnings(endpointslice: Document, old: Document | None) -> list[str
         return warnings  # These controllers write canonical addresses, and their objects are large.
     return warnings + [
         warning
-        for index, endpoint in enumerate(endpointslice.get("endpoints", ()))
+        for index, endpoint in enumerate(endpointslice.get("endpoints") or ())
         for place, address in enumerate(endpoint["addresses"])
         for warning in address_warnings(f"endpoints[{index}].addresses[{place}]", address)
     ]
@@ -153,14 +149,14 @@ def _collect_warnings(endpointslice: Document, old: Document | None) -> list[str
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
     # Unchanged endpoints are not validated again.
-    causes = [] if new.get("endpoints", []) == old.get("endpoints", []) else _validate_endpoints(new)
+    causes = [] if new.get("endpoints") == old.get("endpoints") else _validate_endpoints(new)
     return causes + validate_immutable("addressType", new.get("addressType", ""), old.get("addressType", ""))
 
 
 def _table_cells(endpointslice: Document, now_s: float) -> list[Any]:
-    ports = [str(port.get("port", port.get("name", "*"))) for port in endpointslice.get("ports", ())]
+    ports = [str(port.get("port", port.get("name", "*"))) for port in endpointslice.get("ports") or ()]
     addresses = [
-        address for endpoint in endpointslice.get("endpoints", ()) for address in endpoint.get("addresses", ())
+        address for endpoint in endpointslice.get("endpoints") or () for address in endpoint.get("addresses", ())
     ]
     return [
         endpointslice.get("addressType", ""),
@@ -180,7 +176,6 @@ ENDPOINTSLICES = Resource(
     ),
     cells=_table_cells,
     default=_set_defaults,
-    default_update=_keep_empty_ports_list,
     on_update=_prepare_for_update,
     validate=_validate,
     validate_create=_validate_endpoints,

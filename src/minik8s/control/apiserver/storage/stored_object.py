@@ -27,6 +27,9 @@ CLAIMS = "ranges/"  # below ROOT: one key for each unique value, such as a clust
 _SLOT = b'"resourceVersion":"'
 _METADATA_FIRST = ("name", "generateName", "namespace", "uid", "resourceVersion")
 _ROOT_FIRST = ("kind", "apiVersion", "metadata")
+# Clients get null for the empty lists of an EndpointSlice, as upstream. The store has [], because an API server of
+# 0.5.0 fails on null, and shares the store during an upgrade.
+_SLICE_START = b'{"kind":"EndpointSlice","apiVersion":"discovery.k8s.io/'
 
 _encode_json = msgspec.json.Encoder().encode
 _decode_json = msgspec.json.Decoder().decode
@@ -52,7 +55,10 @@ def encode(document: Document, write_id: str) -> bytes:
     """Encodes a document for the store, with `write_id` in place of the resourceVersion."""
     metadata = dict(document["metadata"]) | {"resourceVersion": write_id}
     metadata = _move_keys_first(metadata, _METADATA_FIRST)
-    return _encode_json(_move_keys_first(dict(document) | {"metadata": metadata}, _ROOT_FIRST))
+    value = _encode_json(_move_keys_first(dict(document) | {"metadata": metadata}, _ROOT_FIRST))
+    if value.startswith(_SLICE_START):
+        value = value.replace(b'"endpoints":null', b'"endpoints":[]').replace(b'"ports":null', b'"ports":[]')
+    return value
 
 
 def insert_resource_version(value: bytes, revision: int) -> bytes:
@@ -62,6 +68,8 @@ def insert_resource_version(value: bytes, revision: int) -> bytes:
     the quotes would be escaped.
     """
     value = decompress(value)
+    if value.startswith(_SLICE_START):
+        value = value.replace(b'"endpoints":[]', b'"endpoints":null').replace(b'"ports":[]', b'"ports":null')
     start = value.index(_SLOT) + len(_SLOT)
     return b"%b%d%b" % (value[:start], revision, value[value.index(b'"', start) :])
 

@@ -191,8 +191,8 @@ async def resolve_service_endpoint(
     for piece in await looks.list("endpointslices", namespace):
         if piece["metadata"].get("labels", {}).get(_SERVICE_LABEL) != name:
             continue
-        ports = [each["port"] for each in piece.get("ports", ()) if each.get("name", "") == port.get("name", "")]
-        ready = [each for each in piece.get("endpoints", ()) if each.get("conditions", {}).get("ready", True)]
+        ports = [each["port"] for each in piece.get("ports") or () if each.get("name", "") == port.get("name", "")]
+        ready = [each for each in piece.get("endpoints") or () if each.get("conditions", {}).get("ready", True)]
         if skips_deleted_pods:
             ready = [each for each in ready if not await _is_of_deleted_pod(looks, namespace, each)]
         endpoints += [(address, at) for each in ready for address in each["addresses"] for at in ports if at]

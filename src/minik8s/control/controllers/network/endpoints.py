@@ -28,6 +28,7 @@ from minik8s.control.controllers.network.service_selectors import (
     selected_pods,
     selects_pod,
 )
+from minik8s.control.controllers.network.trigger_times import TRIGGER_TIME, TriggerTimeTracker
 from minik8s.control.controllers.shared import reconcile_pacing
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.live_checks import is_cache_current
@@ -55,6 +56,7 @@ class EndpointsController:
         self._pacing = ReconcilePacing(context.clock, pause_per_object_s=500e-6)
         self._followed: dict[str, ServiceAddresses] = {}  # of large Services; events of pods keep them current
         index_selectors(self._services)
+        self._trigger_times = TriggerTimeTracker(self._services, self._pods)
         self._services.add_handler(self._on_service_changed)
         self._pods.add_handler(self._on_pod_changed)
 
@@ -82,7 +84,11 @@ class EndpointsController:
         followed = self._followed.get(key)
         addresses = followed or await self._collect_addresses(key, service)
         subsets, is_truncated = addresses.subsets()
-        await _write_endpoints(service, endpoints, subsets, writes, is_truncated=is_truncated)
+        annotations = {
+            OVER_CAPACITY: "truncated" if is_truncated else None,
+            TRIGGER_TIME: self._trigger_times.take(service),
+        }
+        await _write_endpoints(service, endpoints, subsets, annotations, writes)
         self._pacing.start_pause(key, min(addresses.pod_count, ADDRESSES_MAX) if followed else addresses.pod_count)
         return None
 
@@ -118,21 +124,25 @@ class EndpointsController:
 
 
 async def _write_endpoints(
-    service: Service, endpoints: Endpoints | None, subsets: list[Document], writes: Writes, *, is_truncated: bool
+    service: Service, endpoints: Endpoints | None, subsets: list[Document], annotations: Document, writes: Writes
 ) -> None:
     meta = service.metadata
     labels = inherited_labels(service) | {MANAGED_BY: MANAGER}
-    over = {OVER_CAPACITY: "truncated"} if is_truncated else {}
     if endpoints is None:
-        metadata = {"name": meta.name, "namespace": meta.namespace, "labels": labels, "annotations": over}
+        annotations = {name: value for name, value in annotations.items() if value}
+        metadata = {"name": meta.name, "namespace": meta.namespace, "labels": labels, "annotations": annotations}
         await writes.create(ENDPOINTS, {"metadata": metadata, "subsets": subsets})
         return
     before, capacity_note = endpoints.metadata.labels or {}, (endpoints.metadata.annotations or {}).get(OVER_CAPACITY)
     desired = msgspec.convert({"subsets": subsets}, Endpoints).subsets
-    if (endpoints.subsets or []) == (desired or []) and before == labels and capacity_note == over.get(OVER_CAPACITY):
+    if (
+        (endpoints.subsets or []) == (desired or [])
+        and before == labels
+        and capacity_note == annotations[OVER_CAPACITY]
+    ):
         return
     # A delayed write must fail if the object has changed: its addresses would be those of deleted pods.
     change: Document = {"uid": endpoints.metadata.uid, "resourceVersion": endpoints.metadata.resourceVersion}
-    change |= {"labels": dict.fromkeys(before) | labels, "annotations": {OVER_CAPACITY: over.get(OVER_CAPACITY)}}
+    change |= {"labels": dict.fromkeys(before) | labels, "annotations": annotations}
     patch = {"metadata": change, "subsets": subsets or None}
     await writes.patch(ENDPOINTS, meta.name, patch, namespace=meta.namespace)

@@ -39,6 +39,7 @@ from minik8s.control.controllers.network.service_selectors import (
     keys_of_services,
     selected_pods,
 )
+from minik8s.control.controllers.network.trigger_times import TRIGGER_TIME, TriggerTimeTracker
 from minik8s.control.controllers.network.unchanged_slices import UnchangedSliceCache
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
@@ -221,6 +222,7 @@ class EndpointSliceController:
         self._slices = context.informer(ENDPOINTSLICES)
         self._nodes = context.informer(COMPACT_NODES)
         index_selectors(self._services)
+        self._trigger_times = TriggerTimeTracker(self._services, context.informer(COMPACT_PODS))
         self._services.add_index("auto", lambda service: ["auto"] if wants_topology_hints(service) else [])
         self._pacing = ReconcilePacing(context.clock, pause_per_object_s=250e-6)
         self._slices.add_index("service", _service_keys)
@@ -250,11 +252,12 @@ class EndpointSliceController:
         # As upstream, pods of deleted nodes are left out: they may stay for long.
         nodes = self._nodes.items
         pods = [pod for pod in selected if pod.spec.nodeName in nodes or service.spec.publishNotReadyAddresses]
+        trigger_time = self._trigger_times.take(service)
         slice_plan, compared = await self._plan_service_slices(key, service, pods, slices, zones)
         for family in ip_families_of(service):
             self._emit_hints_event(key, service, family, slice_plan.unshared.get(family, ""))
         try:
-            await self._apply_plan(service, slice_plan, writes)
+            await self._apply_plan(service, slice_plan, trigger_time, writes)
         except StatusError as error:
             if error.reason not in ("AlreadyExists", "Conflict"):  # These only say that the cache is behind.
                 message = f"Error updating Endpoint Slices for Service {key}: {error.message}"
@@ -291,11 +294,16 @@ class EndpointSliceController:
             slice_plan.create.clear()  # The garbage collector may be deleting the slices.
         return slice_plan, len(pods)
 
-    async def _apply_plan(self, service: Service, slice_plan: EndpointSlicePlan, writes: Writes) -> None:
+    async def _apply_plan(
+        self, service: Service, slice_plan: EndpointSlicePlan, trigger_time: str | None, writes: Writes
+    ) -> None:
         # Create slices before removing endpoints from old ones: an address may appear twice, but is never missing.
         for document in slice_plan.create:
+            if trigger_time:
+                document["metadata"]["annotations"] = {TRIGGER_TIME: trigger_time}
             await writes.create(ENDPOINTSLICES, document)
         for slice_, patch in slice_plan.patch:
+            patch["metadata"]["annotations"] = {TRIGGER_TIME: trigger_time}
             await writes.patch(ENDPOINTSLICES, slice_.metadata.name, patch, namespace=slice_.metadata.namespace)
         is_service_as_cached = partial(is_cache_current, self._client, SERVICES, key_of(service), service)
         for victim in await Victim.confirmed(ENDPOINTSLICES, slice_plan.delete, is_service_as_cached):
