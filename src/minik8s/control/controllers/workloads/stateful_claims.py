@@ -63,11 +63,15 @@ class StatefulSetClaimControl:
         ordinal = stateful_pods.ordinal_of(statefulset, name)
         assert ordinal is not None
         owners = stateful_pods.claim_owners(statefulset, pod, surplus=surplus)
+        has_changed = False
         for document in stateful_pods.claims_for(statefulset, ordinal).values():
             if claim := self._find_claim(document):
                 if surplus:
                     self._warn_of_conflicting_controller(statefulset, name, claim)
-                await self._set_claim_owners(statefulset, name, pod, claim, owners, writes)
+                has_changed |= await self._set_claim_owners(statefulset, name, pod, claim, owners, writes)
+        if has_changed and not surplus:
+            message = f"Update Pod {name} in StatefulSet {statefulset.metadata.name} successful"
+            self._control.emit_event(statefulset, NORMAL, "SuccessfulUpdate", message)
 
     async def _set_claim_owners(
         self,
@@ -77,14 +81,19 @@ class StatefulSetClaimControl:
         claim: PersistentVolumeClaim,
         owners: list[dict[str, Any]],
         writes: Writes,
-    ) -> None:
-        """Makes `owners` the only owners of a claim among the set and the pod of this name. It is deleted with them."""
+    ) -> bool:
+        """Makes `owners` the only owners of a claim among the set and the pod of this name. It is deleted with them.
+
+        Returns whether the claim has changed.
+        """
         references = stateful_pods.updated_claim_references(statefulset, name, pod, claim, owners)
         if references is None:
-            return
+            return False
         has_same_policy = partial(has_same_spec, self._client, STATEFULSETS, statefulset)
         for victim in await Victim.confirmed(PERSISTENTVOLUMECLAIMS, [claim], has_same_policy):
             await victim.patch(writes, {"metadata": {"ownerReferences": references or None}})
+            return True
+        return False
 
     def _warn_of_conflicting_controller(
         self, statefulset: StatefulSet, name: str, claim: PersistentVolumeClaim

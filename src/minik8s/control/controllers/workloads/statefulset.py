@@ -22,6 +22,7 @@ from minik8s.api.meta_v1 import ObjectWithMetadata, is_terminating, key_of
 from minik8s.api.pod_phases import has_ended
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
+from minik8s.client.events import NORMAL
 from minik8s.client.independent_writes import defer_write_errors
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
@@ -187,9 +188,20 @@ class StatefulSetController:
         await self._write_status(statefulset, decided.status, writes)
         if failure:
             raise failure[1]
-        await write_concurrently(decided.mislabeled, lambda pod: _restore_identity(statefulset, pod, writes))
+        await write_concurrently(decided.mislabeled, lambda pod: self._restore_identity(statefulset, pod, writes))
         for refusal in refusals.values():
             raise refusal
+
+    async def _restore_identity(self, statefulset: StatefulSet, pod: Pod, writes: Writes) -> None:
+        """Gives a pod the labels with its name and ordinal, by which a Service can select this one pod."""
+        name = pod.metadata.name
+        ordinal = stateful_pods.ordinal_of(statefulset, name)
+        labels = {stateful_pods.POD_NAME: name, stateful_pods.POD_INDEX: str(ordinal)}
+        patch = {"metadata": {"uid": pod.metadata.uid, "labels": labels}}
+        await writes.patch(PODS, name, patch, namespace=pod.metadata.namespace)
+        self._control.emit_event(
+            statefulset, NORMAL, "SuccessfulUpdate", _pod_event_message("update", statefulset, name, "")
+        )
 
     async def _write_status(self, statefulset: StatefulSet, status: dict[str, Any], writes: Writes) -> None:
         old = msgspec.to_builtins(statefulset.status) if statefulset.status else {}
@@ -300,13 +312,14 @@ def _statefulset_status(
     revisions = [revision_of(pod) for pod in owned.values() if not is_terminating(pod)]
     updated = revisions.count(update)
     strategy = statefulset.spec.updateStrategy
-    if updated == len(owned) == len(available) == desired and not (strategy and strategy.type == "OnDelete"):
+    ready = sum(map(_is_running_and_ready, owned.values()))
+    if updated == len(owned) == ready == desired and not (strategy and strategy.type == "OnDelete"):
         current = update  # the rollout is complete
     # None removes a field that upstream omits.
     return {
         "observedGeneration": statefulset.metadata.generation or 0,
         "replicas": len(owned),
-        "readyReplicas": sum(map(_is_running_and_ready, owned.values())) or None,
+        "readyReplicas": ready or None,
         "availableReplicas": len(available),
         "currentReplicas": revisions.count(current) or None,
         "updatedReplicas": updated or None,
@@ -327,14 +340,6 @@ def _is_running_and_ready(pod: Pod) -> bool:
 
 def _has_identity(pod: Pod) -> bool:
     return (pod.metadata.labels or {}).get(stateful_pods.POD_NAME) == pod.metadata.name
-
-
-async def _restore_identity(statefulset: StatefulSet, pod: Pod, writes: Writes) -> None:
-    """Gives a pod the labels with its name and ordinal, by which a Service can select this one pod."""
-    name = pod.metadata.name
-    labels = {stateful_pods.POD_NAME: name, stateful_pods.POD_INDEX: str(stateful_pods.ordinal_of(statefulset, name))}
-    patch = {"metadata": {"uid": pod.metadata.uid, "labels": labels}}
-    await writes.patch(PODS, name, patch, namespace=pod.metadata.namespace)
 
 
 def _templates_by_revision(history: WorkloadRevisions) -> dict[str, Any]:
