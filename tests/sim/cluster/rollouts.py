@@ -155,6 +155,9 @@ def _may_delete_member(views: Views, statefulset: Object, pod: Object, pods: lis
     strategy = statefulset["spec.updateStrategy"]
     if strategy["type"] == "OnDelete" or ordinal(pod) < strategy["rollingUpdate"]["partition"]:
         return False
+    if statefulset["spec.podManagementPolicy"] == "Parallel":
+        # As upstream's processCondemned, an update does not wait for surplus pods that are terminating.
+        higher = [other for other in higher if ordinal(other) < size or not other.is_deleting]
     done = [other for other in higher if is_ready(other) and is_updated(other, statefulset)]
     return not is_updated(pod, statefulset) and len(higher) == len(done) == size - 1 - ordinal(pod)
 

@@ -491,6 +491,7 @@ DEFINITION = Sample(
 )
 RIVAL_DEFINITION = Sample(CUSTOMRESOURCEDEFINITIONS, ["gadgets.example.com", "gizmos.example.com"], _definition)
 WIDGET = Sample(WIDGETS, ["w0", "w1"], _widget, ["spec"])
+OWNED_WIDGET = WIDGET._replace(fields=(), actions=("add owner", "create again"))
 
 # The neighbour creates these.
 _CROWD = [f"crowd-{number}" for number in range(6)]

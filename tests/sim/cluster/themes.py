@@ -209,6 +209,15 @@ THEMES = {
         workers=1,  # A small crowd then fills all places.
         bindings_max=1,
     ),
+    "dependents": Theme(
+        [samples.OWNING_CONFIGMAP, samples.OWNED_WIDGET],
+        ["garbage"],
+        components=["controllers"],
+        nodes=0,
+        fixtures=[samples.CONVERTED_DEFINITION],
+        ownership=0.9,
+        episodes=20,
+    ),
 }
 ROTATION = [
     *THEMES,
