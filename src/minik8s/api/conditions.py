@@ -1,4 +1,4 @@
-"""Reads the conditions in the status of a model, and decides when a condition has changed. Pure.
+"""Reads the conditions in the status of a model, and sets conditions for all components. Pure.
 
 `documents` has the same readers for plain documents.
 """
@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Protocol, TypeVar
 
 from minik8s.api.documents import Document
+from minik8s.api.meta_v1 import document_of
 
 
 class _Condition(Protocol):
@@ -64,6 +65,32 @@ def is_ready(obj: ObjectWithConditions[_Condition]) -> bool:
     """Whether the condition Ready is True."""
     ready = find_condition(obj, "Ready")
     return ready is not None and ready.status == "True"
+
+
+def set_condition(conditions: list[Document], condition: Document, now: str) -> Document:
+    """Replaces the condition of the same type in the list, or appends it. Returns it with its lastTransitionTime."""
+    for index, previous in enumerate(conditions):
+        if previous.get("type") == condition["type"]:
+            conditions[index] = condition | {"lastTransitionTime": transition_time(previous, condition["status"], now)}
+            return conditions[index]
+    conditions.append(condition | {"lastTransitionTime": now})
+    return conditions[-1]
+
+
+def condition_documents(obj: ObjectWithConditions[_Condition]) -> list[Document]:
+    """Returns a copy of an object's conditions, for `set_condition`."""
+    return [document_of(condition) for condition in conditions_of(obj)]
+
+
+def condition_patch(obj: ObjectWithConditions[_Condition], condition: Document, now: str) -> Document:
+    """Returns the `status` of a strategic merge patch that sets one condition, and leaves the others to their writers.
+
+    It includes the order, because the API server would otherwise put a new condition first.
+    """
+    conditions = condition_documents(obj)
+    changed = set_condition(conditions, condition, now)
+    order = [{"type": entry["type"]} for entry in conditions]
+    return {"conditions": [changed], "$setElementOrder/conditions": order}
 
 
 def transition_time(previous: Document | None, status: str, now: str) -> str:

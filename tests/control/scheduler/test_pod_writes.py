@@ -184,3 +184,16 @@ async def test_a_leader_that_is_elected_again_repeats_the_writes_that_ended_with
                 await made.leave("victim")
                 await settle(10)
             assert (await made.get("waiting")).spec.nodeName == "n1"
+
+
+@in_virtual_time
+async def test_unschedulable_pod_keeps_its_transition_time_when_the_message_changes():
+    async with scheduling() as cluster:
+        await cluster.pod("big", cpu="100")
+        await settle()
+        (before,) = (await cluster.get("big")).status.conditions
+        await cluster.client.create(NODES, {"metadata": {"name": "n2"}})
+        await settle(400)
+        (after,) = (await cluster.get("big")).status.conditions
+        assert after.message != before.message
+        assert after.lastTransitionTime == before.lastTransitionTime

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from ipaddress import ip_network
 from typing import Any
 
-from minik8s.api.conditions import conditions_of
+from minik8s.api.conditions import condition_documents, conditions_of, set_condition
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
@@ -59,14 +59,14 @@ def network_condition(node: Node, *, has_routes: bool, now: str) -> dict[str, An
         for current in conditions
     ):
         return None
-    return {
+    condition = {
         "type": "NetworkUnavailable",
         "status": status,
         "reason": reason,
         "message": f"RouteController {'created a route' if has_routes else 'failed to create a route'}",
         "lastHeartbeatTime": now,
-        "lastTransitionTime": now,
     }
+    return set_condition(condition_documents(node), condition, now)
 
 
 class RouteController:

@@ -9,7 +9,7 @@ from asyncio import sleep
 from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
-from minik8s.api.conditions import conditions_of
+from minik8s.api.conditions import condition_patch, conditions_of
 from minik8s.api.core_v1 import PODS, Pod, PodCondition
 from minik8s.api.errors import StatusError
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
@@ -40,7 +40,7 @@ class SchedulingDecisionWriter:
         Raises StatusError only if the pod certainly stays.
         """
         message = f"{scheduler_name}: preempting to accommodate a higher priority pod"
-        why = self._build_condition(victim.obj, "DisruptionTarget", "True", "PreemptionByScheduler", message)
+        why = _pod_condition(victim.obj, "DisruptionTarget", "True", "PreemptionByScheduler", message)
         await self.retry_until_outcome_known(lambda: self._try_to_evict(victim, why))
 
     async def mark_unschedulable(
@@ -48,9 +48,9 @@ class SchedulingDecisionWriter:
     ) -> None:
         """Sets the condition PodScheduled=False and the nominated node ("": none), if they have changed."""
         status: dict[str, Any] = {}
-        condition = self._build_condition(pod, "PodScheduled", "False", reason, message)
+        condition = _pod_condition(pod, "PodScheduled", "False", reason, message)
         if not any(_is_same_condition(current, condition) for current in conditions_of(pod)):
-            status["conditions"] = [condition]
+            status = condition_patch(pod, condition, timestamp(self._clock))
         if nominated != ((pod.status and pod.status.nominatedNodeName) or ""):
             status["nominatedNodeName"] = nominated or None
         if status:
@@ -102,7 +102,7 @@ class SchedulingDecisionWriter:
                 raise
 
     async def _try_to_evict(self, victim: Victim[Pod], why: dict[str, str]) -> None:
-        patch = {"status": {"conditions": [why]}}
+        patch = {"status": condition_patch(victim.obj, why, timestamp(self._clock))}
         try:
             if await victim.patch(self._client, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"):
                 await victim.delete(self._client)
@@ -121,19 +121,12 @@ class SchedulingDecisionWriter:
             subresource="status",
         )
 
-    def _build_condition(self, pod: Pod, type_: str, status: str, reason: str, message: str) -> dict[str, Any]:
-        return {
-            "type": type_,
-            "status": status,
-            "reason": reason,
-            "message": message,
-            "observedGeneration": pod.metadata.generation or 0,
-            "lastTransitionTime": timestamp(self._clock),
-        }
+
+def _pod_condition(pod: Pod, type_: str, status: str, reason: str, message: str) -> dict[str, Any]:
+    generation = pod.metadata.generation or 0
+    return {"type": type_, "status": status, "reason": reason, "message": message, "observedGeneration": generation}
 
 
 def _is_same_condition(current: PodCondition, condition: dict[str, Any]) -> bool:
     """Whether a pod has the condition already, ignoring its times."""
-    return all(
-        getattr(current, name) == condition[name] for name in ("type", "status", "message", "observedGeneration")
-    )
+    return all(getattr(current, name) == value for name, value in condition.items())

@@ -13,8 +13,9 @@ a kubelet may still expand the volume to it.
 from collections.abc import Iterable
 from typing import Any
 
-from minik8s.api.conditions import conditions_of, find_condition
+from minik8s.api.conditions import conditions_of, find_condition, set_condition
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PersistentVolume, PersistentVolumeClaim
+from minik8s.api.documents import Document
 from minik8s.api.errors import internal
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.api.syntax import quantity
@@ -100,7 +101,8 @@ class VolumeResizer:
             volume_matching.patch_with_precondition(volume, {"spec": {"capacity": {"storage": has}}}),
         )
         if answer.node_expansion_required:
-            conditions = [*_non_resize_conditions(claim), self._build_condition(PENDING, _WAITS)]
+            conditions = _non_resize_conditions(claim)
+            self._set_true(conditions, PENDING, _WAITS)
             await write_claim_status(
                 claim, {"conditions": conditions, "allocatedResourceStatuses": {"storage": "NodeResizePending"}}, writes
             )
@@ -117,16 +119,15 @@ class VolumeResizer:
         """Writes to the claim's status that the driver refuses the new size, with the reason."""
         status: dict[str, Any] = {}
         if not _has_condition(claim, _ERROR):
-            condition = self._build_condition(_ERROR, f"failed to expand pvc with {error}")
-            status["conditions"] = [*_condition_documents(claim), condition]
+            status["conditions"] = _condition_documents(claim)
+            self._set_true(status["conditions"], _ERROR, f"failed to expand pvc with {error}")
         if error.is_infeasible and _resize_status(claim) != _INFEASIBLE:
             status["allocatedResourceStatuses"] = {"storage": _INFEASIBLE}
         if status:
             await write_claim_status(claim, status, writes)
 
-    def _build_condition(self, type_: str, message: str) -> dict[str, str]:
-        now = timestamp(self._clock)
-        return {"type": type_, "status": "True", "lastTransitionTime": now, "message": message}
+    def _set_true(self, conditions: list[Document], type_: str, message: str) -> None:
+        set_condition(conditions, {"type": type_, "status": "True", "message": message}, timestamp(self._clock))
 
     def _emit_event(self, claim: PersistentVolumeClaim, type_: str, reason: str, message: str) -> None:
         self._events.event(claim, type_, reason, message, component=f"external-resizer {self._driver.name}")

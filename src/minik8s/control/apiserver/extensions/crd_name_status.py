@@ -11,7 +11,7 @@ only if the definition is unchanged. So API servers agree on who gets a name, ho
 import copy
 from collections.abc import Iterable
 
-from minik8s.api.conditions import transition_time
+from minik8s.api import conditions
 from minik8s.api.documents import Document, find_condition
 from minik8s.control.apiserver.resources.customresourcedefinition import ESTABLISHED, NAMES_ACCEPTED
 from minik8s.control.apiserver.schemas.definition_validation import api_approval, has_invalid_ca_bundle
@@ -68,14 +68,9 @@ def set_approval_condition(definition: Document, now: str) -> None:
 def set_condition(document: Document, type_: str, status: str, reason: str, message: str, now: str) -> None:
     """Sets a condition in the status. Its lastTransitionTime changes only with its status."""
     status_document = document.setdefault("status", {})
-    conditions = status_document["conditions"] = list(status_document.get("conditions") or ())
-    updated = {"type": type_, "status": status, "lastTransitionTime": now, "reason": reason, "message": message}
-    for index, condition in enumerate(conditions):
-        if condition["type"] == type_:
-            updated["lastTransitionTime"] = transition_time(condition, status, now)
-            conditions[index] = updated
-            return
-    conditions.append(updated)
+    status_document["conditions"] = list(status_document.get("conditions") or ())
+    condition = {"type": type_, "status": status, "reason": reason, "message": message}
+    conditions.set_condition(status_document["conditions"], condition, now)
 
 
 def _accepted_names(definition: Document, definitions: Iterable[Document]) -> tuple[Document, tuple[str, str] | None]:

@@ -18,6 +18,7 @@ from lightkube.models.policy_v1 import Eviction as EvictionModel
 from msgspec.structs import replace
 
 from minik8s.api import errors
+from minik8s.api.conditions import set_condition
 from minik8s.api.documents import Document, is_active, is_ready, phase_of
 from minik8s.api.errors import Cause, StatusError
 from minik8s.api.kind import Kind
@@ -185,11 +186,9 @@ class EvictionHandler:
             "status": "True",
             "reason": "EvictionByEvictionAPI",
             "message": "Eviction API: evicting",
-            "lastTransitionTime": timestamp(self._clock),
         }
         status = pod.setdefault("status", {})
-        other_conditions = [each for each in status.get("conditions", ()) if each["type"] != condition["type"]]
-        status["conditions"] = [*other_conditions, condition]
+        set_condition(status.setdefault("conditions", []), condition, timestamp(self._clock))
         return pod
 
 
@@ -220,9 +219,8 @@ def decrement_budget(budget: Document, pod_name: str, now: str) -> Document:
     status["disruptionsAllowed"] = allowed - 1
     status["disruptedPods"] = status.get("disruptedPods", {}) | {pod_name: now}
     if allowed == 1:
-        changed = condition | {"status": "False", "reason": "InsufficientPods", "lastTransitionTime": now}
-        changed |= {"type": "DisruptionAllowed", "message": ""}
-        status["conditions"] = list((conditions | {"DisruptionAllowed": changed}).values())
+        exhausted = {"type": "DisruptionAllowed", "status": "False", "reason": "InsufficientPods", "message": ""}
+        set_condition(status.setdefault("conditions", []), condition | exhausted, now)
     return new
 
 

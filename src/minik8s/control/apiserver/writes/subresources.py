@@ -8,6 +8,7 @@ from functools import partial
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.conditions import set_condition
 from minik8s.api.documents import Document
 from minik8s.control.apiserver.bodies.validation_causes import required, validate_one_of
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
@@ -115,9 +116,7 @@ def bind_pod_to_node(pod: Document, binding: PodBinding, now: str) -> Document:
             new["metadata"][field] = new["metadata"].get(field, {}) | added
     status = new.setdefault("status", {})
     status.pop("nominatedNodeName", None)  # as upstream since 1.35: it has a node now
-    other_conditions = [condition for condition in status.get("conditions", ()) if condition["type"] != "PodScheduled"]
-    scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": now}
-    status["conditions"] = [*other_conditions, scheduled]
+    set_condition(status.setdefault("conditions", []), {"type": "PodScheduled", "status": "True"}, now)
     return new
 
 

@@ -15,6 +15,7 @@ from cryptography import x509
 
 from minik8s.api.authorization_v1 import SUBJECTACCESSREVIEWS
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateSigningRequest
+from minik8s.api.conditions import condition_documents, set_condition
 from minik8s.api.core_v1 import Node
 from minik8s.api.meta_v1 import document_of
 from minik8s.client.compact_nodes import COMPACT_NODES
@@ -70,8 +71,9 @@ class CertificateApprover:
         now = timestamp(self._clock)
         approved = {"type": "Approved", "status": "True", "reason": "AutoApproved", "message": message}
         meta = {"uid": request.metadata.uid, "resourceVersion": request.metadata.resourceVersion}
-        status = {"conditions": [approved | {"lastUpdateTime": now, "lastTransitionTime": now}]}
-        patch = {"metadata": meta, "status": status}
+        conditions = condition_documents(request)
+        set_condition(conditions, approved | {"lastUpdateTime": now}, now)
+        patch = {"metadata": meta, "status": {"conditions": conditions}}
         await writes.patch(CERTIFICATESIGNINGREQUESTS, key, patch, subresource="approval")
         return None
 

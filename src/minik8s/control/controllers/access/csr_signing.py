@@ -12,8 +12,7 @@ import msgspec
 from cryptography import x509
 
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateSigningRequest
-from minik8s.api.conditions import conditions_of
-from minik8s.api.meta_v1 import document_of
+from minik8s.api.conditions import condition_documents, set_condition
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.kit.crypto.csr_signing import InvalidCsr, alternative_names, parse_and_verify_csr
@@ -90,8 +89,9 @@ class CertificateSigner:
         except InvalidCsr as error:
             now = timestamp(self._clock)
             failed = {"type": "Failed", "status": "True", "reason": "SignerValidationFailure", "message": str(error)}
-            conditions = [document_of(each) for each in conditions_of(request)]
-            status = {"conditions": [*conditions, failed | {"lastUpdateTime": now, "lastTransitionTime": now}]}
+            conditions = condition_documents(request)
+            set_condition(conditions, failed | {"lastUpdateTime": now}, now)
+            status = {"conditions": conditions}
         meta = request.metadata
         patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}, "status": status}
         await writes.patch(CERTIFICATESIGNINGREQUESTS, meta.name, patch, subresource="status")

@@ -18,7 +18,7 @@ from minik8s.api.autoscaling_v2 import (
     HorizontalPodAutoscalerBehavior,
     HorizontalPodAutoscalerCondition,
 )
-from minik8s.api.conditions import transition_time
+from minik8s.api.conditions import set_condition
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
@@ -304,14 +304,9 @@ def _updated_conditions(
 
     Of two findings of the same type, the later applies.
     """
-    conditions: dict[str, Document] = {each.type: msgspec.to_builtins(each) for each in old}
+    conditions: list[Document] = [msgspec.to_builtins(condition) for condition in old]
     for finding in findings:
         status = "True" if finding.status else "False"
-        conditions[finding.type] = {
-            "type": finding.type,
-            "status": status,
-            "reason": finding.reason,
-            "message": finding.message,
-            "lastTransitionTime": transition_time(conditions.get(finding.type), status, now),
-        }
-    return list(conditions.values())
+        condition = {"type": finding.type, "status": status, "reason": finding.reason, "message": finding.message}
+        set_condition(conditions, condition, now)
+    return conditions

@@ -7,6 +7,7 @@ taint, for ever or for some seconds.
 from collections.abc import Callable, Iterable, Sequence
 
 from minik8s.api.compute_resources import resource_claims
+from minik8s.api.conditions import condition_patch
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of, split_key
@@ -114,8 +115,8 @@ class DeviceTaintEviction:
     async def _evict_pod(self, victim: Victim[Pod], writes: Writes) -> None:
         pod = victim.obj
         self._events.event(pod, NORMAL, "DeviceTaintManagerEviction", "Marking for deletion", component=_COMPONENT)
-        since = {"observedGeneration": pod.metadata.generation or 0, "lastTransitionTime": timestamp(self._clock)}
-        patch = {"status": {"conditions": [_DISRUPTED | since]}}
+        condition = _DISRUPTED | {"observedGeneration": pod.metadata.generation or 0}
+        patch = {"status": condition_patch(pod, condition, timestamp(self._clock))}
         try:
             if await victim.patch(writes, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"):
                 await victim.delete(writes)

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.api.conditions import conditions_of
+from minik8s.api.conditions import condition_documents, conditions_of, set_condition
 from minik8s.api.core_v1 import Namespace, Pod
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectWithMetadata
@@ -95,9 +95,7 @@ class RemainingNamespaceContent:
             if old is not None and (old.status, old.reason, old.message) == (status, reason, message):
                 continue
             condition = {"type": type_, "status": status, "reason": reason, "message": message}
-            if old is None or old.status != status:
-                condition["lastTransitionTime"] = now
-            changed.append(condition)
+            changed.append(set_condition(condition_documents(namespace), condition, now))
         return changed
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Any
 
-from minik8s.api.conditions import condition_status
+from minik8s.api.conditions import condition_documents, condition_status, set_condition
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.networking_v1 import IPADDRESSES, SERVICECIDRS, IPAddress, ServiceCIDR
 from minik8s.client.controller import Writes
@@ -112,8 +112,9 @@ class ServiceCidrController:
     async def _write_condition(self, cidr: ServiceCIDR, condition: dict[str, str], writes: Writes) -> None:
         if condition_status(cidr, "Ready") == condition["status"]:
             return
-        new_condition = condition | {"lastTransitionTime": timestamp(self._clock)}
-        patch = {"metadata": {"uid": cidr.metadata.uid}, "status": {"conditions": [new_condition]}}
+        conditions = condition_documents(cidr)
+        set_condition(conditions, condition, timestamp(self._clock))
+        patch = {"metadata": {"uid": cidr.metadata.uid}, "status": {"conditions": conditions}}
         await writes.patch(SERVICECIDRS, cidr.metadata.name, patch, subresource="status")
 
 

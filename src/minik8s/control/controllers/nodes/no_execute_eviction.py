@@ -6,6 +6,7 @@ the taint's `timeAdded` says. That moment is kept only in memory, so a new leade
 
 from collections.abc import Sequence
 
+from minik8s.api.conditions import condition_patch, is_condition_true
 from minik8s.api.core_v1 import PODS, Node, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import is_terminating, key_of
@@ -72,7 +73,7 @@ class NoExecuteEviction:
         taints, before = no_execute_taints(node), self._countdowns.pop(key_of(node), {})
         scheduled = []
         for pod in pods:
-            if is_terminating(pod):
+            if _is_evicted(pod):
                 continue
             running = before.get(pod.metadata.uid)
             left_s = seconds_until_eviction(pod, taints, now_s, running)
@@ -90,7 +91,7 @@ class NoExecuteEviction:
 
         async def has_same_tolerations() -> bool:
             live = await read_again(self._context.client, PODS, pod)
-            return live is not None and not is_terminating(live) and live.spec.tolerations == pod.spec.tolerations
+            return live is not None and not _is_evicted(live) and live.spec.tolerations == pod.spec.tolerations
 
         if not await self._mark_and_delete(victim, writes):
             for changed in await Victim.confirmed(PODS, [pod], has_same_tolerations, may_change=True):
@@ -99,16 +100,14 @@ class NoExecuteEviction:
     async def _mark_and_delete(self, victim: Victim[Pod], writes: Writes) -> bool:
         """Returns False if the precondition has failed."""
         pod = victim.obj
-        since = {
-            "observedGeneration": pod.metadata.generation or 0,
-            "lastTransitionTime": timestamp(self._context.clock),
-        }
         # The podFailurePolicy of a Job can ignore failures with this condition.
-        patch = {"status": {"conditions": [_DISRUPTED | since]}}
+        condition = _DISRUPTED | {"observedGeneration": pod.metadata.generation or 0}
+        patch = {"status": condition_patch(pod, condition, timestamp(self._context.clock))}
         try:
             if marked := await victim.patch(writes, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"):
                 self._emit_event(pod, f"Marking for deletion Pod {key_of(pod)}")
-                await marked.delete(writes)
+                if not is_terminating(marked.obj):
+                    await marked.delete(writes)
         except StatusError as error:
             if error.reason != "Conflict":
                 raise
@@ -117,3 +116,8 @@ class NoExecuteEviction:
 
     def _emit_event(self, pod: Pod, message: str) -> None:
         self._context.events.event(pod, NORMAL, "TaintManagerEviction", message, component="taint-eviction-controller")
+
+
+def _is_evicted(pod: Pod) -> bool:
+    """As upstream, a pod that terminates for another reason still gets the condition DisruptionTarget."""
+    return is_terminating(pod) and is_condition_true(pod, "DisruptionTarget")

@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.conditions import condition_status, conditions_of
+from minik8s.api.conditions import condition_documents, condition_status, conditions_of, set_condition
 from minik8s.api.core_v1 import Node, Pod, Taint
 from minik8s.api.nodes.taints import tolerates
 from minik8s.kit.time.clock import rfc3339
@@ -73,11 +73,10 @@ def unknown_conditions(node: Node, now_s: float) -> list[dict[str, Any]]:
             "status": "Unknown",
             "reason": "NodeStatusNeverUpdated" if is_new else "NodeStatusUnknown",
             "message": f"Kubelet {'never posted' if is_new else 'stopped posting'} node status.",
-            "lastTransitionTime": now,
         }
         if is_new and node.metadata.creationTimestamp:
             patch["lastHeartbeatTime"] = rfc3339(node.metadata.creationTimestamp.timestamp())
-        patches.append(patch)
+        patches.append(set_condition(condition_documents(node), patch, now))
     return patches
 
 

@@ -9,7 +9,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable
 
-from minik8s.api.conditions import conditions_of, is_ready
+from minik8s.api.conditions import condition_patch, conditions_of, is_ready
 from minik8s.api.coordination_v1 import LEASES, Lease
 from minik8s.api.core_v1 import NODES, PODS, Node, Pod
 from minik8s.api.errors import StatusError
@@ -199,8 +199,8 @@ class NodeLifecycleController:
 
     async def _mark_not_ready(self, pod: Pod, writes: Writes) -> Pod:
         """Marks a pod of a lost node as not ready, so that Services skip it. Returns the pod as it is afterwards."""
-        condition = {"type": "Ready", "status": "False", "lastTransitionTime": timestamp(self._context.clock)}
-        patch = {"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [condition]}}
+        status = condition_patch(pod, {"type": "Ready", "status": "False"}, timestamp(self._context.clock))
+        patch = {"metadata": {"uid": pod.metadata.uid}, "status": status}
         where = {"namespace": pod.metadata.namespace, "patch_type": STRATEGIC_MERGE_PATCH, "subresource": "status"}
         try:
             marked = await writes.patch(PODS, pod.metadata.name, patch, **where)

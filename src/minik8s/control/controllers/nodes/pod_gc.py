@@ -9,6 +9,7 @@ scheduled and are kept by a finalizer are marked as failed, too.
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from minik8s.api.conditions import condition_patch
 from minik8s.api.core_v1 import PODS, Node, Pod
 from minik8s.api.meta_v1 import is_terminating
 from minik8s.api.pod_phases import has_ended
@@ -139,7 +140,7 @@ class PodGarbageCollector:
             status: dict[str, Any] = {"phase": "Failed"} | observed
             if message:
                 why = {"type": "DisruptionTarget", "status": "True", "reason": "DeletionByPodGC", "message": message}
-                status["conditions"] = [why | observed | {"lastTransitionTime": timestamp(self._context.clock)}]
+                status |= condition_patch(victim.obj, why | observed, timestamp(self._context.clock))
             patch = {"status": status}
             if not await victim.patch(writes, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"):
                 return

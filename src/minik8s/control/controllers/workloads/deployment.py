@@ -36,6 +36,7 @@ from minik8s.control.controllers.workloads.deployment_status import (
     StatusPlan,
     calculate_status,
     creation_failure_status,
+    is_rollout_complete,
 )
 
 _NAME_CHARS_MAX = 253
@@ -77,8 +78,7 @@ def plan_deployment(
     if deployment.metadata.deletionTimestamp is None:
         if deployment.spec.paused or rollout.is_scaling_event(bounds, replicasets):
             sizes = rollout.scale_proportionally(bounds, new, old, rolling=not recreate)
-            by_name = {replicaset.metadata.name: replicaset for replicaset in replicasets}
-            actions.scale = {name: n for name, n in sizes.items() if not _is_scaled_to(by_name[name], bounds, n)}
+            actions.scale = _sizes_to_write(sizes, bounds, replicasets)
         elif recreate and (
             old_sizes := {replicaset.metadata.name: 0 for replicaset in old if rollout.desired_replicas(replicaset) > 0}
         ):
@@ -91,13 +91,13 @@ def plan_deployment(
                 actions.revision = revision
         elif not (recreate and old_pods_exist):
             actions.scale = rollout.scale_up_new(bounds, new, old) or rollout.scale_down_old(bounds, new, old)
-        if new is not None and not deployment.spec.paused:
+        if new is not None:
             rollout_to = _plan_annotations(actions, deployment, bounds, new, revision=revision)
     created = actions.create["metadata"]["name"] if actions.create else ""
     actions.status = calculate_status(
         deployment, bounds, new, old, collisions=collisions, created=created, rollout_to=rollout_to, now_s=now_s
     )
-    is_at_rest = deployment.spec.paused or _is_rollout_complete(bounds, actions.status.status)
+    is_at_rest = deployment.spec.paused or is_rollout_complete(bounds, actions.status.status)
     if is_at_rest and deployment.metadata.deletionTimestamp is None:
         actions.delete = _replicasets_to_clean_up(deployment, old)
     return actions
@@ -168,7 +168,7 @@ class DeploymentController:
                 patch["spec"]["minReadySeconds"] = actions.steady[name]
             desired, current = actions.scale.get(name), rollout.desired_replicas(replicaset)
             if desired is not None:
-                annotations = annotations | deployment_revisions.scale_annotations(bounds.replicas, bounds.max_pods)
+                annotations = annotations | deployment_revisions.scale_annotations(bounds.replicas, bounds.max_replicas)
                 patch["spec"]["replicas"] = desired
             patch["metadata"]["annotations"] = annotations
             await writes.patch(REPLICASETS, name, patch, namespace=namespace)
@@ -265,7 +265,7 @@ def _new_replicaset_document(
         "minReadySeconds": deployment.spec.minReadySeconds or 0,
     }
     annotations = deployment_revisions.new_replicaset_annotations(
-        deployment, None, revision=revision, desired=bounds.replicas, maximum=bounds.max_pods
+        deployment, None, revision=revision, desired=bounds.replicas, maximum=bounds.max_replicas
     )
     return {
         "metadata": {
@@ -285,12 +285,13 @@ def _plan_annotations(
     """Adds annotation updates for `new` to the actions. Returns its name if a rollout to it begins now."""
     revision = max(revision, deployment_revisions.revision_of(new))
     desired = deployment_revisions.annotated_desired_replicas(new)
+    maximum = deployment_revisions.annotated_max_replicas(new)
     annotations = deployment_revisions.new_replicaset_annotations(
         deployment,
         new,
         revision=revision,
         desired=bounds.replicas if desired is None else desired,
-        maximum=deployment_revisions.annotated_max_replicas(new) or bounds.max_pods,
+        maximum=bounds.max_replicas if maximum is None else maximum,
     )
     if annotations != (new.metadata.annotations or {}):
         actions.annotate[new.metadata.name] = annotations
@@ -303,16 +304,21 @@ def _plan_annotations(
     return new.metadata.name if is_new_revision else ""
 
 
-def _is_scaled_to(replicaset: ReplicaSet, bounds: rollout.RolloutBounds, replicas: int) -> bool:
-    """Whether the ReplicaSet has this size, and its annotations have the Deployment's size."""
-    return (
-        rollout.desired_replicas(replicaset) == replicas
-        and deployment_revisions.annotated_desired_replicas(replicaset) == bounds.replicas
-    )
-
-
-def _is_rollout_complete(bounds: rollout.RolloutBounds, status: dict[str, Any]) -> bool:
-    return bool(bounds.replicas == status["updatedReplicas"] == status["replicas"] == status["availableReplicas"])
+def _sizes_to_write(
+    sizes: dict[str, int], bounds: rollout.RolloutBounds, replicasets: Sequence[ReplicaSet]
+) -> dict[str, int]:
+    """Leaves out each ReplicaSet that has its size already, unless the next scaling needs its annotations updated."""
+    changed = {}
+    for replicaset in replicasets:
+        size = sizes.get(replicaset.metadata.name)
+        if size is None:
+            continue
+        is_outdated = size > 0 and deployment_revisions.annotated_desired_replicas(replicaset) != bounds.replicas
+        if len(sizes) > 1:  # The annotation max-replicas matters only for the shares of several ReplicaSets.
+            is_outdated |= deployment_revisions.annotated_max_replicas(replicaset) != bounds.max_replicas
+        if is_outdated or size != rollout.desired_replicas(replicaset):
+            changed[replicaset.metadata.name] = size
+    return changed
 
 
 def _replicasets_to_clean_up(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apps_v1 import Deployment, DeploymentStatus, ReplicaSet
-from minik8s.api.conditions import conditions_of, transition_time
+from minik8s.api.conditions import condition_documents, conditions_of, set_condition
 from minik8s.api.syntax.duration import timestamp_to_epoch_s
 from minik8s.control.controllers.workloads.rollout import RolloutBounds, desired_replicas
 from minik8s.kit.time.clock import rfc3339
@@ -46,42 +46,84 @@ def calculate_status(
 
     `created`, `rollout_to`: the name of the ReplicaSet with which a rollout has just begun.
     """
-    everyone = [*old, new] if new else list(old)
-    total_available = sum((replicaset.status and replicaset.status.availableReplicas) or 0 for replicaset in everyone)
+    replicasets = [*old, new] if new else list(old)
+    total_available = sum(
+        (replicaset.status and replicaset.status.availableReplicas) or 0 for replicaset in replicasets
+    )
     counts: dict[str, Any] = {
         "observedGeneration": deployment.metadata.generation or 0,
-        "replicas": sum(replicaset.status.replicas if replicaset.status else 0 for replicaset in everyone),
+        "replicas": sum(replicaset.status.replicas if replicaset.status else 0 for replicaset in replicasets),
         "updatedReplicas": new.status.replicas if new and new.status else 0,
-        "readyReplicas": sum((replicaset.status and replicaset.status.readyReplicas) or 0 for replicaset in everyone),
+        "readyReplicas": sum(
+            (replicaset.status and replicaset.status.readyReplicas) or 0 for replicaset in replicasets
+        ),
         "availableReplicas": total_available,
-        "unavailableReplicas": max(0, sum(map(desired_replicas, everyone)) - total_available),
-        "terminatingReplicas": _terminating_replicas(everyone),
+        "unavailableReplicas": max(0, sum(map(desired_replicas, replicasets)) - total_available),
+        "terminatingReplicas": _terminating_replicas(replicasets),
         "collisionCount": collisions or None,
     }
-    before = deployment.status or DeploymentStatus()
-    conditions = {condition.type: msgspec.to_builtins(condition) for condition in before.conditions or ()}
-    is_available = total_available >= bounds.min_available
-    _set_condition(
-        conditions,
-        "Available",
-        "True" if is_available else "False",
-        "MinimumReplicasAvailable" if is_available else "MinimumReplicasUnavailable",
-        "Deployment has minimum availability." if is_available else "Deployment does not have minimum availability.",
-        now_s,
-    )
-    again_s = _set_progressing_condition(conditions, deployment, bounds, new, counts, created, rollout_to, now_s)
-    _set_failure_condition(conditions, new, old, now_s)
-    return StatusPlan(counts | {"conditions": list(conditions.values())}, again_s)
+    # The steps have upstream's order, because it decides the order of the conditions.
+    conditions = _DeploymentConditions(deployment, now_s)
+    is_deleted = deployment.metadata.deletionTimestamp is not None
+    deadline_s = _progress_deadline_s(deployment)
+    if deadline_s is not None and not is_deleted:
+        _report_pause(conditions, is_paused=bool(deployment.spec.paused))
+        if not deployment.spec.paused:
+            _report_start(conditions, created=created, rollout_to=rollout_to)
+    _report_availability(conditions, is_available=total_available >= bounds.min_available)
+    again_s = None
+    if not deployment.spec.paused and not is_deleted:
+        if deadline_s is None:
+            conditions.remove("Progressing")
+        else:
+            subject = f'ReplicaSet "{new.metadata.name}"' if new else f'Deployment "{deployment.metadata.name}"'
+            if not created:
+                _report_progress(conditions, deployment, bounds, counts, subject)
+            again_s = _check_deadline(conditions, subject, deadline_s, now_s)
+        _report_replica_failure(conditions, [new, *old] if new else old)
+    return StatusPlan(counts | {"conditions": conditions.documents}, again_s)
 
 
 def creation_failure_status(deployment: Deployment, message: str, now_s: float) -> dict[str, Any] | None:
     """Returns the status when a ReplicaSet cannot be created; None if the Deployment has no progress deadline."""
-    if deployment.spec.progressDeadlineSeconds in (None, _NO_DEADLINE):
+    if _progress_deadline_s(deployment) is None:
         return None
-    before = deployment.status or DeploymentStatus()
-    conditions = {condition.type: msgspec.to_builtins(condition) for condition in before.conditions or ()}
-    _set_condition(conditions, "Progressing", "False", "ReplicaSetCreateError", message, now_s)
-    return {"conditions": list(conditions.values())}
+    conditions = _DeploymentConditions(deployment, now_s)
+    conditions.set("Progressing", "False", "ReplicaSetCreateError", message)
+    return {"conditions": conditions.documents}
+
+
+def is_rollout_complete(bounds: RolloutBounds, status: dict[str, Any]) -> bool:
+    """Whether all desired pods are updated and available, and there are no others."""
+    return bool(bounds.replicas == status["updatedReplicas"] == status["replicas"] == status["availableReplicas"])
+
+
+class _DeploymentConditions:
+    """The conditions of a Deployment. Unlike those of other kinds, one that is written moves to the end."""
+
+    def __init__(self, deployment: Deployment, now_s: float) -> None:
+        self.documents = condition_documents(deployment)
+        self._now = rfc3339(now_s)
+
+    def get(self, type_: str) -> Condition:
+        """Returns a condition, which is empty if the Deployment lacks it."""
+        return next((condition for condition in self.documents if condition["type"] == type_), {})
+
+    def set(self, type_: str, status: str, reason: str, message: str) -> None:
+        """Writes a condition if its status or its reason has changed."""
+        previous = self.get(type_)
+        if previous.get("status") != status or previous.get("reason") != reason:
+            self.renew(type_, status, reason, message)
+
+    def renew(self, type_: str, status: str, reason: str, message: str) -> None:
+        """Writes a condition with a new lastUpdateTime, from which the progress deadline counts."""
+        fields = {"type": type_, "status": status, "reason": reason, "message": message, "lastUpdateTime": self._now}
+        condition = set_condition(self.documents, fields, self._now)
+        self.remove(type_)
+        self.documents.append(condition)
+
+    def remove(self, type_: str) -> None:
+        self.documents = [condition for condition in self.documents if condition["type"] != type_]
 
 
 def _terminating_replicas(replicasets: Sequence[ReplicaSet]) -> int | None:
@@ -93,80 +135,77 @@ def _terminating_replicas(replicasets: Sequence[ReplicaSet]) -> int | None:
     return None if None in counts else sum(count or 0 for count in counts)
 
 
-def _set_progressing_condition(
-    conditions: dict[str, Condition],
+def _progress_deadline_s(deployment: Deployment) -> int | None:
+    deadline_s = deployment.spec.progressDeadlineSeconds
+    return None if deadline_s == _NO_DEADLINE else deadline_s
+
+
+def _report_pause(conditions: _DeploymentConditions, *, is_paused: bool) -> None:
+    reason = conditions.get("Progressing").get("reason")
+    if is_paused and reason != DEADLINE_EXCEEDED:
+        conditions.set("Progressing", "Unknown", "DeploymentPaused", "Deployment is paused")
+    elif reason == "DeploymentPaused":
+        conditions.set("Progressing", "Unknown", "DeploymentResumed", "Deployment is resumed")
+
+
+def _report_start(conditions: _DeploymentConditions, *, created: str, rollout_to: str) -> None:
+    """Starts the progress deadline if a rollout begins."""
+    progressing = conditions.get("Progressing")
+    if created:
+        conditions.renew("Progressing", "True", "NewReplicaSetCreated", f'Created new replica set "{created}"')
+    elif rollout_to and progressing:
+        conditions.renew("Progressing", "True", "ReplicaSetUpdated", f'ReplicaSet "{rollout_to}" is progressing.')
+    elif rollout_to:
+        conditions.set("Progressing", "True", "FoundNewReplicaSet", f'Found new replica set "{rollout_to}"')
+
+
+def _report_availability(conditions: _DeploymentConditions, *, is_available: bool) -> None:
+    if is_available:
+        conditions.set("Available", "True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
+    else:
+        message = "Deployment does not have minimum availability."
+        conditions.set("Available", "False", "MinimumReplicasUnavailable", message)
+
+
+def _report_progress(
+    conditions: _DeploymentConditions,
     deployment: Deployment,
     bounds: RolloutBounds,
-    new: ReplicaSet | None,
     counts: dict[str, Any],
-    created: str,
-    rollout_to: str,
-    now_s: float,
-) -> float | None:
-    deadline_s = deployment.spec.progressDeadlineSeconds
-    if deadline_s is None or deadline_s == _NO_DEADLINE:
-        conditions.pop("Progressing", None)
+    subject: str,
+) -> None:
+    progressing = conditions.get("Progressing")
+    if counts["replicas"] == counts["updatedReplicas"] and progressing.get("reason") == NEW_AVAILABLE:
+        return  # A complete rollout stays complete when it is scaled, or loses a pod.
+    if is_rollout_complete(bounds, counts):
+        conditions.set("Progressing", "True", NEW_AVAILABLE, f"{subject} has successfully progressed.")
+    elif not progressing or _has_progressed(deployment.status or DeploymentStatus(), counts):
+        conditions.renew("Progressing", "True", "ReplicaSetUpdated", f"{subject} is progressing.")
+
+
+def _check_deadline(conditions: _DeploymentConditions, subject: str, deadline_s: int, now_s: float) -> float | None:
+    """Reports a rollout that has made no progress for too long. Returns the seconds until the next check."""
+    progressing = conditions.get("Progressing")
+    if progressing.get("reason") in (NEW_AVAILABLE, DEADLINE_EXCEEDED):
         return None
-    current = conditions.get("Progressing")
-    if deployment.spec.paused:
-        if current is None or current.get("reason") not in ("DeploymentPaused", DEADLINE_EXCEEDED):
-            _set_condition(conditions, "Progressing", "Unknown", "DeploymentPaused", "Deployment is paused", now_s)
-        return None
-    if current is not None and current.get("reason") == "DeploymentPaused":
-        _set_condition(conditions, "Progressing", "Unknown", "DeploymentResumed", "Deployment is resumed", now_s)
-    elif created:
-        _set_condition(
-            conditions, "Progressing", "True", "NewReplicaSetCreated", f'Created new replica set "{created}"', now_s
-        )
+    updated = progressing.get("lastUpdateTime")
+    if updated == rfc3339(now_s):
         return float(deadline_s)
-    elif rollout_to and current is not None:
-        _report_progress(conditions, f'ReplicaSet "{rollout_to}"', now_s)
-    elif rollout_to:
-        _set_condition(
-            conditions, "Progressing", "True", "FoundNewReplicaSet", f'Found new replica set "{rollout_to}"', now_s
-        )
-    current = conditions.get("Progressing")
-    subject = f'ReplicaSet "{new.metadata.name}"' if new else f'Deployment "{deployment.metadata.name}"'
-    if counts["replicas"] == counts["updatedReplicas"] and current is not None and current["reason"] == NEW_AVAILABLE:
-        return None
-    if bounds.replicas == counts["updatedReplicas"] == counts["replicas"] == counts["availableReplicas"]:
-        _set_condition(
-            conditions, "Progressing", "True", NEW_AVAILABLE, f"{subject} has successfully progressed.", now_s
-        )
-        return None
-    if rollout_to:
-        return float(deadline_s)
-    if current is None or _has_progressed(deployment.status or DeploymentStatus(), counts):
-        _report_progress(conditions, subject, now_s)
-        return float(deadline_s)
-    if current["reason"] in (NEW_AVAILABLE, DEADLINE_EXCEEDED):
-        return None
-    updated = current.get("lastUpdateTime")
     left_s = (timestamp_to_epoch_s(updated) if updated else 0.0) + deadline_s - now_s
     if left_s > 0:
         return left_s + 1
-    _set_condition(
-        conditions, "Progressing", "False", DEADLINE_EXCEEDED, f"{subject} has timed out progressing.", now_s
-    )
+    conditions.set("Progressing", "False", DEADLINE_EXCEEDED, f"{subject} has timed out progressing.")
     return None
 
 
-def _report_progress(conditions: dict[str, Condition], subject: str, now_s: float) -> None:
-    """Sets the condition Progressing, and restarts the deadline."""
-    conditions.setdefault("Progressing", {})["lastUpdateTime"] = ""
-    _set_condition(conditions, "Progressing", "True", "ReplicaSetUpdated", f"{subject} is progressing.", now_s)
-
-
-def _set_failure_condition(
-    conditions: dict[str, Condition], new: ReplicaSet | None, old: Sequence[ReplicaSet], now_s: float
-) -> None:
-    """Copies the condition ReplicaFailure from the ReplicaSets, first of all from the new one."""
-    for replicaset in [*([new] if new else []), *old]:
+def _report_replica_failure(conditions: _DeploymentConditions, replicasets: Sequence[ReplicaSet]) -> None:
+    """Copies the condition ReplicaFailure from the first ReplicaSet that has it."""
+    for replicaset in replicasets:
         for failure in conditions_of(replicaset):
             if failure.type == "ReplicaFailure" and failure.status == "True":
-                _set_condition(conditions, "ReplicaFailure", "True", failure.reason or "", failure.message or "", now_s)
+                conditions.set("ReplicaFailure", "True", failure.reason or "", failure.message or "")
                 return
-    conditions.pop("ReplicaFailure", None)
+    conditions.remove("ReplicaFailure")
 
 
 def _has_progressed(before: DeploymentStatus, counts: dict[str, Any]) -> bool:
@@ -177,21 +216,3 @@ def _has_progressed(before: DeploymentStatus, counts: dict[str, Any]) -> bool:
         or counts["readyReplicas"] > (before.readyReplicas or 0)
         or counts["availableReplicas"] > (before.availableReplicas or 0)
     )
-
-
-def _set_condition(
-    conditions: dict[str, Condition], type_: str, status: str, reason: str, message: str, now_s: float
-) -> None:
-    """Sets a condition. Its times change only with its status or reason, as in upstream's SetDeploymentCondition."""
-    before = conditions.get(type_)
-    if before and (before.get("status"), before.get("reason")) == (status, reason) and before.get("lastUpdateTime"):
-        return
-    now = rfc3339(now_s)
-    conditions[type_] = {
-        "type": type_,
-        "status": status,
-        "reason": reason,
-        "message": message,
-        "lastUpdateTime": now,
-        "lastTransitionTime": transition_time(before, status, now),
-    }

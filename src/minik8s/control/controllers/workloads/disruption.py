@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.conditions import is_ready, transition_time
+from minik8s.api.conditions import is_ready, set_condition
 from minik8s.api.core_v1 import Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import (
@@ -173,17 +173,17 @@ class DisruptionController:
     def _updated_conditions(
         self, before: list[dict[str, Any]], verdict: tuple[str, str, str], generation: int
     ) -> list[dict[str, Any]]:
-        type_, (status, reason, message) = "DisruptionAllowed", verdict
-        old = next((condition for condition in before if condition["type"] == type_), {})
+        status, reason, message = verdict
         condition = {
-            "type": type_,
+            "type": "DisruptionAllowed",
             "status": status,
             "reason": reason,
             "message": message,
             "observedGeneration": generation,
-            "lastTransitionTime": transition_time(old, status, timestamp(self._context.clock)),
         }
-        return [*(condition for condition in before if condition["type"] != type_), condition]
+        conditions = list(before)
+        set_condition(conditions, condition, timestamp(self._context.clock))
+        return conditions
 
     def _keys_in_namespace(self, obj: NamespacedObject) -> Iterable[str]:
         return [key_of(budget) for budget in self._budgets.by_index("namespace", obj.metadata.namespace)]

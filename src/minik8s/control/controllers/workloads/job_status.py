@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.batch_v1 import Job
-from minik8s.api.conditions import is_ready
+from minik8s.api.conditions import is_ready, set_condition
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.controllers.workloads import completion_indexes
 from minik8s.control.controllers.workloads.job_completion import FINAL, MET, JobCompletion
@@ -47,7 +47,7 @@ def calculate_status(
         elif not job.spec.suspend and (has_turned or not before.get("startTime")):
             status["startTime"] = now
     else:
-        _set_condition(conditions, end.type, "True", end.reason, end.message, now)
+        _update_condition(conditions, end.type, "True", end.reason, end.message, now)
         if not before.get("startTime"):
             status["startTime"] = now
         uncounted = counts.new_succeeded or counts.new_failed or counts.unnoted_failed or counts.counted
@@ -68,7 +68,7 @@ def _set_finished_status(
     end: JobCompletion,
     now: str,
 ) -> None:
-    _set_condition(conditions, FINAL[end.type], "True", end.reason, end.message, now)
+    _update_condition(conditions, FINAL[end.type], "True", end.reason, end.message, now)
     if end.type == MET:
         status["completionTime"] = now
         if job.spec.completions is not None and (status["succeeded"] or 0) > job.spec.completions:
@@ -84,19 +84,19 @@ def _set_suspended_condition(
 ) -> bool:
     """Sets the condition Suspended, and returns whether it has changed."""
     if suspended:
-        is_suspended = _set_condition(conditions, "Suspended", "True", "JobSuspended", "Job suspended", now)
+        is_suspended = _update_condition(conditions, "Suspended", "True", "JobSuspended", "Job suspended", now)
         if is_suspended:
             events.append((NORMAL, "Suspended", "Job suspended"))
         return is_suspended
     if not any(condition["type"] == "Suspended" for condition in conditions):
         return False
-    is_resumed = _set_condition(conditions, "Suspended", "False", "JobResumed", "Job resumed", now)
+    is_resumed = _update_condition(conditions, "Suspended", "False", "JobResumed", "Job resumed", now)
     if is_resumed:
         events.append((NORMAL, "Resumed", "Job resumed"))
     return is_resumed
 
 
-def _set_condition(
+def _update_condition(
     conditions: list[dict[str, Any]], type_: str, status: str, reason: str, message: str, now: str
 ) -> bool:
     """Sets a condition, and returns whether it has changed."""
@@ -104,11 +104,7 @@ def _set_condition(
     old = next((condition for condition in conditions if condition["type"] == type_), None)
     if old is not None and fields.items() <= old.items():
         return False
-    new = fields | {"lastProbeTime": now, "lastTransitionTime": now}
-    if old is None:
-        conditions.append(new)
-    else:
-        old.update(new)
+    set_condition(conditions, fields | {"lastProbeTime": now}, now)
     return True
 
 

@@ -12,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api.apps_v1 import REPLICASETS, ReplicaSet
-from minik8s.api.conditions import conditions_of
+from minik8s.api.conditions import condition_documents, find_condition, set_condition
 from minik8s.api.core_v1 import Pod
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import controller_of, is_terminating, key_of
@@ -213,16 +213,16 @@ class ReplicaSetController:
         )
 
     def _updated_conditions(self, replicaset: ReplicaSet, failure: Failure | None) -> list[dict[str, Any]]:
-        old = [msgspec.to_builtins(condition) for condition in conditions_of(replicaset)]
-        other_conditions = [condition for condition in old if condition["type"] != "ReplicaFailure"]
+        conditions = condition_documents(replicaset)
         if failure is None:
-            return other_conditions
+            return [condition for condition in conditions if condition["type"] != "ReplicaFailure"]
         reason, error = failure
-        before = next((condition for condition in old if condition["type"] == "ReplicaFailure"), None)
-        if before and before.get("reason") == reason:
-            return old
-        condition = {"type": "ReplicaFailure", "status": "True", "reason": reason, "message": error.message}
-        return [*other_conditions, condition | {"lastTransitionTime": timestamp(self._context.clock)}]
+        previous = find_condition(replicaset, "ReplicaFailure")
+        # The message names another pod each time, so it alone does not justify a write.
+        if previous is None or previous.reason != reason:
+            condition = {"type": "ReplicaFailure", "status": "True", "reason": reason, "message": error.message}
+            set_condition(conditions, condition, timestamp(self._context.clock))
+        return conditions
 
 
 def can_change_replicas(type_: str, old: Pod | None, new: Pod) -> bool:

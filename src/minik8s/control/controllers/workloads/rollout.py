@@ -37,6 +37,11 @@ class RolloutBounds(msgspec.Struct, frozen=True):
         return self.replicas + self.max_surge if self.replicas else 0
 
     @property
+    def max_replicas(self) -> int:
+        """The value of the annotation max-replicas, which includes maxSurge even if replicas is 0."""
+        return self.replicas + self.max_surge
+
+    @property
     def min_available(self) -> int:
         """The minimum number of available pods."""
         return self.replicas - self.max_unavailable

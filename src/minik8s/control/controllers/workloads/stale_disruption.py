@@ -7,7 +7,7 @@ disruption, and ignore it.
 from collections.abc import Iterable
 from typing import Any
 
-from minik8s.api.conditions import conditions_of
+from minik8s.api.conditions import condition_patch, conditions_of
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import key_of
@@ -55,9 +55,9 @@ class StaleDisruptionController:
             return left_s
         meta = pod.metadata
         condition: dict[str, Any] = {"type": _TARGET, "status": "False", "reason": None, "message": None}
-        condition |= {"observedGeneration": meta.generation or 0, "lastTransitionTime": timestamp(self._clock)}
+        condition["observedGeneration"] = meta.generation or 0
         patch: Document = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}}
-        patch |= {"status": {"conditions": [condition]}}
+        patch["status"] = condition_patch(pod, condition, timestamp(self._clock))
         where = {"namespace": meta.namespace, "patch_type": STRATEGIC_MERGE_PATCH, "subresource": "status"}
         await writes.patch(PODS, meta.name, patch, **where)
         return None

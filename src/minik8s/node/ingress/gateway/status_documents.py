@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from minik8s.api.conditions import transition_time
 from minik8s.api.documents import Document
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import document_of, key_of, split_key
@@ -138,8 +139,7 @@ def _add_transition_times(wanted: Any, shown: Any, now: str) -> Any:
         before = shown if isinstance(shown, dict) else {}
         timed = {name: _add_transition_times(value, before.get(name), now) for name, value in wanted.items()}
         if "reason" in wanted:
-            is_same = before.get("status") == wanted["status"]
-            timed["lastTransitionTime"] = before.get("lastTransitionTime") if is_same else now
+            timed["lastTransitionTime"] = transition_time(before, wanted["status"], now)
         return timed
     if isinstance(wanted, list):
         before_by_id = {_list_item_key(each): each for each in shown or () if isinstance(each, dict)}

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.compute_resources.resource_lists import add, is_extended_resource, subtract, sum_lists
-from minik8s.api.conditions import transition_time
+from minik8s.api.conditions import set_condition
 from minik8s.api.core_v1 import Node, NodeStatus
 from minik8s.api.documents import Document
 from minik8s.node.kubelet.runtime.runtime_view import RuntimeStatusView
@@ -193,20 +193,10 @@ def node_conditions(
         type_: (str(type_ in pressures), *texts[type_ in pressures]) for type_, texts in CONDITION_MESSAGES.items()
     }
     desired["Ready"] = ready
-    before = {condition["type"]: condition for condition in former}
     conditions = []
     for type_, (status, reason, message) in desired.items():
-        changed = transition_time(before.get(type_), status, now)
-        conditions.append(
-            {
-                "type": type_,
-                "status": status,
-                "lastHeartbeatTime": now,
-                "lastTransitionTime": changed,
-                "reason": reason,
-                "message": message,
-            }
-        )
+        condition = {"type": type_, "status": status, "lastHeartbeatTime": now, "reason": reason, "message": message}
+        conditions.append(set_condition(list(former), condition, now))
     return conditions
 
 

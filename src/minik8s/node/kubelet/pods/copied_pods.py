@@ -9,7 +9,7 @@ import random
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from minik8s.api.conditions import condition_status
+from minik8s.api.conditions import condition_patch, condition_status
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.nodes.simulation import CopiedState, copied_state
@@ -110,8 +110,8 @@ class CopiedPods:
 
     async def _report(self, pod: Pod, *, is_ready: bool, **status: Any) -> None:
         meta = pod.metadata
-        condition = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": timestamp(self._clock)}
-        patch = {"metadata": {"uid": meta.uid}, "status": {"conditions": [condition], **status}}
+        status |= condition_patch(pod, {"type": "Ready", "status": str(is_ready)}, timestamp(self._clock))
+        patch = {"metadata": {"uid": meta.uid}, "status": status}
         await self._client.patch(
             PODS, meta.name, patch, namespace=meta.namespace, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"
         )

@@ -9,7 +9,7 @@ there the PersistentVolume's capacity is the size to expand to.
 
 from collections.abc import Iterable
 
-from minik8s.api.conditions import conditions_of
+from minik8s.api.conditions import condition_documents, conditions_of, set_condition
 from minik8s.api.core_v1 import PersistentVolumeClaim
 from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import document_of
@@ -41,13 +41,14 @@ def started_status_patch(claim: PersistentVolumeClaim) -> Document | None:
 def failed_status_patch(claim: PersistentVolumeClaim, why: object, now: str, *, is_infeasible: bool) -> Document:
     """Returns the change of a claim's status when the driver has refused the expansion."""
     message = f"failed to expand pvc with {why}"
-    error = {"type": _ERROR, "status": "True", "lastTransitionTime": now, "message": message}
+    conditions = condition_documents(claim)
+    set_condition(conditions, {"type": _ERROR, "status": "True", "message": message}, now)
     state = (
         {"allocatedResourceStatuses": {"storage": "NodeResizeInfeasible"}}
         if is_infeasible and _resize_state(claim)
         else {}
     )
-    return {"conditions": [*_conditions_without(claim, without=[_ERROR]), error]} | state
+    return {"conditions": conditions} | state
 
 
 def finished_status_patch(claim: PersistentVolumeClaim, size: str) -> Document:
