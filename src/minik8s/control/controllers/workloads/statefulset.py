@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.apps_v1 import STATEFULSETS, StatefulSet
+from minik8s.api.apps_v1 import CONTROLLERREVISIONS, STATEFULSETS, StatefulSet
 from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PODS, PersistentVolumeClaim, Pod
 from minik8s.api.errors import StatusError
@@ -101,6 +101,7 @@ class StatefulSetController:
         self._context = context
         self._statefulsets = context.informer(STATEFULSETS)
         self._pods = context.informer(COMPACT_PODS)
+        self._revisions = context.informer(CONTROLLERREVISIONS)
         self._owners = OwnerIndex(self._statefulsets, self._pods)
         self._pacing = ReconcilePacing(context.clock, pause_per_object_s=100e-6)
         self._control = PodControl(
@@ -158,7 +159,10 @@ class StatefulSetController:
     ) -> float | None:
         """Writes only the status, as upstream."""
         status = statefulset.status
-        current, update = (status and status.currentRevision) or "", (status and status.updateRevision) or ""
+        current = (status and status.currentRevision) or ""
+        update = (status and status.updateRevision) or ""
+        if self._revisions.get(f"{statefulset.metadata.namespace}/{current}") is None:
+            current = update  # The garbage collector has deleted that revision.
         decided = plan_statefulset(statefulset, pods, current=current, update=update, now_s=self._context.clock.now_s())
         await self._write_status(statefulset, decided.status, writes)
         return decided.again_s
