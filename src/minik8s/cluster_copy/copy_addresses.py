@@ -16,7 +16,7 @@ from minik8s.cluster_copy.copy_plan import CopyPlan
 from minik8s.cluster_copy.documents import selects
 from minik8s.cluster_copy.errors import CopyError
 from minik8s.control.controllers.network.endpoint_hints import ZONE
-from minik8s.control.controllers.network.endpointslice import plan_slices
+from minik8s.control.controllers.network.slice_plan import plan_slices
 
 _FIRST_POD = IPv4Address("240.0.0.1")  # reserved, and outside of the ranges from which new pods get theirs
 _RESERVED_SERVICE_ADDRESSES = 256

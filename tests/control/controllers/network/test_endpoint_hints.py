@@ -14,7 +14,8 @@ from minik8s.control.controllers.network.endpoint_hints import (
     cpu_shares_by_zone,
     set_proportional_hints,
 )
-from minik8s.control.controllers.network.endpointslice import EndpointSliceController, plan_slices
+from minik8s.control.controllers.network.endpointslice import EndpointSliceController
+from minik8s.control.controllers.network.slice_plan import plan_slices
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.factories import as_slice, node, pod, service
 from tests.control.controllers.running import controllers
@@ -109,7 +110,7 @@ def test_hints_are_stable_until_endpoints_change():
     asked.metadata.annotations = {"service.kubernetes.io/topology-mode": "Auto"}
     pods, zones = [pod(name, node=f"in-{name[0]}") for name in ("a1", "a2", "a3", "b1")], {"in-a": "a", "in-b": "b"}
     first = plan_slices(asked, pods, [], zones, HALF)
-    assert first.unshared == {"IPv4": ""}
+    assert first.hint_problems == {"IPv4": ""}
     assert [one["hints"]["forZones"][0]["name"] for one in first.create[0]["endpoints"]] == ["b", "a", "a", "b"]
     slices = [as_slice(document) for document in first.create]
     again = plan_slices(asked, pods, slices, zones, HALF)

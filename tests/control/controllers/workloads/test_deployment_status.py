@@ -64,10 +64,10 @@ def test_terminating_replicas_are_counted_if_all_replicasets_report_them(reporte
 
 def test_min_ready_seconds_is_propagated_without_a_rollout():
     actions = decide(deployment(minReadySeconds=30), [numbered("new", 3, 1)])
-    assert (actions.steady, actions.create) == ({"new": 30}, None)
+    assert (actions.min_ready_seconds, actions.create) == ({"new": 30}, None)
     settled = numbered("new", 3, 1)
     settled.spec.minReadySeconds = 30
-    assert decide(deployment(minReadySeconds=30), [settled]).steady == {}
+    assert decide(deployment(minReadySeconds=30), [settled]).min_ready_seconds == {}
 
 
 def test_replicaset_create_error_sets_progressing_to_false():

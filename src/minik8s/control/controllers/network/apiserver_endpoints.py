@@ -13,7 +13,7 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import ObjectWithMetadata, document_of, key_of
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.network.endpointslice import MANAGED_BY, SERVICE_NAME, canonical_json
+from minik8s.control.controllers.network.slice_plan import MANAGED_BY, SERVICE_NAME, canonical_json
 from minik8s.control.controllers.shared.context import Context, Watch
 
 SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror"

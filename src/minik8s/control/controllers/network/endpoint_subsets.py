@@ -12,7 +12,7 @@ from sortedcontainers import SortedList
 from minik8s.api.core_v1 import Pod, Service
 from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import is_terminating
-from minik8s.control.controllers.network.endpointslice import endpoint_of, ip_families_of, ports_of
+from minik8s.control.controllers.network.pod_endpoints import endpoint_of, ip_families_of, ports_of
 
 ADDRESSES_MAX = 1000
 KINDS = ("addresses", "notReadyAddresses")

@@ -20,7 +20,6 @@ from minik8s.client.victims import Victim
 from minik8s.control.controllers.network.endpoint_subsets import ADDRESSES_MAX, ServiceAddresses
 from minik8s.control.controllers.network.endpoint_subsets import subsets_of as subsets_of
 from minik8s.control.controllers.network.endpoint_subsets import truncate_addresses as truncate_addresses
-from minik8s.control.controllers.network.endpointslice import inherited_labels
 from minik8s.control.controllers.network.service_selectors import (
     can_change_endpoints,
     index_selectors,
@@ -28,6 +27,7 @@ from minik8s.control.controllers.network.service_selectors import (
     selected_pods,
     selects_pod,
 )
+from minik8s.control.controllers.network.slice_plan import inherited_labels
 from minik8s.control.controllers.network.trigger_times import TRIGGER_TIME, TriggerTimeTracker
 from minik8s.control.controllers.shared import reconcile_pacing
 from minik8s.control.controllers.shared.context import Context, Watch

@@ -17,7 +17,7 @@ from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.controller import Writes
 from minik8s.client.victims import Victim
 from minik8s.control.controllers.network.apiserver_endpoints import SKIP_MIRROR
-from minik8s.control.controllers.network.endpointslice import MANAGED_BY, SERVICE_NAME, canonical_json
+from minik8s.control.controllers.network.slice_plan import MANAGED_BY, SERVICE_NAME, canonical_json
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import owner_reference
 from minik8s.control.controllers.shared.live_checks import is_cache_current

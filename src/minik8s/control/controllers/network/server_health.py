@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.network.endpointslice import MANAGED_BY, SERVICE_NAME
+from minik8s.control.controllers.network.slice_plan import MANAGED_BY, SERVICE_NAME
 from minik8s.control.controllers.shared.context import Context, Watch
 
 _SERVICES = {("default", "kubernetes"), ("kube-system", "kube-dns")}

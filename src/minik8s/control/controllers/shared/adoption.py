@@ -22,7 +22,7 @@ async def adopt_and_release(
     children: Kind[Any],
     *,
     adopt: Sequence[Child],
-    let_go: Iterable[Child],
+    release: Iterable[Child],
     writes: Writes,
     finalizer: str = "",
 ) -> None:
@@ -41,7 +41,7 @@ async def adopt_and_release(
         # Only the selector of a ReplicationController can change.
         return kind is not REPLICATIONCONTROLLERS or await has_same_spec(client, kind, owner)
 
-    released = await Victim.confirmed(children, let_go, has_same_selector)
+    released = await Victim.confirmed(children, release, has_same_selector)
     with defer_write_errors() as attempt:
         for orphan in adopt:
             patch = dict(adoption_patch(owner, kind, orphan))

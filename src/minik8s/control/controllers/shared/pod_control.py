@@ -82,12 +82,12 @@ class PodControl:
         return set(pending)
 
     async def adopt_and_release(
-        self, owner: Workload, adopt: Sequence[Pod], let_go: Iterable[Pod], writes: Writes, *, finalizer: str = ""
+        self, owner: Workload, adopt: Sequence[Pod], release: Iterable[Pod], writes: Writes, *, finalizer: str = ""
     ) -> None:
         """Adopts and releases pods. If `finalizer` is given, adopted pods get it and released ones lose it."""
         client = self._context.client
         await adopt_and_release(
-            client, owner, self._kind, PODS, adopt=adopt, let_go=let_go, writes=writes, finalizer=finalizer
+            client, owner, self._kind, PODS, adopt=adopt, release=release, writes=writes, finalizer=finalizer
         )
 
     async def create_pods(self, owner: Workload, places: Sequence[str], make: Make, writes: Writes) -> Failure | None:

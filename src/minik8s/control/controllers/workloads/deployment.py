@@ -11,21 +11,21 @@ ReplicaSet is then found again.
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
 
 import msgspec
 
 from minik8s.api.apps_v1 import DEPLOYMENTS, REPLICASETS, Deployment, ReplicaSet
 from minik8s.api.conditions import find_condition
 from minik8s.api.core_v1 import Pod
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import controller_of, key_of
+from minik8s.api.meta_v1 import controller_of, is_terminating, key_of
 from minik8s.api.pod_phases import has_ended
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.client.victims import Victim
-from minik8s.control.controllers.shared import pod_states as pod_rules
+from minik8s.control.controllers.shared import pod_states
 from minik8s.control.controllers.shared.adoption import adopt_and_release
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import claim_objects, controller_key, owner_reference
@@ -38,20 +38,22 @@ from minik8s.control.controllers.workloads.deployment_status import (
     creation_failure_status,
     is_rollout_complete,
 )
+from minik8s.control.controllers.workloads.rollout import RolloutBounds
 
 _NAME_CHARS_MAX = 253
+_NO_HISTORY_LIMIT = 2**31 - 1
 
 
 @dataclass(slots=True)
 class DeploymentActions:
-    """The next step of a Deployment: changes of its ReplicaSets and its status."""
+    """The next step of a Deployment: changes of its ReplicaSets, by their names, and of its status."""
 
-    create: dict[str, Any] | None = None  # a ReplicaSet
-    scale: dict[str, int] = field(default_factory=dict)  # ReplicaSet's name → size
-    annotate: dict[str, dict[str, str]] = field(default_factory=dict)  # ReplicaSet's name → annotations
-    steady: dict[str, int] = field(default_factory=dict)  # ReplicaSet's name → minReadySeconds
-    revision: int = 0  # new value of the Deployment's revision annotation; 0: unchanged
-    delete: list[ReplicaSet] = field(default_factory=list)  # old ReplicaSets beyond revisionHistoryLimit
+    create: Document | None = None
+    scale: dict[str, int] = field(default_factory=dict)
+    annotate: dict[str, dict[str, str]] = field(default_factory=dict)
+    min_ready_seconds: dict[str, int] = field(default_factory=dict)
+    revision: int = 0  # for the Deployment's own annotation; 0 leaves it unchanged
+    delete: list[ReplicaSet] = field(default_factory=list)
     status: StatusPlan | None = None
 
 
@@ -65,40 +67,44 @@ def plan_deployment(
 ) -> DeploymentActions:
     """Returns the next step.
 
-    `replicasets` are those that the Deployment owns. `old_pods_exist`: ReplicaSets of earlier templates still have
-    pods.
+    `replicasets` are those that the Deployment owns. `old_pods_exist` says whether those of earlier templates still
+    have pods.
     """
-    actions = DeploymentActions()
     bounds = rollout.rollout_bounds(deployment)
-    recreate = rollout.is_recreate(deployment)
     new = deployment_revisions.find_new_replicaset(deployment, replicasets)
     old = [replicaset for replicaset in replicasets if replicaset is not new]
-    revision = max((deployment_revisions.revision_of(replicaset) for replicaset in old), default=0) + 1
-    rollout_to = ""
-    if deployment.metadata.deletionTimestamp is None:
-        if deployment.spec.paused or rollout.is_scaling_event(bounds, replicasets):
-            sizes = rollout.scale_proportionally(bounds, new, old, rolling=not recreate)
-            actions.scale = _sizes_to_write(sizes, bounds, replicasets)
-        elif recreate and (
-            old_sizes := {replicaset.metadata.name: 0 for replicaset in old if rollout.desired_replicas(replicaset) > 0}
-        ):
-            actions.scale = old_sizes
-        elif new is None:
-            if not (recreate and old_pods_exist):
-                actions.create = _new_replicaset_document(
-                    deployment, bounds, old, revision=revision, collisions=collisions
-                )
-                actions.revision = revision
-        elif not (recreate and old_pods_exist):
-            actions.scale = rollout.scale_up_new(bounds, new, old) or rollout.scale_down_old(bounds, new, old)
-        if new is not None:
-            rollout_to = _plan_annotations(actions, deployment, bounds, new, revision=revision)
-    created = actions.create["metadata"]["name"] if actions.create else ""
-    actions.status = calculate_status(
-        deployment, bounds, new, old, collisions=collisions, created=created, rollout_to=rollout_to, now_s=now_s
-    )
-    is_at_rest = deployment.spec.paused or is_rollout_complete(bounds, actions.status.status)
-    if is_at_rest and deployment.metadata.deletionTimestamp is None:
+    status_of = partial(calculate_status, deployment, bounds, new, old, collisions=collisions, now_s=now_s)
+    if is_terminating(deployment):
+        return DeploymentActions(status=status_of())
+
+    actions = DeploymentActions()
+    is_recreate = rollout.is_recreate(deployment)
+    active_old = rollout.active_replicasets(old)
+    next_revision = max(map(deployment_revisions.revision_of, old), default=0) + 1
+    if deployment.spec.paused or rollout.is_scaling_event(bounds, replicasets):
+        sizes = rollout.scale_proportionally(bounds, new, old, rolling=not is_recreate)
+        actions.scale = _sizes_to_write(sizes, bounds, replicasets)
+    elif is_recreate and (active_old or old_pods_exist):
+        # Nothing new starts until the last old pod is gone.
+        actions.scale = {replicaset.metadata.name: 0 for replicaset in active_old}
+    elif new is None:
+        actions.revision = next_revision
+        actions.create = _new_replicaset(deployment, bounds, old, revision=next_revision, collisions=collisions)
+    else:
+        actions.scale = rollout.scale_up_new(bounds, new, old) or rollout.scale_down_old(bounds, new, old)
+
+    if new is not None:
+        actions.revision = max(next_revision, deployment_revisions.revision_of(new))
+        _plan_inherited_fields(actions, deployment, bounds, new)
+
+    if actions.create:
+        actions.status = status_of(created=actions.create["metadata"]["name"])
+    elif new is not None and _begins_rollout(deployment, actions.revision):
+        actions.status = status_of(rollout_to=new.metadata.name)
+    else:
+        actions.status = status_of()
+
+    if deployment.spec.paused or is_rollout_complete(bounds, actions.status.status):
         actions.delete = _replicasets_to_clean_up(deployment, old)
     return actions
 
@@ -133,88 +139,98 @@ class DeploymentController:
             DEPLOYMENTS,
             REPLICASETS,
             adopt=claimed.adopt,
-            let_go=claimed.release,
+            release=claimed.release,
             writes=writes,
         )
+        if claimed.adopt:
+            return None  # The adopted ReplicaSets trigger another reconcile.
         new = deployment_revisions.find_new_replicaset(deployment, claimed.owned)
         old = [replicaset for replicaset in claimed.owned if replicaset is not new]
         actions = plan_deployment(
             deployment,
             claimed.owned,
             old_pods_exist=rollout.is_recreate(deployment) and any(map(self._has_unfinished_pods, old)),
-            collisions=(deployment.status and deployment.status.collisionCount) or 0,
+            collisions=_collision_count(deployment),
             now_s=self._context.clock.now_s(),
         )
-        if claimed.adopt:
-            return None  # the adopted ReplicaSets trigger another reconcile
         await self._apply_actions(deployment, claimed.owned, actions, writes)
         return actions.status.again_s if actions.status else None
 
     async def _apply_actions(
         self, deployment: Deployment, replicasets: Sequence[ReplicaSet], actions: DeploymentActions, writes: Writes
     ) -> None:
-        namespace = deployment.metadata.namespace
-        by_name = {replicaset.metadata.name: replicaset for replicaset in replicasets}
         if actions.create is not None:
             await self._create_replicaset(deployment, actions.create, writes)
-        bounds = rollout.rollout_bounds(deployment)
-        for name in sorted({*actions.scale, *actions.annotate, *actions.steady}, key=str):
-            replicaset = by_name[name]
-            annotations = actions.annotate.get(name, {})
-            # A delayed write must fail if the ReplicaSet has changed: its size may be outdated.
-            meta = {"uid": replicaset.metadata.uid, "resourceVersion": replicaset.metadata.resourceVersion}
-            patch: dict[str, Any] = {"metadata": meta, "spec": {}}
-            if name in actions.steady:
-                patch["spec"]["minReadySeconds"] = actions.steady[name]
-            desired, current = actions.scale.get(name), rollout.desired_replicas(replicaset)
-            if desired is not None:
-                annotations = annotations | deployment_revisions.scale_annotations(bounds.replicas, bounds.max_replicas)
-                patch["spec"]["replicas"] = desired
-            patch["metadata"]["annotations"] = annotations
-            await writes.patch(REPLICASETS, name, patch, namespace=namespace)
-            if desired is not None and desired != current:
-                self._emit_scaling_event(deployment, name, current, desired)
+        by_name = {replicaset.metadata.name: replicaset for replicaset in replicasets}
+        for name in sorted({*actions.scale, *actions.annotate, *actions.min_ready_seconds}):
+            await self._update_replicaset(deployment, by_name[name], actions, writes)
         if actions.revision and actions.revision != deployment_revisions.revision_of(deployment):
-            annotation = {"annotations": {deployment_revisions.REVISION: str(actions.revision)}}
-            await writes.patch(
-                DEPLOYMENTS,
-                deployment.metadata.name,
-                {"metadata": {"uid": deployment.metadata.uid} | annotation},
-                namespace=namespace,
-                subresource="status",  # A write of the main resource would increase the generation.
-            )
+            await self._write_revision(deployment, actions.revision, writes)
         is_still_wanted = partial(has_same_spec, self._context.client, DEPLOYMENTS, deployment)
         for victim in await Victim.confirmed(REPLICASETS, actions.delete, is_still_wanted):
             await victim.delete(writes)
         if actions.status is not None:
             await self._write_status(deployment, actions.status.status, writes)
 
-    async def _create_replicaset(self, deployment: Deployment, document: dict[str, Any], writes: Writes) -> None:
-        name, namespace = document["metadata"]["name"], document["metadata"]["namespace"]
+    async def _create_replicaset(self, deployment: Deployment, document: Document, writes: Writes) -> None:
+        name = document["metadata"]["name"]
         try:
             await writes.create(REPLICASETS, document)
         except StatusError as error:
             if error.reason != "AlreadyExists":
-                message = f'Failed to create new replica set "{name}": {error.message}'
-                self._emit_event(deployment, WARNING, "ReplicaSetCreateError", message)
-                if failed := creation_failure_status(deployment, message, self._context.clock.now_s()):
-                    await self._write_status(deployment, failed, writes)
+                await self._report_creation_failure(deployment, name, error, writes)
                 raise
-            live = await self._context.client.get(REPLICASETS, name, namespace=namespace)
-            controller = controller_of(live)
-            is_ours = controller is not None and controller.uid == deployment.metadata.uid
-            if is_ours and deployment_revisions.find_new_replicaset(deployment, [live]) is not None:
-                return  # created by an earlier request; the cache will show it
-            # As upstream: the name is taken, by a hash collision or a foreign object. collisionCount changes the next
-            # name.
-            collisions = ((deployment.status and deployment.status.collisionCount) or 0) + 1
-            await self._write_status(deployment, {"collisionCount": collisions}, writes)
+            if await self._is_new_replicaset(deployment, name):
+                return  # An earlier request has created it, and the cache will show it.
+            # Another object has the name. collisionCount is part of the hash, so the next attempt gets a new name.
+            await self._write_status(deployment, {"collisionCount": _collision_count(deployment) + 1}, writes)
             raise
-        if replicas := document["spec"]["replicas"]:
-            self._emit_scaling_event(deployment, name, 0, replicas)
+        self._emit_scaling_event(deployment, name, before=0, after=document["spec"]["replicas"])
 
-    async def _write_status(self, deployment: Deployment, status: dict[str, Any], writes: Writes) -> None:
+    async def _is_new_replicaset(self, deployment: Deployment, name: str) -> bool:
+        """Whether the server's ReplicaSet of this name belongs to the Deployment, and has its current template."""
+        live = await self._context.client.get(REPLICASETS, name, namespace=deployment.metadata.namespace)
+        controller = controller_of(live)
+        if controller is None or controller.uid != deployment.metadata.uid:
+            return False
+        return deployment_revisions.find_new_replicaset(deployment, [live]) is not None
+
+    async def _report_creation_failure(
+        self, deployment: Deployment, name: str, error: StatusError, writes: Writes
+    ) -> None:
+        message = f'Failed to create new replica set "{name}": {error.message}'
+        self._emit_event(deployment, WARNING, "ReplicaSetCreateError", message)
+        if status := creation_failure_status(deployment, message, self._context.clock.now_s()):
+            await self._write_status(deployment, status, writes)
+
+    async def _update_replicaset(
+        self, deployment: Deployment, replicaset: ReplicaSet, actions: DeploymentActions, writes: Writes
+    ) -> None:
+        """Writes all planned changes of one ReplicaSet in one patch."""
+        meta = replicaset.metadata
+        annotations = dict(actions.annotate.get(meta.name, {}))
+        spec = {}
+        if meta.name in actions.min_ready_seconds:
+            spec["minReadySeconds"] = actions.min_ready_seconds[meta.name]
+        if meta.name in actions.scale:
+            spec["replicas"] = actions.scale[meta.name]
+            bounds = rollout.rollout_bounds(deployment)
+            annotations |= deployment_revisions.scale_annotations(bounds.replicas, bounds.max_replicas)
+        # A delayed write must fail if the ReplicaSet has changed: its size may be outdated.
+        metadata = {"uid": meta.uid, "resourceVersion": meta.resourceVersion, "annotations": annotations}
+        await writes.patch(REPLICASETS, meta.name, {"metadata": metadata, "spec": spec}, namespace=meta.namespace)
+        before = rollout.desired_replicas(replicaset)
+        self._emit_scaling_event(deployment, meta.name, before=before, after=spec.get("replicas", before))
+
+    async def _write_revision(self, deployment: Deployment, revision: int, writes: Writes) -> None:
+        meta = deployment.metadata
+        patch = {"metadata": {"uid": meta.uid, "annotations": {deployment_revisions.REVISION: str(revision)}}}
+        # A write of the main resource would increase the generation.
+        await writes.patch(DEPLOYMENTS, meta.name, patch, namespace=meta.namespace, subresource="status")
+
+    async def _write_status(self, deployment: Deployment, status: Document, writes: Writes) -> None:
         before = msgspec.to_builtins(deployment.status) if deployment.status else {}
+        # A count of 0 and an absent one mean the same.
         if all((before.get(key) or None) == (value or None) for key, value in status.items()):
             return
         meta = deployment.metadata
@@ -227,14 +243,19 @@ class DeploymentController:
 
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
         """Returns the Deployment of an ended pod if its strategy is Recreate, which waits for old pods to be gone."""
-        if pod_rules.is_active(pod) or (owner := controller_key(pod, REPLICASETS)) is None:
+        if pod_states.is_active(pod):
             return ()
-        replicaset = self._replicasets.get(owner)
-        key = controller_key(replicaset, DEPLOYMENTS) if replicaset else None
-        deployment = self._deployments.get(key) if key else None
-        return [key] if key and deployment and rollout.is_recreate(deployment) else ()
+        replicaset = self._replicasets.get(controller_key(pod, REPLICASETS) or "")
+        if replicaset is None:
+            return ()
+        deployment = self._deployments.get(controller_key(replicaset, DEPLOYMENTS) or "")
+        if deployment is None or not rollout.is_recreate(deployment):
+            return ()
+        return [key_of(deployment)]
 
-    def _emit_scaling_event(self, deployment: Deployment, name: str, before: int, after: int) -> None:
+    def _emit_scaling_event(self, deployment: Deployment, name: str, *, before: int, after: int) -> None:
+        if after == before:
+            return
         direction = "up" if after > before else "down"
         message = f"Scaled {direction} replica set {name} from {before} to {after}"
         self._emit_event(deployment, NORMAL, "ScalingReplicaSet", message)
@@ -243,21 +264,20 @@ class DeploymentController:
         self._context.events.event(deployment, type_, reason, message, component="deployment-controller")
 
 
-def _new_replicaset_document(
-    deployment: Deployment, bounds: rollout.RolloutBounds, old: Sequence[ReplicaSet], *, revision: int, collisions: int
-) -> dict[str, Any]:
+def _new_replicaset(
+    deployment: Deployment, bounds: RolloutBounds, old: Sequence[ReplicaSet], *, revision: int, collisions: int
+) -> Document:
     """Returns the ReplicaSet for the current template, as large as the rollout allows."""
     pod_template_hash = deployment_revisions.template_hash(deployment, collisions)
-    prefix = (deployment.metadata.name)[: _NAME_CHARS_MAX - len(pod_template_hash) - 1]
+    prefix = deployment.metadata.name[: _NAME_CHARS_MAX - len(pod_template_hash) - 1]
     name = f"{prefix.rstrip('.')}-{pod_template_hash}"
+    # This label keeps the ReplicaSets of one Deployment from selecting each other's pods.
+    hash_label = {deployment_revisions.TEMPLATE_HASH: pod_template_hash}
     template = msgspec.to_builtins(deployment.spec.template)
     meta = template.setdefault("metadata", {})
-    meta["labels"] = {**(meta.get("labels") or {}), deployment_revisions.TEMPLATE_HASH: pod_template_hash}
+    meta["labels"] = (meta.get("labels") or {}) | hash_label
     selector = msgspec.to_builtins(deployment.spec.selector)
-    selector["matchLabels"] = {
-        **(selector.get("matchLabels") or {}),
-        deployment_revisions.TEMPLATE_HASH: pod_template_hash,
-    }
+    selector["matchLabels"] = (selector.get("matchLabels") or {}) | hash_label
     spec = {
         "replicas": min(rollout.surge_room(bounds, old), bounds.replicas),
         "selector": selector,
@@ -279,34 +299,33 @@ def _new_replicaset_document(
     }
 
 
-def _plan_annotations(
-    actions: DeploymentActions, deployment: Deployment, bounds: rollout.RolloutBounds, new: ReplicaSet, *, revision: int
-) -> str:
-    """Adds annotation updates for `new` to the actions. Returns its name if a rollout to it begins now."""
-    revision = max(revision, deployment_revisions.revision_of(new))
+def _plan_inherited_fields(
+    actions: DeploymentActions, deployment: Deployment, bounds: RolloutBounds, new: ReplicaSet
+) -> None:
+    """Gives the new ReplicaSet its revision, and the annotations and minReadySeconds of the Deployment."""
+    # These two only change together with the size, because they show whether the Deployment has been scaled since.
     desired = deployment_revisions.annotated_desired_replicas(new)
     maximum = deployment_revisions.annotated_max_replicas(new)
     annotations = deployment_revisions.new_replicaset_annotations(
         deployment,
         new,
-        revision=revision,
+        revision=actions.revision,
         desired=bounds.replicas if desired is None else desired,
         maximum=bounds.max_replicas if maximum is None else maximum,
     )
     if annotations != (new.metadata.annotations or {}):
         actions.annotate[new.metadata.name] = annotations
-    if (new.spec.minReadySeconds or 0) != (deployment.spec.minReadySeconds or 0):
-        actions.steady[new.metadata.name] = deployment.spec.minReadySeconds or 0
-    actions.revision = revision
-    progressing = find_condition(deployment, "Progressing")
-    # A rollout to another template restarts the progress deadline.
-    is_new_revision = progressing is None or revision > deployment_revisions.revision_of(deployment)
-    return new.metadata.name if is_new_revision else ""
+    min_ready_s = deployment.spec.minReadySeconds or 0
+    if min_ready_s != (new.spec.minReadySeconds or 0):
+        actions.min_ready_seconds[new.metadata.name] = min_ready_s
 
 
-def _sizes_to_write(
-    sizes: dict[str, int], bounds: rollout.RolloutBounds, replicasets: Sequence[ReplicaSet]
-) -> dict[str, int]:
+def _begins_rollout(deployment: Deployment, revision: int) -> bool:
+    """Whether the Deployment turns to an existing ReplicaSet now, as after an adoption or in a rollback."""
+    return find_condition(deployment, "Progressing") is None or revision > deployment_revisions.revision_of(deployment)
+
+
+def _sizes_to_write(sizes: dict[str, int], bounds: RolloutBounds, replicasets: Sequence[ReplicaSet]) -> dict[str, int]:
     """Leaves out each ReplicaSet that has its size already, unless the next scaling needs its annotations updated."""
     changed = {}
     for replicaset in replicasets:
@@ -324,20 +343,17 @@ def _sizes_to_write(
 def _replicasets_to_clean_up(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
     """Returns the oldest empty ReplicaSets beyond revisionHistoryLimit."""
     limit = deployment.spec.revisionHistoryLimit
-    if limit is None or limit == 2**31 - 1:
+    if limit is None or limit == _NO_HISTORY_LIMIT:
         return []
-    old = sorted(
-        (replicaset for replicaset in old if replicaset.metadata.deletionTimestamp is None),
-        key=lambda replicaset: (
-            deployment_revisions.revision_of(replicaset),
-            str(replicaset.metadata.creationTimestamp),
-            replicaset.metadata.name,
-        ),
-    )
-    return [
-        replicaset
-        for replicaset in old[: max(0, len(old) - limit)]
-        if rollout.desired_replicas(replicaset) == 0
-        and not (replicaset.status and replicaset.status.replicas)
-        and rollout.is_status_current(replicaset)
-    ]
+    history = deployment_revisions.sort_oldest_first(replicaset for replicaset in old if not is_terminating(replicaset))
+    history.sort(key=deployment_revisions.revision_of)
+    surplus = max(0, len(history) - limit)
+    return [replicaset for replicaset in history[:surplus] if _is_empty(replicaset)]
+
+
+def _is_empty(replicaset: ReplicaSet) -> bool:
+    return rollout.is_status_current(replicaset) and rollout.occupied_replicas(replicaset) == 0
+
+
+def _collision_count(deployment: Deployment) -> int:
+    return (deployment.status and deployment.status.collisionCount) or 0

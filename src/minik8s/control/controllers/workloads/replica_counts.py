@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from minik8s.api.core_v1 import Pod
+from minik8s.api.meta_v1 import NamespacedObject, controller_of
 from minik8s.control.controllers.shared import pod_states as pod_rules
 
 Labels = tuple[tuple[str, str], ...]
@@ -55,3 +56,34 @@ def _adjust_count(counts: dict[Any, int], key: Any, change: int) -> None:
         counts[key] = count
     else:
         del counts[key]
+
+
+class ReplicaCountsByOwner:
+    """The counts of all workloads of one kind, which the events of pods keep up to date."""
+
+    def __init__(self, kind: str) -> None:
+        self._kind = kind
+        self._counts: dict[tuple[str, str], ReplicaCounts] = {}  # by the namespace and UID of the workload
+
+    def of(self, owner: NamespacedObject) -> ReplicaCounts:
+        """Returns the counts of the pods that a workload controls."""
+        return self._counts.get((owner.metadata.namespace, owner.metadata.uid)) or ReplicaCounts()
+
+    def on_pod_changed(self, type_: str, old: Pod | None, new: Pod) -> None:
+        """Handles an event of the pods' informer."""
+        if old is not None:
+            self._count_pod(old, -1)
+        if type_ != "DELETED":
+            self._count_pod(new, 1)
+
+    def _count_pod(self, pod: Pod, change: int) -> None:
+        controller = controller_of(pod)
+        if controller is None or controller.kind != self._kind:
+            return
+        key = pod.metadata.namespace, controller.uid
+        if key not in self._counts:
+            self._counts[key] = ReplicaCounts()
+        counts = self._counts[key]
+        counts.count_pod(pod, change)
+        if not counts.pods:
+            del self._counts[key]

@@ -10,4 +10,4 @@ class ReplicationControllerController(ReplicaSetController):
     name = "replicationcontroller"
     kind = REPLICATIONCONTROLLERS
     component = "replication-controller"
-    tells_terminating = False
+    has_terminating_replicas = False

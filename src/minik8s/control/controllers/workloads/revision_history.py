@@ -106,7 +106,7 @@ class RevisionHistory:
             self._kind,
             CONTROLLERREVISIONS,
             adopt=claimed.adopt,
-            let_go=claimed.release,
+            release=claimed.release,
             writes=writes,
         )
         history = history_of(owner, [*claimed.owned, *claimed.adopt])
