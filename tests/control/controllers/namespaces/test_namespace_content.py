@@ -58,7 +58,7 @@ def test_namespace_condition_keeps_last_transition_time_until_its_status_changes
     namespace = Namespace.from_dict({"status": said})
     assert remains.changed_conditions(namespace, "later") == []
     remains.record_remaining(CONFIGMAPS, "d", [held("a", "x.io/y"), held("b")])
-    assert ["lastTransitionTime" in one for one in remains.changed_conditions(namespace, "later")] == [False, False]
+    assert [one["lastTransitionTime"] for one in remains.changed_conditions(namespace, "later")] == [NOW, NOW]
 
 
 def test_namespace_deletion_estimate_ignores_the_grace_period_of_terminated_pods():

@@ -80,8 +80,8 @@ def test_old_pod_on_a_tainted_node_waits_for_its_successor(is_successor_ready, d
     tainted, other = nodes(2)
     tainted.spec.taints = [Taint(key="maintenance", effect="NoSchedule")]
     pods = [daemon("old", "n0", revision="old"), daemon("new", "n0", ready=is_successor_ready), daemon("other", "n1")]
-    strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 2, "maxUnavailable": 0}}
-    assert names(decide([tainted, other], pods, updateStrategy=strategy).delete) == deleted
+    assert names(decide([tainted, other], pods, surge=2).delete) == deleted
+    assert names(decide([tainted], pods[:2], surge="50%").delete) == deleted
 
 
 @pytest.mark.parametrize(

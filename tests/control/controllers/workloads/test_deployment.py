@@ -48,3 +48,14 @@ def test_the_name_of_a_replicaset_is_valid_for_a_long_name_of_its_deployment(nam
     long = deployment()
     long.metadata.name = name
     assert not dns_subdomain_errors(decide(long, []).create["metadata"]["name"])
+
+
+def test_a_paused_deployment_passes_its_change_cause_to_its_replicaset():
+    paused = deployment(paused=True)
+    paused.metadata.annotations = {"kubernetes.io/change-cause": "canary"}
+    assert decide(paused, [numbered("new", 3, 1)]).annotate["new"]["kubernetes.io/change-cause"] == "canary"
+
+
+def test_the_annotation_max_replicas_includes_the_surge_without_any_replicas():
+    empty = deployment(0, strategy={"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 2}})
+    assert decide(empty, []).create["metadata"]["annotations"][deployment_revisions.MAX_REPLICAS] == "2"

@@ -34,7 +34,9 @@ def test_rollback_gives_the_old_replicaset_a_new_revision_and_records_revision_h
     assert actions.annotate["a"][deployment_revisions.REVISION] == "3"
     assert actions.annotate["a"][deployment_revisions.REVISION_HISTORY] == "1"
     assert actions.revision == 3
-    assert condition(actions, "Progressing")["reason"] == "FoundNewReplicaSet"
+    assert condition(actions, "Progressing")["reason"] == "ReplicaSetUpdated"  # As upstream, ready pods are progress.
+    without_pods = decide(deployment(image="v1"), [numbered("a", 0, 1)])
+    assert condition(without_pods, "Progressing")["reason"] == "FoundNewReplicaSet"
 
 
 @pytest.mark.parametrize(

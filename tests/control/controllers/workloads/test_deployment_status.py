@@ -91,6 +91,16 @@ def test_replica_failure_condition_is_copied_from_the_replicaset_to_the_deployme
     failure = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "quota"}
     new.status.conditions = [msgspec.convert(failure, ReplicaSetCondition)]
     assert condition(decide(deployment(), [new]), "ReplicaFailure")["message"] == "quota"
+    assert condition(decide(deployment(paused=True), [new]), "ReplicaFailure") is None
+
+
+def test_a_condition_that_changes_moves_to_the_end():
+    complete = decide(deployment(), [numbered("new", 3, 1)]).status.status
+    assert [entry["type"] for entry in complete["conditions"]] == ["Available", "Progressing"]
+    web = deployment(status=complete)
+    web.metadata.annotations = {deployment_revisions.REVISION: "1"}
+    degraded = decide(web, [numbered("new", 3, 1, available=0)]).status.status
+    assert [entry["type"] for entry in degraded["conditions"]] == ["Progressing", "Available"]
 
 
 def test_a_rollback_reports_progress_and_restarts_the_deadline():

@@ -69,7 +69,8 @@ def plan_rolling_update(
     """
     strategy = daemonset.spec.updateStrategy
     rolling = strategy.rollingUpdate if strategy else None
-    surge = resolve_int_or_percent((rolling and rolling.maxSurge) or 0, len(places), math.ceil)
+    # A percentage still means a surge if all nodes are tainted.
+    surge = resolve_int_or_percent((rolling and rolling.maxSurge) or 0, max(len(places), 1), math.ceil)
     delete = [pod for place in (*places, *tolerated) for pod in _surplus_pods(place, surge=surge)]
     create = [place.node for place in places if not place.pods]
     if strategy is not None and strategy.type == "OnDelete":
