@@ -26,6 +26,11 @@ def test_run_violates_no_rule(simulator, seed):
     assert any(situation.startswith("the fault") for situation in outcome.reached)
 
 
+def test_parallel_statefulset_may_be_updated_while_a_surplus_pod_terminates(simulator):
+    outcome = simulator.run(Order(90003, "statefulsets"))
+    assert not outcome.violation, describe(outcome)
+
+
 def test_seed_gives_the_same_run_in_every_process_and_after_any_other_seed(simulator, monkeypatch):
     # In the last one, a kubelet unmounts two volumes of a pod.
     orders = (Order(3), Order(12), Order(13), Order(5409047, "volumes"))
