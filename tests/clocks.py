@@ -2,6 +2,8 @@
 
 import asyncio
 
+from minik8s.kit.time.clock import LoopClock
+
 
 class HandClock:
     """Both times are `at_s`, which a test moves."""
@@ -37,3 +39,12 @@ class TickingClock(BootedClock):
     def monotonic_s(self) -> float:
         self._spent_s += 1e-8
         return super().monotonic_s() + self._spent_s
+
+
+class WallClock(LoopClock):
+    """The event loop's clock, whose time of day can jump. A simulation sets `jumped_s` on the class, for all hosts."""
+
+    jumped_s = 0.0
+
+    def now_s(self) -> float:
+        return super().now_s() + self.jumped_s

@@ -11,22 +11,15 @@ from minik8s.client.workqueue import WorkQueue
 from minik8s.cluster.processes.process_identity import find_process, uptime_s
 from minik8s.kit.process.run import run_until_signalled
 from minik8s.kit.time import cluster_timers
-from minik8s.kit.time.clock import LoopClock
 from minik8s.kit.time.clock_jumps import WallClockDeadline, follow_clock_jumps
+from tests.clocks import WallClock
 from tests.sim.control.steered import in_virtual_time
-
-
-class SettableClock(LoopClock):
-    jumped_s = 0
-
-    def now_s(self) -> float:
-        return super().now_s() + self.jumped_s
 
 
 @pytest.mark.parametrize(("jump_s", "due_s"), [(0, 100), (70, 30), (8 * 3600, 1), (-300, 1)])
 @in_virtual_time
 async def test_delayed_key_follows_the_time_of_day_and_other_timers_do_not(jump_s, due_s):
-    clock = SettableClock()
+    clock = WallClock()
     start_s = clock.monotonic_s()
     following = asyncio.create_task(follow_clock_jumps(clock))
     timeout = asyncio.create_task(cluster_timers.sleep(200))
@@ -44,7 +37,7 @@ async def test_delayed_key_follows_the_time_of_day_and_other_timers_do_not(jump_
 @pytest.mark.parametrize(("jump_s", "remaining_s"), [(0, 90), (70, 20), (1000, -910), (-300, 90)])
 @in_virtual_time
 async def test_deadline_counts_sleep_and_is_not_delayed_by_a_clock_that_is_set_back(jump_s, remaining_s):
-    clock = SettableClock()
+    clock = WallClock()
     deadline = WallClockDeadline(clock, 100)
     await asyncio.sleep(10)
     clock.jumped_s = jump_s

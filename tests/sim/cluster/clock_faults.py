@@ -10,13 +10,14 @@ from functools import partial
 from random import Random
 
 from minik8s.kit.time.clock_jumps import follow_clock_jumps
+from tests.clocks import WallClock
+from tests.factories import pod_document
 from tests.sim.cluster import samples
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.objects import Document, Object, is_active
 from tests.sim.cluster.plan import Plan, Step
 from tests.sim.cluster.samples import Sample
 from tests.sim.cluster.users import User, Users
-from tests.sim.cluster.wall_clock import WallClock
 from tests.sim.cluster.world import World
 
 CLOCK_FAULTS = {"sleep": (600, 8 * 3600, 7 * 86400), "set the clock back": (-90, -300, -7200)}
@@ -50,7 +51,7 @@ async def _jump(world: World, users: Users, step: Step, name: str) -> None:
     """Move the clock while a container is in its back-off, and a CronJob waits for a time near the end of the jump."""
     rng = Random(step.seed)
     jump_s = rng.choice(CLOCK_FAULTS[step.action])
-    pods = await _create(users, samples.POD, name, _crashing_pod())
+    pods = await _create(users, samples.POD, name, _crashing_pod(name))
     await _expect(world, "a container crashes twice", _START_S, lambda: _is_backing_off(pods.find(name)))
 
     cronjobs = None
@@ -105,10 +106,11 @@ async def _create(users: Users, like: Sample, name: str, document: Document) -> 
     return user
 
 
-def _crashing_pod() -> Document:
+def _crashing_pod(name: str) -> Document:
     behaviour = {"c.fake.minik8s.io/exit-after-seconds": "1", "c.fake.minik8s.io/exit-code": "1"}
-    spec = {"nodeName": "n0", "containers": [{"name": "c", "image": "crash"}], "automountServiceAccountToken": False}
-    return {"metadata": {"annotations": behaviour}, "spec": spec}
+    containers = [{"name": "c", "image": "crash"}]
+    pod = pod_document(name, node="n0", containers=containers, automountServiceAccountToken=False)
+    return {"metadata": {"annotations": behaviour}, "spec": pod["spec"]}
 
 
 def _yearly_cronjob(due_s: float) -> Document:

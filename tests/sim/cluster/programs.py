@@ -29,6 +29,7 @@ from minik8s.control.controllers.shared.context import Config as ControllersConf
 from minik8s.control.scheduler.scheduler import Config as SchedulerConfig
 from minik8s.control.scheduler.scheduler import Scheduler
 from minik8s.control.storage.manager import StorageControllers
+from tests.clocks import WallClock
 from tests.control.apiserver.authn import tokens
 from tests.sim.cluster.api import library
 from tests.sim.cluster.api.calls import NUMBER, Call
@@ -37,7 +38,6 @@ from tests.sim.cluster.driver import DRIVER
 from tests.sim.cluster.history import WRITER, Writer
 from tests.sim.cluster.hosts import Process, current_process
 from tests.sim.cluster.stores import StoreLink
-from tests.sim.cluster.wall_clock import WallClock
 
 LEASES = {
     "controllers": "kube-controller-manager",
