@@ -37,7 +37,7 @@ def container(name: str, **fields: object) -> Document:
         ({"a": 1}, {"a": 1}, {"a": 1, "defaulted": 2}, {}),
         ({"a": 1}, {"a": 2}, {"a": 1}, {"a": 2}),
         ({"a": 1}, {}, {"a": 1, "b": 1}, {"a": None}),
-        ({"a": 1}, {}, {"b": 1}, {}),
+        ({"a": 1}, {}, {"b": 1}, {"a": None}),
         ({}, {"a": {"b": 1}}, {"a": {"c": 1}}, {"a": {"b": 1}}),
         ({}, {"a": [1]}, {"a": [1, 2]}, {"a": [1]}),
     ],
@@ -59,9 +59,10 @@ def test_strategic_patch_merges_list_items_by_merge_key():
     }
 
 
-def test_list_items_only_in_the_live_object_produce_no_patch():
+def test_list_items_only_in_the_live_object_produce_only_the_order():
     applied = {"containers": [container("a")]}
-    assert strategic_patch(applied, applied, {"containers": [container("a"), container("injected")]}, POD) == {}
+    patch = strategic_patch(applied, applied, {"containers": [container("a"), container("injected")]}, POD)
+    assert patch == {"$setElementOrder/containers": [{"name": "a"}]}
 
 
 def test_strategic_patch_merges_primitive_lists_like_finalizers_as_a_set():

@@ -2,13 +2,31 @@
 
 Built-in kinds get a strategic merge patch, whose lists merge by the keys in the server's OpenAPI. Other kinds get a
 JSON merge patch. As upstream: fields that were never applied stay, and fields that are no longer applied are removed.
+
+A patch combines the removals from the last applied object with the changes to the live one. It has kubectl's traps, so
+that tests reveal them: if you remove 53/UDP beside 53/TCP, the patch deletes port 53, and both disappear.
 """
 
+from collections import Counter
+from collections.abc import Iterator
+from itertools import zip_longest
 from typing import Any
 
 from minik8s.api.documents import Document
-
-_PATCH, _DELETE, _ORDER, _RETAIN = "$patch", "$deleteFromPrimitiveList", "$setElementOrder", "$retainKeys"
+from minik8s.api.encoding.go_format import format_go_value
+from minik8s.api.patches.merged_lists import (
+    DELETE_FROM,
+    DIRECTIVE,
+    ELEMENT_ORDER,
+    RETAIN_KEYS,
+    check_element_order,
+    element_identity,
+    has_directive,
+    merge_elements,
+    sorted_like,
+)
+from minik8s.kit.data.json_tree import is_same_json, to_hashable
+from minik8s.kubectl.unstable_sort import positions_in_sorted_order
 
 
 class MergeSchema:
@@ -19,7 +37,7 @@ class MergeSchema:
 
     def __init__(self, openapi: Document, definition: Document | None) -> None:
         self._openapi = openapi
-        self._own = definition or {}
+        self._own = _dict_or_empty(definition)
         self._definition = self._resolve_reference(self._own)
 
     @property
@@ -48,83 +66,176 @@ class MergeSchema:
 
 
 def merge_patch(original: Document, modified: Document, current: Document) -> Document:
-    """Returns a JSON merge patch; {} if nothing differs."""
-    patch: Document = {key: None for key in original if key not in modified and key in current}
-    for key, value in modified.items():
+    """Returns a JSON merge patch; {} if nothing differs. A null removes its field only when it is first applied."""
+    patch: Document = {name: None for name in original if name not in modified}
+    for name, value in modified.items():
+        live = current.get(name)
         if value is None:
-            if key in current:
-                patch[key] = None
-        elif isinstance(value, dict) and isinstance(current.get(key), dict):
-            if inner := merge_patch(_dict_or_empty(original.get(key)), value, current[key]):
-                patch[key] = inner
-        elif key not in current or current[key] != value:
-            patch[key] = value
+            if name not in original or original[name] is not None:
+                patch[name] = None
+        elif isinstance(value, dict):
+            inner = merge_patch(_dict_or_empty(original.get(name)), value, _dict_or_empty(live))
+            adds_empty_object = not value and not isinstance(live, dict)
+            if inner or adds_empty_object:
+                patch[name] = inner
+        elif not is_same_json(live, value):
+            patch[name] = value
     return patch
 
 
 def strategic_patch(original: Document, modified: Document, current: Document, schema: MergeSchema) -> Document:
-    """Returns a strategic merge patch; {} if nothing differs."""
-    patch: Document = {key: None for key in original if key not in modified and key in current}
-    for key, value in modified.items():
-        below, live = schema.field_schema(key), current.get(key)
-        if value is None:
-            if key in current:
-                patch[key] = None
-        elif isinstance(value, dict) and isinstance(live, dict):
-            inner = strategic_patch(_dict_or_empty(original.get(key)), value, live, below)
-            if inner and "retainKeys" in below.strategies:
-                inner[_RETAIN] = sorted(value)
+    """Returns a strategic merge patch; {} if nothing differs. Raises PatchError."""
+    return _combine(_removals(original, modified, schema), _changes(current, modified, schema), schema)
+
+
+def _removals(original: Document, modified: Document, schema: MergeSchema) -> Document:
+    """Returns the patch that removes what is no longer applied."""
+    patch: Document = {}
+    for name, applied in original.items():
+        wanted = modified.get(name)
+        field = schema.field_schema(name)
+        if name not in modified:
+            patch[name] = None
+        elif _are_merged_lists(applied, wanted, field):
+            patch |= _list_removals(name, applied, modified[name], field)
+        elif isinstance(applied, dict) and isinstance(wanted, dict) and "replace" not in field.strategies:
+            inner = _removals(applied, wanted, field)
             if inner:
-                patch[key] = inner
-        elif isinstance(value, list) and isinstance(live, list) and "merge" in below.strategies:
-            before = original.get(key)
-            patch |= _list_patch(key, before if isinstance(before, list) else [], value, live, below)
-        elif key not in current or live != value:
-            patch[key] = value
+                patch[name] = _with_retained_keys(inner, applied, wanted, field)
     return patch
 
 
-def _list_patch(
-    key: str, original: list[Any], modified: list[Any], current: list[Any], schema: MergeSchema
-) -> Document:
-    name = schema.merge_key
-    if not name:
-        return _scalar_list_patch(key, original, modified, current)
-    if not all(isinstance(item, dict) and name in item for item in (*original, *modified, *current)):
-        return {} if modified == current else {key: modified}
-    before, live = ({item[name]: item for item in items} for items in (original, current))
-    changes = []
-    for item in modified:
-        if item[name] not in live:
-            changes.append(item)
-            continue
-        inner = strategic_patch(before.get(item[name], {}), item, live[item[name]], schema.item_schema())
-        if inner:
-            retained = {_RETAIN: sorted(item)} if "retainKeys" in schema.strategies else {}
-            changes.append({name: item[name]} | inner | retained)
-    modified_names = [item[name] for item in modified]
-    gone = [each for each in before if each not in modified_names and each in live]
-    changes += [{_PATCH: "delete", name: each} for each in gone]
-    is_reordered = [each for each in live if each in modified_names] != modified_names and not changes
-    if not changes and not is_reordered:
-        return {}
-    return {f"{_ORDER}/{key}": [{name: each} for each in modified_names]} | ({key: changes} if changes else {})
+def _changes(current: Document, modified: Document, schema: MergeSchema) -> Document:
+    """Returns the patch that sets what the live object lacks, or has with another value."""
+    patch: Document = {}
+    for name, wanted in modified.items():
+        live = current.get(name)
+        field = schema.field_schema(name)
+        if name not in current or "replace" in field.strategies:
+            patch[name] = wanted
+        elif _are_merged_lists(live, wanted, field):
+            patch |= _list_changes(name, current[name], wanted, field)
+        elif isinstance(live, dict) and isinstance(wanted, dict):
+            if inner := _with_retained_keys(_changes(live, wanted, field), live, wanted, field):
+                patch[name] = inner
+        elif not is_same_json(live, wanted):
+            patch[name] = wanted
+    return patch
 
 
-def _scalar_list_patch(key: str, original: list[Any], modified: list[Any], current: list[Any]) -> Document:
-    added = [item for item in modified if item not in current]
-    gone = [item for item in original if item not in modified and item in current]
-    patch: Document = {key: added} if added else {}
-    if gone:
-        patch[f"{_DELETE}/{key}"] = gone
-    return patch | {f"{_ORDER}/{key}": modified} if patch else {}
+def _list_removals(name: str, original: list[Any], modified: list[Any], field: MergeSchema) -> Document:
+    key = field.merge_key
+    if not key:
+        removed = _surplus(original, modified)
+        return {DELETE_FROM + name: removed} | _element_order(name, modified, key) if removed else {}
+    reduced = []
+    deleted = []
+    for applied, wanted in _pairs(original, modified, key):
+        if not wanted:
+            deleted.append({DIRECTIVE: "delete", key: applied[key]})
+        elif inner := _removals(applied, wanted, field.item_schema()):
+            reduced.append({key: wanted[key]} | _with_retained_keys(inner, applied, wanted, field))
+    elements = sorted_like(reduced, modified, key) + deleted
+    return {name: elements} | _element_order(name, modified, key) if elements else {}
+
+
+def _list_changes(name: str, current: list[Any], modified: list[Any], field: MergeSchema) -> Document:
+    if not current:
+        return {name: modified} if modified else {}
+    key = field.merge_key
+    if key:
+        elements = list(_changed_elements(current, modified, field))
+    else:
+        elements = _surplus(modified, current)
+        current = sorted(current, key=format_go_value)  # kubectl compares the order of a set after sorting it.
+    order = _element_order(name, modified, key)
+    if elements:
+        # This puts the elements of a repeated key side by side, which the server refuses if `order` does not.
+        return {name: sorted_like(elements, modified, key)} | order
+    return {} if order == _element_order(name, current, key) else order
+
+
+def _changed_elements(current: list[Document], modified: list[Document], field: MergeSchema) -> Iterator[Document]:
+    key = field.merge_key
+    for live, wanted in _pairs(current, modified, key):
+        if not live:
+            yield wanted
+        elif inner := _with_retained_keys(_changes(live, wanted, field.item_schema()), live, wanted, field):
+            yield {key: wanted[key]} | inner
+
+
+def _combine(first: Document, second: Document, schema: MergeSchema) -> Document:
+    """Returns one patch for two. A change to an element that the first patch deletes is lost."""
+    combined = first | second
+    for name, value in second.items():
+        earlier = first.get(name)
+        field = schema.field_schema(name)
+        if isinstance(earlier, dict) and isinstance(value, dict):
+            combined[name] = _combine(earlier, value, field)
+        elif _are_merged_lists(earlier, value, field) and field.merge_key:
+            combined[name] = _combine_lists(first[name], value, second.get(ELEMENT_ORDER + name, value), field)
+    return combined
+
+
+def _combine_lists(
+    first: list[Document], second: list[Document], order: list[Document], field: MergeSchema
+) -> list[Document]:
+    key = field.merge_key
+    check_element_order(second, order, key)
+    elements = merge_elements(first, second, key, lambda one, other: _combine(one, other, field.item_schema()))
+    return sorted(sorted_like(elements, order, key), key=has_directive)
+
+
+def _pairs(old: list[Document], new: list[Document], key: str) -> Iterator[tuple[Document, Document]]:
+    """Yields the elements that kubectl compares with each other. A missing partner is {}."""
+    old_groups = _group_by_key(old, key)
+    new_groups = _group_by_key(new, key)
+    for identity in old_groups | new_groups:
+        yield from zip_longest(old_groups.get(identity, []), new_groups.get(identity, []), fillvalue={})
+
+
+def _group_by_key(elements: list[Document], key: str) -> dict[str, list[Document]]:
+    identities = [format_go_value(element_identity(element, key)) for element in elements]
+    groups: dict[str, list[Document]] = {}
+    for position in positions_in_sorted_order(identities):
+        groups.setdefault(identities[position], []).append(elements[position])
+    return groups
+
+
+def _surplus(values: list[Any], others: list[Any]) -> list[Any]:
+    """Returns the values that remain after each of `others` has cancelled one."""
+    counts = Counter(map(to_hashable, others))
+    surplus = []
+    for value in values:
+        counts[to_hashable(value)] -= 1
+        if counts[to_hashable(value)] < 0:
+            surplus.append(value)
+    return surplus
+
+
+def _element_order(name: str, elements: list[Any], key: str) -> Document:
+    order = [{key: element[key]} for element in elements] if key else elements
+    return {ELEMENT_ORDER + name: order} if order else {}
+
+
+def _with_retained_keys(patch: Document, old: Document, wanted: Document, field: MergeSchema) -> Document:
+    """Lets the patch of a union, such as a volume, also remove the members that were never applied."""
+    if "retainKeys" not in field.strategies:
+        return patch
+    retained = sorted(name for name, value in wanted.items() if value is not None)
+    has_others = any(value is not None and name not in wanted for name, value in old.items())
+    return patch | {RETAIN_KEYS: retained} if retained and (patch or has_others) else patch
+
+
+def _are_merged_lists(one: object, other: object, field: MergeSchema) -> bool:
+    return isinstance(one, list) and isinstance(other, list) and "merge" in field.strategies
 
 
 def overwritten_fields(original: object, modified: object, current: object, schema: MergeSchema) -> list[list[str]]:
     """Returns the paths of the values that somebody has changed since the last apply, and that a patch would change."""
     if current in (original, modified) or (original is None and modified is None):
         return []
-    is_merged_list = isinstance(modified, list) and isinstance(current, list) and "merge" in schema.strategies
+    is_merged_list = _are_merged_lists(modified, current, schema)
     if is_merged_list:
         original = _items_by_merge_key(original, schema.merge_key)
         modified = _items_by_merge_key(modified, schema.merge_key)

@@ -7,6 +7,7 @@ from typing import Any
 
 from minik8s.api.documents import Document
 from minik8s.api.encoding.go_format import encode_go_json
+from minik8s.api.patches.merged_lists import PatchError
 from minik8s.kubectl import apply_patch
 from minik8s.kubectl.connection import openapi
 from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
@@ -104,13 +105,19 @@ def compute_patch(
 ) -> tuple[Document, str]:
     """Returns a patch from the live object to the wanted one, and its media type.
 
-    The patch is empty if nothing differs.
+    The patch is empty if nothing differs. Raises CommandError.
     """
     change = apply_patch.merge_patch(original, desired, current)
-    if not change:
-        return {}, MERGE_PATCH
-    described = openapi.fetch_openapi(kubectl.rest, item.resource)
+    try:
+        described = kubectl.openapi_of(item.resource)
+    except CommandError:
+        if change:
+            raise
+        return {}, MERGE_PATCH  # An aggregated API may have no OpenAPI document.
     if not openapi.takes_strategic_patches(described, item.resource):
         return change, MERGE_PATCH
     schema = apply_patch.MergeSchema(described, openapi.kind_schema(described, item.resource))
-    return apply_patch.strategic_patch(original, desired, current, schema), STRATEGIC_PATCH
+    try:
+        return apply_patch.strategic_patch(original, desired, current, schema), STRATEGIC_PATCH
+    except PatchError as error:
+        raise CommandError(f"error when creating patch for {item.qualified_name}: {error}") from error

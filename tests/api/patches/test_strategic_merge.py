@@ -81,10 +81,10 @@ POD_PATCHES = {
         {"spec": {"tolerations": [{"key": "b"}]}},
         pod_with(A, tolerations=[{"key": "b"}]),
     ),
-    "new objects lose their directives": (
+    "a new object with a directive is dropped, as upstream": (
         {"spec": {}},
         {"spec": {"securityContext": {"$patch": "replace", "runAsUser": 1, "sysctls": None}}},
-        {"spec": {"securityContext": {"runAsUser": 1}}},
+        {"spec": {}},
     ),
     "null deletes a key": (
         {"metadata": {"labels": {"a": "1"}}},
@@ -131,10 +131,10 @@ POD_PATCHES = {
         },
         pod_with(A, container("sidecar"), container("b", image="2")),
     ),
-    "env merges by name in a new container without directives": (
+    "a new container is taken as it is, so its directives become unknown fields": (
         pod_with(A),
         pod_with(container("b", env=[{"name": "x", "value": "1"}], **{"$setElementOrder/env": [{"name": "x"}]})),
-        pod_with(container("b", env=[{"name": "x", "value": "1"}]), A),
+        pod_with(container("b", env=[{"name": "x", "value": "1"}], **{"$setElementOrder/env": [{"name": "x"}]}), A),
     ),
     "retained keys drop the others": (
         pod_with(A, volumes=[{"name": "v", "emptyDir": {}}]),
@@ -194,7 +194,8 @@ def test_service_ports_merge_by_port():
         pod_with({"name": "a", "$patch": "explode"}),
         pod_with({"name": "a", "$patch": "merge"}),
         pod_with({"$patch": "delete"}),
-        {"metadata": {"$deleteFromPrimitiveList/finalizers": "a"}, "spec": {}},
+        {"spec": {"$patch": "merge"}},
+        pod_with(B, A, **{"$setElementOrder/containers": [{"name": "a"}, {"name": "b"}]}),
         {"spec": {"$retainKeys": "containers"}},
         {"spec": {"$setElementOrder/containers": "a"}},
         {"spec": {"$retainKeys": ["x"], "containers": []}},
@@ -205,3 +206,15 @@ def test_invalid_strategic_merge_patch_is_rejected(patch):
     live = {"metadata": {"finalizers": ["a"]}, **pod_with(A)}
     with pytest.raises(strategic_merge.PatchError):
         strategic_merge.merge(live, patch, Pod)
+
+
+def test_patch_cannot_have_one_list_sorted_again_and_again():
+    changes = [container("a", env=[{"name": f"v{number}"}]) for number in range(17)]
+    with pytest.raises(strategic_merge.PatchError, match="more than 16 times"):
+        strategic_merge.merge(pod_with(container("a")), pod_with(*changes), Pod)
+
+
+def test_patch_is_unchanged_for_a_retry():
+    patch = pod_with(container("b", image="1"), container("b", image="2"))
+    strategic_merge.merge(pod_with(container("a")), patch, Pod)
+    assert patch == pod_with(container("b", image="1"), container("b", image="2"))

@@ -194,3 +194,15 @@ def test_the_proxy_only_answers_below_its_random_path() -> None:
             with closing(HTTPConnection(*proxy.server_address)) as connection:
                 connection.request("GET", path)
                 assert connection.getresponse().status == status
+
+
+def test_upgrade_that_overrides_a_variable_at_the_end_of_its_list_is_reported(cluster: RehearsedCluster):
+    def version(*variables: str) -> SourceVersion:
+        env = [{"name": variable[0], "value": variable[2:]} for variable in variables]
+        template = {"spec": {"containers": [{"name": "web", "image": "web", "env": env}]}}
+        return SourceVersion([manifest("PodTemplate", "web", template=template)])
+
+    assert not upgrades(cluster, version("A=1", "B=1"), version("A=1", "B=2", "A=2"))
+    [problem] = problems(cluster)
+    assert "The order in patch list […] doesn't match $setElementOrder list […]" in str(problem)
+    assert "List each variable or port only once" in str(problem)

@@ -3,7 +3,10 @@
 Read by `strategic_merge`. They come from the table of `field_facts`. Fields without a strategy are replaced.
 """
 
-from functools import cache
+import sys
+import types
+import typing
+from functools import cache, lru_cache
 
 import msgspec
 
@@ -36,3 +39,27 @@ def _rules_of_model(model: type) -> dict[str, FieldMergeRule]:
         for name, facts in facts_of_fields(model).items()
         if facts.patch_strategy
     }
+
+
+@lru_cache(maxsize=4096)
+def field_rule_and_model(model: type | None, field: str) -> tuple[FieldMergeRule, type | None]:
+    """Returns the merge rule of a field, and the model of its value."""
+    if model is None:
+        return FieldMergeRule(), None
+    return field_merge_rule(model, field) or FieldMergeRule(), _field_model(model, field)
+
+
+def _field_model(model: type, field: str) -> type | None:
+    """Returns the model of a field's value: of the object, of the list's elements, or of the map's values."""
+    owner = next((each for each in model.__mro__ if field in getattr(each, "__annotations__", ())), None)
+    if owner is None:
+        return None
+    # Evaluating the annotations of all fields would take milliseconds.
+    alone = types.SimpleNamespace(__annotations__={field: owner.__annotations__[field]})
+    hint = typing.get_type_hints(alone, vars(sys.modules[owner.__module__]))[field]
+    while hint is not None:
+        if isinstance(hint, type) and typing.get_origin(hint) is None:
+            return hint if hasattr(hint, "__struct_fields__") else None
+        arguments = [each for each in typing.get_args(hint) if each is not types.NoneType]
+        hint = arguments[-1] if arguments else None
+    return None

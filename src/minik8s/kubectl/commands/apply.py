@@ -154,7 +154,7 @@ def _patch_to_desired(kubectl: CommandContext, item: ResourceArgument, desired: 
 def _refuse_to_overwrite(
     kubectl: CommandContext, item: ResourceArgument, original: Document, desired: Document
 ) -> None:
-    described = openapi.fetch_openapi(kubectl.rest, item.resource)
+    described = kubectl.openapi_of(item.resource)
     schema = MergeSchema(described, openapi.kind_schema(described, item.resource))
     paths = overwritten_fields(original, desired, item.document, schema)
     if fields := [".".join(path) for path in paths if LAST_APPLIED not in path]:

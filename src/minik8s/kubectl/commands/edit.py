@@ -37,7 +37,7 @@ def _save_changes(
     if not isinstance(after, dict) or (after.get("metadata") or {}).get("name") != item.name:
         raise ValueError("the name of the object must not change")
     change, content_type = compute_patch(kubectl, item, before, after, before)
-    if not change:
+    if not change or after == before:  # Some fields are in every patch, such as the selector of a budget.
         print("Edit cancelled, no changes made.", file=sys.stderr)
         return False
     patch(kubectl, item, change, flags, content_type, flags.subresource)

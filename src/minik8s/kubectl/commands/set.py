@@ -4,6 +4,7 @@ import sys
 from collections.abc import Callable
 
 from minik8s.api.documents import Document, spec_of
+from minik8s.api.patches.merged_lists import sorted_like
 from minik8s.kubectl import podspecs
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
@@ -95,7 +96,7 @@ def _set_env(kubectl: CommandContext, words: PositionalArguments, flags: FlagVal
                 names = [name for name in before if name not in unwanted]
                 names += [each["name"] for each in values if each["name"] not in before]
                 order = [{"name": name} for name in names]
-                changes[container["name"]] = {"env": new, "$setElementOrder/env": order}
+                changes[container["name"]] = {"env": sorted_like(new, order, "name"), "$setElementOrder/env": order}
         return podspecs.containers_patch(item, changes)
 
     _patch_each_object(kubectl, targets, flags, "env updated", change)

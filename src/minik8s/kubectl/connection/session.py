@@ -2,11 +2,13 @@
 
 from functools import cached_property
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.kubectl.connection import clientconfig
 from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
-from minik8s.kubectl.connection.discovery import Discovery
+from minik8s.kubectl.connection.discovery import DiscoveredResource, Discovery
 from minik8s.kubectl.connection.errors import CommandError
+from minik8s.kubectl.connection.openapi import fetch_openapi
 from minik8s.kubectl.connection.rest import RestClient
 
 GLOBAL_FLAGS = (
@@ -41,6 +43,7 @@ class CommandContext:
 
     def __init__(self, flags: FlagValues) -> None:
         self.flags = flags
+        self._openapi: dict[str, Document] = {}
 
     @cached_property
     def access(self) -> clientconfig.ApiServerAccess:
@@ -61,6 +64,12 @@ class CommandContext:
     @cached_property
     def discovery(self) -> Discovery:
         return Discovery(self.rest)
+
+    def openapi_of(self, resource: DiscoveredResource) -> Document:
+        """Returns the OpenAPI document that describes a resource, which is fetched once. Raises CommandError."""
+        if resource.api_version not in self._openapi:
+            self._openapi[resource.api_version] = fetch_openapi(self.rest, resource)
+        return self._openapi[resource.api_version]
 
     @property
     def namespace(self) -> str:

@@ -9,7 +9,7 @@ from collections.abc import Collection
 from typing import Any
 
 from minik8s.api.documents import Document
-from minik8s.api.patches.strategic_merge import field_rule_and_model
+from minik8s.api.patches.merge_strategies import field_rule_and_model
 
 _MISSING: Any = object()
 _DIRECTIVE = "$patch"

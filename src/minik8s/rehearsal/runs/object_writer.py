@@ -2,6 +2,7 @@
 
 from minik8s.api.documents import Document
 from minik8s.api.kind import resource_path
+from minik8s.api.patches.merged_lists import PatchError
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.install.manifest_lookup import is_built_in
 from minik8s.kit.data.json_tree import without_nulls
@@ -47,12 +48,15 @@ class ObjectWriter:
 
     def update(self, applied: Document, wanted: Document, current: Document) -> str:
         """Change an object as `kubectl apply` does, by a patch from what was applied to what is wanted."""
-        if not (patch := apply_patch.merge_patch(applied, wanted, current)):
-            return ""
         path = self._path(wanted) + _STRICT
         if not is_built_in(wanted) or not (schema := self._merge_schema(wanted)):
-            return self._send("PATCH", path, patch)
-        return self._send("PATCH", path, apply_patch.strategic_patch(applied, wanted, current, schema), _STRATEGIC)
+            patch = apply_patch.merge_patch(applied, wanted, current)
+            return self._send("PATCH", path, patch) if patch else ""
+        try:
+            patch = apply_patch.strategic_patch(applied, wanted, current, schema)
+        except PatchError as error:
+            return str(error)
+        return self._send("PATCH", path, patch, _STRATEGIC) if patch else ""
 
     def patch(self, document: Document, patch: Document) -> str:
         """Change an object by a JSON merge patch."""

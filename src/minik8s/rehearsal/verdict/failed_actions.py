@@ -16,10 +16,13 @@ _KEEP_THE_FIELD = "Give this field the same value in both versions. Often it has
 _REMOVE_THE_FIELD = "Correct or remove this field. Helm 4 and kubectl refuse unknown fields, and Helm 3 drops them."
 _FOREIGN = re.compile(r'(\w+) "([^"]+)" in namespace "([^"]*)" exists and cannot be imported')
 _QUOTED_OBJECT = re.compile(r"\{.{120,}\}", re.DOTALL)
+_QUOTED_LIST = re.compile(r"(?<=list):\n\[.*?\](?:\n|$)", re.DOTALL)
 _ADVICE = {
     "unknown field": _REMOVE_THE_FIELD,
     "field not declared in schema": _REMOVE_THE_FIELD,
     "duplicate entries for key": "Remove one of these entries. Helm 4 refuses them, and Helm 3 accepts them.",
+    "$setElementOrder list": "List each variable or port only once. kubectl and Helm 3 cannot compute a valid patch "
+    "for this list, because a name or number occurs twice in it.",
     "Apply failed with": "Leave this field out of the chart, because another program sets it. Otherwise Helm 4 needs "
     "`--force-conflicts`.",
     "when `immutable` is set": "Give this object the same data in both versions, or another name. If the data is "
@@ -88,7 +91,8 @@ def budgets_of(pod: Document, state: ClusterState) -> list[Document]:
 
 
 def shorten(message: str) -> str:
-    """Return a message without the whole objects that the API server quotes in it."""
+    """Return a message without the whole objects and lists that the API server quotes in it."""
+    message = _QUOTED_LIST.sub(" […]", message)
     return _QUOTED_OBJECT.sub("{…}", message)
 
 

@@ -24,7 +24,7 @@ from minik8s.api.request import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, STRATEGIC_
 from minik8s.control.apiserver.bodies.decoding import Refusal
 from minik8s.control.apiserver.bodies.strict_decoding import TypeMismatch
 from minik8s.control.apiserver.resource import Resource
-from minik8s.kit.data.json_tree import without_nulls
+from minik8s.kit.data.json_tree import deep_copy, without_nulls
 
 __all__ = [
     "OPERATIONS_MAX",
@@ -163,7 +163,7 @@ def apply(document: Document, patch: Patch, model: type) -> Document:
             return merged
         change = apply_json_patch if patch.kind == JSON_PATCH else apply_merge_patch
         patched = change(document, patch.tree)
-    except (PatchFailed, strategic_merge.FieldNotRetained):
+    except PatchFailed:
         # As upstream, without details.
         raise StatusError("Invalid", "the server rejected our request due to an error in our request") from None
     except strategic_merge.MalformedDirective as error:
@@ -196,7 +196,8 @@ def invalid_result_error_factory(patch: Patch) -> Refusal:
 def apply_merge_patch(target: Any, patch: Any) -> Any:
     """Applies a JSON merge patch (RFC 7386, section 2). Also removes nulls from objects in lists."""
     if not isinstance(patch, dict):
-        return without_nulls(patch)
+        # As upstream, a list that replaces an object keeps its nulls.
+        return deep_copy(patch) if isinstance(target, dict) else without_nulls(patch)
     merged = target if isinstance(target, dict) else {}
     for key, value in patch.items():
         if value is None:
