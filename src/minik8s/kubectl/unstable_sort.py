@@ -43,7 +43,7 @@ def _sort_or_split(entries: list[_SortEntry], part: _UnsortedPart) -> list[_Unso
     whole = slice(places.start, places.stop)
     # Without shuffles, Go turns to heapsort, whose order is not predicted. It takes many equal keys to get there.
     if len(places) <= _SHORT_MAX or not part.shuffles_left:
-        entries[whole] = sorted(entries[whole][::-1], key=lambda entry: entry.key)
+        entries[whole] = sorted(entries[whole], key=lambda entry: entry.key, reverse=True)[::-1]
         return []
     shuffles_left = part.shuffles_left
     if part.is_lopsided:

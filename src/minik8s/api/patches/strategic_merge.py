@@ -10,6 +10,7 @@ Semantics and the order of elements are those of k8s.io/apimachinery/pkg/util/st
     "$retainKeys": ["type", "rollingUpdate"]                      drops the live keys that are not listed
 
 Only what both sides have is merged. A list that the object lacks is taken as it is, also if a merge key repeats in it.
+Unlike upstream, a patch is refused if it changes the lists within one element more than 16 times.
 """
 
 from typing import Any
