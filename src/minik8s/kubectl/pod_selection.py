@@ -51,12 +51,17 @@ def pods_for_argument(kubectl: CommandContext, word: str) -> list[Document]:
 
 def wait_for_pod(kubectl: CommandContext, word: str, timeout_s: float) -> Document:
     """Returns one pod for the argument, and waits until there is one. Raises CommandError."""
+    return wait_for_pods(kubectl, word, timeout_s)[0]
+
+
+def wait_for_pods(kubectl: CommandContext, word: str, timeout_s: float) -> list[Document]:
+    """Returns all pods for the argument, and waits until there is one. Raises CommandError."""
     deadline = Deadline(timeout_s)
     while not (pods := pods_for_argument(kubectl, word)):
         if deadline.remaining_s() <= 0:
             raise WaitTimeout("timed out waiting for the condition")
         deadline.pause()
-    return pods[0]
+    return pods
 
 
 def select_container(pod: Document, name: str, *, is_quiet: bool = False) -> str:

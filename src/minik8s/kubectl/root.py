@@ -4,6 +4,7 @@
 """
 
 import importlib
+import io
 import os
 import sys
 from collections.abc import Iterable, Sequence
@@ -77,6 +78,8 @@ def main(arguments: Sequence[str]) -> int:
     """Runs one command line, and returns its exit code."""
     if sys.stdout is None:  # The shell has closed it: `>&-`.
         sys.stdout = os.fdopen(os.open(os.devnull, os.O_WRONLY), "w")
+    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.encoding.lower() == "utf-8":
+        sys.stdout.reconfigure(errors="surrogateescape")  # A template can print any bytes.
     try:
         code = _run_command_line(list(arguments))
         sys.stdout.flush()
@@ -161,6 +164,10 @@ def _invoke_command(chosen: CommandSpec, names: list[str], arguments: list[str])
         old_flag = "--dry-run" if dry_run == "unchanged" else f"--dry-run={dry_run}"
         print(f"Warning: {old_flag} is deprecated and can be replaced with --dry-run={instead}.", file=sys.stderr)
         values = values.with_values(dry_run=instead)
+    if "template" in flags:
+        from minik8s.kubectl.output.printers import output_format
+
+        values = values.with_values(output=output_format(values))
     if vars(values).get("kustomize"):
         values = values.with_values(filename=[KUSTOMIZATION + values.kustomize])
     # Some commands redefine a global flag: `--user` of `create rolebinding` is not a user of the kubeconfig.

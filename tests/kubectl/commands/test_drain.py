@@ -51,5 +51,10 @@ def test_drain_warns_about_daemonset_pods_and_pods_without_a_controller(
     alone = "deleting Pods that declare no controller: default/bare, default/lone"
     assert said.err == f"Warning: ignoring DaemonSet-managed Pods: default/ds; {alone}\n"
     assert [line.split("/")[-1] for line in said.out.splitlines() if line.startswith("evicting")] == [
-        "bare", "lone", "web"
+        "bare (dry run)", "lone (dry run)", "web (dry run)"
     ]  # fmt: skip
+
+
+def test_server_dry_run_sends_evictions_as_dry_runs(node: Server):
+    assert run(node, "drain", "n", "--ignore-daemonsets", "--delete-emptydir-data", "--force", "--dry-run=server") == 0
+    assert node.objects["/api/v1/namespaces/default/pods/web/eviction/web"]["deleteOptions"] == {"dryRun": ["All"]}

@@ -2,7 +2,7 @@
 
 `{.items[*].metadata.name}`, `{.a['b','c']}`, `{.a[0:2]}`, `{..a}`, `{.a[?(@.type=="Ready")]}`, and
 `{range .items[*]}{.name}{"\n"}{end}`. kubectl renders templates; the API server evaluates the printer columns and
-selectable fields of custom resources. Fields that do not exist are left out.
+selectable fields of custom resources. Fields that do not exist are left out, unless `allows_missing_keys` is false.
 """
 
 import re
@@ -44,7 +44,7 @@ class TemplateAction(msgspec.Struct, frozen=True):
 
 
 @lru_cache(maxsize=512)
-def parse(template: str, most: int = ALL) -> tuple[TemplateAction, ...]:
+def parse(template: str, most: int = ALL, *, allows_missing_keys: bool = True) -> tuple[TemplateAction, ...]:
     """Parses a template into actions. `most` limits the number of values that each step may return.
 
     Raises JsonpathSyntaxError with upstream's message.
@@ -57,19 +57,20 @@ def parse(template: str, most: int = ALL) -> tuple[TemplateAction, ...]:
             actions.append(TemplateAction((partial(jsonpath_steps.evaluate_text_literal, text),)))
         if start < 0:
             break
-        action, at = _ActionParser(template, most, start + 1).parse_action()
+        action, at = _ActionParser(template, most, start + 1, allows_missing_keys=allows_missing_keys).parse_action()
         actions.append(action)
     return tuple(actions)
 
 
-def find(template: str, document: Any, most: int = ALL) -> list[list[Any]]:
+def find(template: str, document: Any, most: int = ALL, *, allows_missing_keys: bool = True) -> list[list[Any]]:
     """Returns the values that each action of a template selects, in the order of the document.
 
     `most` limits the number of values of a step. Each step can multiply the values of the previous one, so callers
     set a limit for paths that users provide. Raises JsonpathSyntaxError and JsonpathLookupError.
     """
     results: list[list[Any]] = []
-    _evaluate_actions(parse(template, most), 0, document, results, is_repeated=False)
+    actions = parse(template, most, allows_missing_keys=allows_missing_keys)
+    _evaluate_actions(actions, 0, document, results, is_repeated=False)
     return results
 
 
@@ -115,7 +116,8 @@ def _evaluate_actions(
 class _ActionParser:
     """Parses one action of a template; `at` is the place after its opening brace."""
 
-    def __init__(self, text: str, most: int, at: int = 0) -> None:
+    def __init__(self, text: str, most: int, at: int = 0, *, allows_missing_keys: bool) -> None:
+        self._allows_missing_keys = allows_missing_keys
         self._text = text
         self._most = most
         self._at = at
@@ -131,7 +133,8 @@ class _ActionParser:
         return TemplateAction(tuple(steps), self._keyword), self._at + 1
 
     def _parse_subexpression(self, text: str) -> tuple[Step, ...]:
-        return _ActionParser(f"{text}}}", self._most).parse_action()[0].steps
+        parser = _ActionParser(f"{text}}}", self._most, allows_missing_keys=self._allows_missing_keys)
+        return parser.parse_action()[0].steps
 
     def _parse_step(self) -> None:
         text, at = self._text, self._at
@@ -182,11 +185,10 @@ class _ActionParser:
 
     def _parse_field(self) -> Step:
         name = self._consume_pattern(_NAME)
-        return (
-            jsonpath_steps.select_wildcard
-            if name == "*"
-            else partial(jsonpath_steps.select_field, name.replace("\\", ""))
-        )
+        if name == "*":
+            return jsonpath_steps.select_wildcard
+        select = jsonpath_steps.select_field if self._allows_missing_keys else jsonpath_steps.select_required_field
+        return partial(select, name.replace("\\", ""))
 
     def _parse_quoted_string(self) -> str:
         if _TEXT.match(self._text, self._at) is None:

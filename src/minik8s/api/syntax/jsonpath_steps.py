@@ -62,6 +62,14 @@ def select_field(name: str, values: list[Any]) -> list[Any]:
     return [value[name] for value in values if isinstance(value, dict) and name in value]
 
 
+def select_required_field(name: str, values: list[Any]) -> list[Any]:
+    """Like `select_field`, but raises JsonpathLookupError if none of the values has the field."""
+    results = select_field(name, values)
+    if values and not results:
+        raise JsonpathLookupError(f"{name} is not found")
+    return results
+
+
 def select_wildcard(values: list[Any]) -> list[Any]:
     """`.*`: selects all items and fields; of a text its bytes, as upstream."""
     return [child for value in values for child in _child_values(value)]

@@ -27,6 +27,8 @@ def _run_view(kubectl: CommandContext, words: PositionalArguments, flags: FlagVa
         document[section] = [
             {"name": each["name"], key: _redact_entry(each[key], flags)} for each in document[section]
         ] or None
+    if not flags.merge and not flags.kubeconfig:
+        raise CommandError("if merge==false a precise file must be specified")
     write = printer_for_flags(flags)
     if write is None or write is format_as_kind_and_name:
         raise CommandError(f"unable to match a printer suitable for the output format {go_quote(flags.output)}")
@@ -281,7 +283,7 @@ COMMAND = CommandSpec(
                     "flatten", kind="bool", help="Include the content of certificate and key files in the output."
                 ),
                 FlagDefinition(
-                    "merge", kind="bool", default=True, help="Accepted for compatibility. All files are always merged."
+                    "merge", kind="bool", default=True, help="If false, --kubeconfig must name the one file to show."
                 ),
                 FlagDefinition("minify", kind="bool", help="Only print the entries that the current context uses."),
                 FlagDefinition("raw", kind="bool", help="Also print secret data."),

@@ -18,6 +18,7 @@ from minik8s.kubectl.resource_arguments import SELECTOR, ResourceArgument
 from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted
 
 _RETRY_S = 5.0
+_SUFFIXES = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
 _MIRROR = "kubernetes.io/config.mirror"
 _ALONE = "Pods that declare no controller"
 _OF_DAEMONSETS = "DaemonSet-managed Pods"
@@ -41,8 +42,7 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
             print(message, file=sys.stderr)
             failed.append((item.name, str(failure)))
             continue
-        suffix = {"client": " (dry run)", "server": " (server dry run)"}.get(dry_run_strategy(flags), "")
-        print(f"{item.qualified_name} drained{suffix}")
+        print(f"{item.qualified_name} drained{_SUFFIXES[dry_run_strategy(flags)]}")
     if failed:
         names = "\n".join(f" {name}" for name, _ in failed)
         whys = "\n".join(dict.fromkeys(why for _, why in failed))
@@ -54,13 +54,16 @@ def _drain_node(kubectl: CommandContext, node: ResourceArgument, flags: FlagValu
     pods = kubectl.rest.get("/api/v1/pods", **query)["items"]
     going = _pods_to_evict(pods, flags)
     resource = kubectl.discovery.find_resource("pods")
+    dry_run = dry_run_strategy(flags)
+    verb = "deleting" if flags.disable_eviction else "evicting"
     evicted = []
     for pod in going:
         metadata = pod["metadata"]
-        print(f"{'deleting' if flags.disable_eviction else 'evicting'} pod {metadata['namespace']}/{metadata['name']}")
+        print(f"{verb} pod {metadata['namespace']}/{metadata['name']}{_SUFFIXES[dry_run]}")
         item = ResourceArgument(resource, metadata["namespace"], metadata["name"], pod)
-        if dry_run_strategy(flags) == "none":
+        if dry_run != "client":
             _evict_pod(kubectl, item, flags, deadline)
+        if dry_run == "none":
             evicted.append(item)
     for item in evicted:
         wait_until_deleted(kubectl, item, item.document["metadata"]["uid"], deadline)
@@ -112,6 +115,8 @@ def _eviction_error_and_warning(pod: Document, flags: FlagValues) -> tuple[str, 
 
 def _evict_pod(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues, deadline: Deadline) -> None:
     options = {"gracePeriodSeconds": flags.grace_period} if flags.grace_period >= 0 else {}
+    if dry_run_strategy(flags) == "server":
+        options["dryRun"] = ["All"]
     about = {"name": item.name, "namespace": item.namespace}
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": about, "deleteOptions": options}
     while True:

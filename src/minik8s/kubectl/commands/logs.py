@@ -8,7 +8,7 @@ from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.pod_selection import pods_for_argument, select_container
+from minik8s.kubectl.pod_selection import select_container, wait_for_pods
 from minik8s.kubectl.resource_arguments import SELECTOR
 
 
@@ -52,14 +52,12 @@ def _selected_pods(kubectl: CommandContext, words: PositionalArguments, flags: F
             print(f"No resources found in {kubectl.namespace} namespace.", file=sys.stderr)
         return pods
     try:
-        pods = pods_for_argument(kubectl, words[0])
+        pods = wait_for_pods(kubectl, words[0], flags.pod_running_timeout)
     except ServerStatusError as failure:
         if failure.reason != "NotFound":
             raise
         place = f"in namespace {go_quote(kubectl.namespace)}"
         raise CommandError(f"error from server ({failure.reason}): {failure} {place}") from failure
-    if not pods:
-        raise CommandError("timed out waiting for the condition")
     if flags.all_pods:
         return pods
     if len(pods) > 1:

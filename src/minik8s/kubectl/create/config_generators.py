@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 from minik8s.api.documents import Document
-from minik8s.kubectl.configmap_secret_data import configmap_data, parse_env_file, strip_quotes
+from minik8s.kubectl.configmap_secret_data import configmap_data, parse_env_file
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
@@ -72,8 +72,9 @@ def _entries_from_flags(flags: FlagValues) -> dict[str, bytes]:
                     add(file.name, _read_file(str(file)))
         else:
             add(key if equals else path.name, _read_file(str(path)))
-    for key, value in parse_key_value_pairs(vars(flags).get("from_literal") or [], "literal").items():
-        add(key, strip_quotes(value).encode())
+    for literal in vars(flags).get("from_literal") or []:
+        [(key, value)] = parse_key_value_pairs([literal], "literal").items()
+        add(key, value.encode(errors="surrogateescape"))
     for place in vars(flags).get("from_env_file") or []:
         for name, content in parse_env_file(_read_file(place), place, os.environ):
             add(name, content)

@@ -9,21 +9,20 @@ from minik8s.kubectl.connection.errors import CommandError
 _RELAXED = re.compile(r"\{\.?([^{}]+)\}|\.?([^{}]+)")
 
 
-def find_values_per_expression(template: str, document: Any) -> list[list[Any]]:
+def find_values_per_expression(template: str, document: Any, *, allows_missing_keys: bool = True) -> list[list[Any]]:
     """Returns the values that each part of a template selects. Raises CommandError."""
     try:
-        return jsonpath.find(template, document)
+        return jsonpath.find(template, document, allows_missing_keys=allows_missing_keys)
     except jsonpath.JsonpathSyntaxError as error:
         raise CommandError(f"error parsing jsonpath {template}, {error}") from error
     except jsonpath.JsonpathLookupError as error:
         raise CommandError(str(error)) from error
 
 
-def render(template: str, document: Any) -> str:
+def render(template: str, document: Any, *, allows_missing_keys: bool = True) -> str:
     """Returns the text of the template for `document`. Raises CommandError."""
-    return "".join(
-        " ".join(map(jsonpath.format_value, values)) for values in find_values_per_expression(template, document)
-    )
+    results = find_values_per_expression(template, document, allows_missing_keys=allows_missing_keys)
+    return "".join(" ".join(map(jsonpath.format_value, values)) for values in results)
 
 
 def find(path: str, document: Any) -> list[Any]:

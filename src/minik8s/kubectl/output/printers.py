@@ -1,6 +1,7 @@
 """Output formats of the flag -o (json, yaml, name, jsonpath, go-template, custom-columns), and results of changes."""
 
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -45,9 +46,18 @@ def format_as_kind_and_name(document: Document) -> str:
     return f"{kind}/{document['metadata'].get('name') or '<unknown>'}\n"
 
 
+def output_format(flags: FlagValues) -> str:
+    """Returns the value of -o. `JSON` is `json`, and --template alone stands for a Go template."""
+    output: str = flags.output
+    if vars(flags).get("template") and "output" not in flags.given:
+        return "go-template"
+    return output.lower() if output.lower() in ("json", "yaml", "name") else output
+
+
 def printer_for_flags(flags: FlagValues) -> Printer | None:
     """Returns the function that formats objects for -o; None without -o, and for `wide`. Raises CommandError."""
-    form, equals, argument = flags.output.partition("=")
+    form, equals, argument = output_format(flags).partition("=")
+    allows_missing_keys = vars(flags).get("allow_missing_template_keys", True)
     if form in ("", "wide"):
         return None
     if form in ("json", "yaml"):
@@ -56,7 +66,8 @@ def printer_for_flags(flags: FlagValues) -> Printer | None:
     if form == "name":
         return format_as_kind_and_name
     if form.endswith("-file") or form == "templatefile":
-        form, argument = form.removesuffix("-file").replace("templatefile", "template"), _read_template_file(argument)
+        form = form.removesuffix("-file").replace("templatefile", "template")
+        argument = _read_template_file(argument or flags.template)
     elif not equals:
         argument = flags.template
     if form in ("jsonpath", "jsonpath-as-json", "go-template", "template", "custom-columns") and not argument:
@@ -64,13 +75,16 @@ def printer_for_flags(flags: FlagValues) -> Printer | None:
         raise CommandError(f"{kind} format specified but no {kind} given")
     match form:
         case "jsonpath":
-            return lambda document: _render_template(argument, lambda: jsonpath.render(argument, document))
+            return lambda document: _render_template(
+                argument, lambda: jsonpath.render(argument, document, allows_missing_keys=allows_missing_keys)
+            )
         case "jsonpath-as-json":
-            return lambda document: "".join(map(to_json, jsonpath.find_values_per_expression(argument, document)))
+            find = partial(jsonpath.find_values_per_expression, argument, allows_missing_keys=allows_missing_keys)
+            return lambda document: "".join(map(to_json, find(document)))
         case "go-template" | "template":
             from minik8s.kubectl.output.gotemplate import GoTemplate
 
-            return GoTemplate(argument).render
+            return GoTemplate(argument, allows_missing_keys=allows_missing_keys).render
         case "custom-columns":
             return _custom_columns_printer(argument, with_headers=not vars(flags).get("no_headers"))
     raise CommandError(

@@ -1,0 +1,90 @@
+"""Generated patches, applies and templates give the answers that `compare` has recorded from Kubernetes 1.34.3."""
+
+import json
+from functools import cache
+from typing import Any
+
+import pytest
+
+from minik8s.api.documents import Document
+from minik8s.api.errors import StatusError
+from minik8s.api.kind import resource_path
+from minik8s.api.patches.strategic_merge import PatchError
+from minik8s.api.request import JSON, STRATEGIC_MERGE_PATCH, Request
+from minik8s.control.apiserver.bodies.patch import apply_merge_patch
+from minik8s.kubectl.apply_patch import MergeSchema, merge_patch, strategic_patch
+from minik8s.kubectl.write_requests import LAST_APPLIED, with_last_applied
+from tests.conformance.kubectl_cases import templates
+from tests.conformance.kubectl_cases.compare import RECORDINGS, refusal, shortened
+from tests.conformance.kubectl_cases.merges import MergeCase, apply_case, merged_fields, patch_case
+from tests.control.apiserver.harness import ADMIN, local_api, scenario
+from tests.control.apiserver.rest import published
+
+PARTS = 5
+
+
+def recorded(subject: str, part: int) -> dict[int, str]:
+    answers = json.loads((RECORDINGS / f"{subject}.json").read_text())
+    return {int(seed): answer for seed, answer in answers.items() if int(seed) % PARTS == part}
+
+
+@pytest.mark.parametrize("part", range(PARTS))
+@scenario
+async def test_strategic_merge_patches_give_the_results_of_kube_apiserver(part: int):
+    expected = recorded("patch", part)
+    async with local_api() as api:
+        assert {seed: shortened(await patched(api, patch_case(seed))) for seed in expected} == expected
+
+
+@pytest.mark.parametrize("part", range(PARTS))
+@scenario
+async def test_applies_give_the_results_of_kubectl(part: int):
+    expected = recorded("apply", part)
+    async with local_api() as api:
+        assert {seed: shortened(await applied(api, apply_case(seed))) for seed in expected} == expected
+
+
+@pytest.mark.parametrize("part", range(PARTS))
+def test_templates_print_what_kubectl_prints(part: int):
+    for seed, expected in recorded("template", part).items():
+        assert templates.our_output(seed) == expected, templates.template_flags(seed)
+
+
+async def patched(api: Any, case: MergeCase) -> Document | str:
+    await write(api, case.live)
+    try:
+        return merged_fields(await write(api, case.live, case.change))
+    except StatusError as error:
+        return refusal(error.code)
+
+
+async def applied(api: Any, case: MergeCase) -> Document | str:
+    original = json.loads(case.live["metadata"]["annotations"][LAST_APPLIED])
+    modified = with_last_applied(case.change)
+    if modified["kind"] == "Widget":
+        patch = merge_patch(original, modified, case.live)
+        return merged_fields(apply_merge_patch(case.live, patch)) if patch else "unchanged"
+    current = await write(api, case.live)
+    try:
+        patch = strategic_patch(original, modified, current, merge_schema(current["apiVersion"], current["kind"]))
+        return merged_fields(await write(api, current, patch, fieldValidation="Strict")) if patch else "unchanged"
+    except (StatusError, PatchError):
+        return "refused"
+
+
+async def write(api: Any, document: Document, patch: Document | None = None, **query: str) -> Document:
+    """Creates an object, or patches it."""
+    place = (document["apiVersion"].rpartition("/")[0], "v1", f"{document['kind'].lower()}s", "default")
+    if patch is None:
+        request = Request("create", *place, "", "", query, json.dumps(document).encode(), JSON)
+    else:
+        name = document["metadata"]["name"]
+        request = Request("patch", *place, name, "", query, json.dumps(patch).encode(), STRATEGIC_MERGE_PATCH)
+    return json.loads((await api.as_user(ADMIN).call(request)).body)
+
+
+@cache
+def merge_schema(api_version: str, kind: str) -> MergeSchema:
+    openapi = published.document(resource_path(api_version).removeprefix("/"))
+    [schema] = [schema for name, schema in openapi["components"]["schemas"].items() if name.endswith(f".{kind}")]
+    return MergeSchema(openapi, schema)
