@@ -17,8 +17,13 @@ def fields_of(document: Document, paths: FieldPaths) -> Iterator[tuple[Document,
     for kinds, texts in paths.items():
         if any(has_kind(document, kind) for kind in kinds.split()):
             for text in texts.split():
-                steps = [step.replace("|", "/") for step in text.removeprefix("+").split("/")]
-                yield from _follow(document, steps, is_created=text.startswith("+"))
+                yield from fields_at(document, text)
+
+
+def fields_at(document: Document, path: str) -> Iterator[tuple[Document, str]]:
+    """Like `fields_of`, for one path. In the name of a field, `|` stands for a slash."""
+    steps = [step.replace("|", "/") for step in path.removeprefix("+").split("/")]
+    return _follow(document, steps, is_created=path.startswith("+"))
 
 
 def has_kind(document: Document, kind: str) -> bool:

@@ -1,177 +1,158 @@
 """Renames the objects of a kustomization, and updates references to them in other objects. Pure.
 
-As in kustomize, references are updated once, at the end. Each leads to the object that has had its name.
+If the Secret `db` becomes `prod-db`, a Deployment that mounts `db` must follow. The Deployment is the referrer, and the
+Secret the target. As in kustomize, references are updated once, at the end, so each object remembers its former names.
+`reference_fields` lists where references can be.
 """
 
-from collections.abc import Callable, Sequence
-from typing import Any
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, NamedTuple, TypeVar
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.errors import CommandError
-from minik8s.kubectl.kustomize.field_paths import FieldPaths, fields_of, has_kind
+from minik8s.kubectl.kustomize.field_paths import fields_at, has_kind
 from minik8s.kubectl.kustomize.kustomized_object import KustomizedObject
+from minik8s.kubectl.kustomize.reference_fields import FIELDS_BY_TARGET_KIND
 
-_RBAC, _ADMISSION = "rbac.authorization.k8s.io", "admissionregistration.k8s.io"
-_BINDINGS = f"{_RBAC}/RoleBinding {_RBAC}/ClusterRoleBinding"
-_WORKLOADS = "Deployment StatefulSet DaemonSet Job"
-_NGINX = "metadata/annotations/nginx.ingress.kubernetes.io"
-
-
-def _in_pods(paths: str, further_kinds: str) -> dict[str, str]:
-    """Returns paths of a pod's spec for the kinds that contain one."""
-    places = {"Pod": "spec", f"{_WORKLOADS} {further_kinds.replace('PodTemplate', '')}": "spec/template/spec"}
-    places |= {"CronJob": "spec/jobTemplate/spec/template/spec"}
-    places |= {"PodTemplate": "template/spec"} if "PodTemplate" in further_kinds else {}
-    return {kinds: " ".join(f"{place}/{path}" for path in paths.split()) for kinds, place in places.items()}
+T = TypeVar("T")
+Objects = Sequence[KustomizedObject]
 
 
-def _in_containers(word: str) -> str:
-    paths = (f"env/valueFrom/{word}KeyRef/name", f"envFrom/{word}Ref/name")
-    return " ".join(f"{field}/{path}" for field in ("containers", "initContainers") for path in paths)
+class _NameReference(NamedTuple):
+    """`parent[field]` is a name, an object with `name` and `namespace`, or a list of these."""
 
-
-# The kind that is referred to → the fields with its name.
-_REFERENCES: dict[str, FieldPaths] = {
-    "storage.k8s.io/StorageClass": {
-        "PersistentVolume PersistentVolumeClaim": "spec/storageClassName",
-        "StatefulSet": "spec/volumeClaimTemplates/spec/storageClassName",
-    },
-    "v1/ServiceAccount": {_BINDINGS: "subjects", **_in_pods("serviceAccountName", "ReplicationController")},
-    f"{_RBAC}/Role": {f"{_RBAC}/RoleBinding": "roleRef/name"},
-    f"{_RBAC}/ClusterRole": {_BINDINGS: "roleRef/name"},
-    "v1/ConfigMap": {
-        **_in_pods(
-            f"volumes/configMap/name volumes/projected/sources/configMap/name {_in_containers('configMap')}",
-            "ReplicaSet PodTemplate",
-        ),
-        "Node": "spec/configSource/configMap",
-        "Role ClusterRole": "rules/resourceNames",
-        "Ingress": f"{_NGINX}|fastcgi-params-configmap",
-    },
-    "v1/Secret": {
-        **_in_pods(
-            "volumes/secret/secretName volumes/projected/sources/secret/name imagePullSecrets/name "
-            + _in_containers("secret"),
-            "ReplicaSet PodTemplate",
-        ),
-        "Ingress": f"""
-            spec/tls/secretName metadata/annotations/ingress.kubernetes.io|auth-secret
-            {_NGINX}|auth-secret {_NGINX}|auth-tls-secret
-        """,
-        "ServiceAccount": "imagePullSecrets/name",
-        "StorageClass": """
-            parameters/secretName parameters/adminSecretName parameters/userSecretName parameters/secretRef
-        """,
-        "Role ClusterRole": "rules/resourceNames",
-        "serving.knative.dev/Service": "spec/template/spec/containers/env/valueFrom/secretKeyRef/name",
-        "PersistentVolume": "spec/azureFile/secretName",
-    },
-    "v1/Service": {
-        "apps/StatefulSet": "spec/serviceName",
-        "Ingress": """
-            spec/rules/http/paths/backend/serviceName spec/rules/http/paths/backend/service/name
-            spec/backend/serviceName spec/defaultBackend/service/name
-        """,
-        "apiregistration.k8s.io/APIService": "spec/service/name",
-        f"{_ADMISSION}/ValidatingWebhookConfiguration {_ADMISSION}/MutatingWebhookConfiguration": (
-            "webhooks/clientConfig/service"
-        ),
-    },
-    "scheduling.k8s.io/PriorityClass": _in_pods("priorityClassName", "ReplicationController"),
-    "v1/PersistentVolume": {"PersistentVolumeClaim": "spec/volumeName", "ClusterRole": "rules/resourceNames"},
-    "v1/PersistentVolumeClaim": _in_pods("volumes/persistentVolumeClaim/claimName", "ReplicationController"),
-    **{
-        kind: {"HorizontalPodAutoscaler": "spec/scaleTargetRef/name"}
-        for kind in ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController")
-    },
-    f"{_ADMISSION}/ValidatingAdmissionPolicy": {f"{_ADMISSION}/ValidatingAdmissionPolicyBinding": "spec/policyName"},
-}
+    parent: Document
+    field: str
+    target_kind: str
 
 
 def rename_objects(parts: list[KustomizedObject], named: Callable[[KustomizedObject], str]) -> None:
     """Renames each object to the result of `named`. `update_references` lets other objects follow."""
     for part in parts:
-        if (name := named(part)) != part.name:
+        new_name = named(part)
+        if new_name != part.name:
             part.remember_identity()
-            part.document["metadata"]["name"] = name
+            part.document["metadata"]["name"] = new_name
 
 
-def update_references(parts: Sequence[KustomizedObject]) -> None:
+def update_references(parts: Objects) -> None:
     """Lets all references follow the objects that were renamed or moved. Raises CommandError if one is ambiguous."""
     for referrer in parts:
-        visible: Sequence[KustomizedObject] = ()
-        for kind, paths in _REFERENCES.items():
-            for holder, key in fields_of(referrer.document, paths):
-                visible = visible or _visible_from(referrer, parts)
-                role = referrer.document.get("roleRef") or {}
-                if (
-                    holder is role
-                    and {"apiGroup", "kind"} <= role.keys()
-                    and not kind.endswith(f"{role['apiGroup']}/{role['kind']}")
-                ):
-                    continue
-                if isinstance(holder[key], list):
-                    holder[key] = [_updated(each, kind, referrer, visible) for each in holder[key]]
-                else:
-                    holder[key] = _updated(holder[key], kind, referrer, visible)
+        references = list(_references_in(referrer.document))
+        if not references:
+            continue
+        candidates = _visible_from(referrer, parts)
+        for parent, field, target_kind in references:
+            parent[field] = _updated_value(parent[field], target_kind, referrer, candidates)
 
 
-def _visible_from(referrer: KustomizedObject, parts: Sequence[KustomizedObject]) -> Sequence[KustomizedObject]:
+def _references_in(document: Document) -> Iterator[_NameReference]:
+    for target_kind, fields in FIELDS_BY_TARGET_KIND.items():
+        paths = [field.path for field in fields if has_kind(document, field.referrer_kind)]
+        for path in paths:
+            for parent, field in fields_at(document, path):
+                if path != "roleRef/name" or _role_may_have_kind(parent, target_kind):
+                    yield _NameReference(parent, field, target_kind)
+
+
+def _role_may_have_kind(role_ref: Document, kind: str) -> bool:
+    """A Role and a ClusterRole can have the same name. Only a complete roleRef says which is meant."""
+    if "apiGroup" not in role_ref or "kind" not in role_ref:
+        return True
+    return kind.endswith(f"{role_ref['apiGroup']}/{role_ref['kind']}")
+
+
+def _visible_from(referrer: KustomizedObject, objects: Objects) -> Objects:
     """Returns the objects in the referrer's namespace, in none, or in one that its subjects name."""
     if not referrer.is_namespaced:
-        return parts
-    subjects = (referrer.document.get("subjects") or ()) if referrer.kind == "RoleBinding" else ()
-    named = {each["namespace"] for each in subjects if "namespace" in each and each.get("kind") == "ServiceAccount"}
+        return objects
+    subject_namespaces = set()
+    if referrer.kind == "RoleBinding":
+        for subject in referrer.document.get("subjects") or []:
+            if subject.get("kind") == "ServiceAccount" and "namespace" in subject:
+                subject_namespaces.add(subject["namespace"])
+    namespaces = ("", referrer.namespace)
     return [
-        part
-        for part in parts
-        if part.namespace in ("", referrer.namespace) or (part.document["metadata"].get("namespace") or "") in named
+        target
+        for target in objects
+        if target.namespace in namespaces or _written_namespace(target) in subject_namespaces
     ]
 
 
-def _updated(value: Any, kind: str, referrer: KustomizedObject, visible: Sequence[KustomizedObject]) -> Any:
-    """Returns a reference, which is a name or has `name` and `namespace`, with those that its object has now."""
-    if not isinstance(value, dict):
-        found = _referred_objects(value, kind, referrer, visible)
-        return _only({part.name for part in found}, referrer) if found else value
-    if "namespace" in value:
-        place = value["namespace"] or None
-        originally = [part for part in visible if part.identities[0].namespace == place]
-        visible = originally or [part for part in visible if part.namespace == place]
-    if not (found := _referred_objects(value["name"], kind, referrer, visible)):
-        return value
-    name, namespace = _only({(part.name, part.document["metadata"].get("namespace")) for part in found}, referrer)
-    return value | {"name": name} | ({"namespace": namespace} if namespace else {})
+def _updated_value(value: Any, kind: str, referrer: KustomizedObject, candidates: Objects) -> Any:
+    """A reference without a target stays as it is, because its object may exist in the cluster."""
+    if isinstance(value, list):
+        return [_updated_value(item, kind, referrer, candidates) for item in value]
+    if isinstance(value, dict):
+        return _updated_name_and_namespace(value, kind, referrer, candidates)
+    names = {target.name for target in _find_targets(value, kind, referrer, candidates)}
+    return _require_one(names, referrer) if names else value
 
 
-def _referred_objects(
-    name: Any, kind: str, referrer: KustomizedObject, visible: Sequence[KustomizedObject]
-) -> list[KustomizedObject]:
-    found = [
-        part
-        for part in visible
-        if any(old.name == name for old in part.previous) and has_kind(part.document, kind)
-        if not referrer.is_namespaced or part.kind == "ServiceAccount" or part.namespace in ("", referrer.namespace)
-    ]
-    # Of several, it is the one that has passed through the same overlays.
-    for allows_none in (True, False):
-        if len(found) > 1:
-            found = [
-                part
-                for part in found
-                if _end_alike(part.prefixes, referrer.prefixes, allows_none=allows_none)
-                and _end_alike(part.suffixes, referrer.suffixes, allows_none=allows_none)
-            ]
-    return found
+def _updated_name_and_namespace(
+    reference: Document, kind: str, referrer: KustomizedObject, candidates: Objects
+) -> Document:
+    if "namespace" in reference:
+        candidates = _in_namespace(reference["namespace"], candidates)
+    targets = _find_targets(reference["name"], kind, referrer, candidates)
+    if not targets:
+        return reference
+    identities = {(target.name, _written_namespace(target)) for target in targets}
+    name, namespace = _require_one(identities, referrer)
+    updated = reference | {"name": name}
+    if namespace:
+        updated["namespace"] = namespace
+    return updated
 
 
-def _end_alike(one: Sequence[str], other: Sequence[str], *, allows_none: bool) -> bool:
-    count = min(len(one), len(other))
-    return one[-count:] == other[-count:] if count else allows_none or one == other
+def _in_namespace(namespace: str | None, candidates: Objects) -> Objects:
+    """Returns the objects that were first in a namespace, or else those that have been moved there."""
+    if not namespace:
+        return []
+    originals = [target for target in candidates if target.identities[0].namespace == namespace]
+    return originals or [target for target in candidates if target.namespace == namespace]
 
 
-def _only(found: set[Any], referrer: KustomizedObject) -> Any:
-    if len(found) > 1:
-        raise CommandError(
-            f"found multiple possible referrals for {referrer.kind} {referrer.name}: {sorted(found, key=str)}"
-        )
-    return found.pop()
+def _find_targets(name: object, kind: str, referrer: KustomizedObject, candidates: Objects) -> Objects:
+    """Returns the objects of a kind that have had this name."""
+    targets = []
+    for candidate in candidates:
+        had_name = any(identity.name == name for identity in candidate.previous)
+        if had_name and has_kind(candidate.document, kind) and _can_refer_to(referrer, candidate):
+            targets.append(candidate)
+    # Two overlays of one base have a copy each. Prefixes and suffixes show which belongs to the referrer's overlay.
+    if len(targets) > 1:
+        targets = [target for target in targets if _affixes_agree(target, referrer)]
+    if len(targets) > 1:
+        targets = [target for target in targets if _have_same_kinds_of_affixes(target, referrer)]
+    return targets
+
+
+def _can_refer_to(referrer: KustomizedObject, target: KustomizedObject) -> bool:
+    """Only a ServiceAccount can be named from another namespace."""
+    if not referrer.is_namespaced or target.kind == "ServiceAccount":
+        return True
+    return target.namespace in ("", referrer.namespace)
+
+
+def _affixes_agree(one: KustomizedObject, other: KustomizedObject) -> bool:
+    """Compares prefixes and suffixes from the outermost overlay inwards, as far as both objects have any."""
+    prefixes = zip(reversed(one.prefixes), reversed(other.prefixes), strict=False)
+    suffixes = zip(reversed(one.suffixes), reversed(other.suffixes), strict=False)
+    return all(left == right for left, right in [*prefixes, *suffixes])
+
+
+def _have_same_kinds_of_affixes(one: KustomizedObject, other: KustomizedObject) -> bool:
+    return bool(one.prefixes) == bool(other.prefixes) and bool(one.suffixes) == bool(other.suffixes)
+
+
+def _written_namespace(target: KustomizedObject) -> str:
+    """Unlike `target.namespace`, this is not `default` for an object that names none."""
+    return target.document["metadata"].get("namespace") or ""
+
+
+def _require_one(choices: set[T], referrer: KustomizedObject) -> T:
+    if len(choices) > 1:
+        listed = sorted(choices, key=str)
+        raise CommandError(f"found multiple possible referrals for {referrer.kind} {referrer.name}: {listed}")
+    return choices.pop()
