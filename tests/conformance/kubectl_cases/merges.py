@@ -47,7 +47,7 @@ def merged_fields(document: Document) -> Document:
     """Returns the fields of a stored object that do not depend on the server's clock and random numbers."""
     metadata = document["metadata"]
     applied = metadata.get("annotations", {}).get(LAST_APPLIED)
-    return {"spec": document.get("spec"), "finalizers": metadata.get("finalizers"), "applied": applied}
+    return {"spec": document.get("spec"), "finalizers": metadata.get("finalizers") or None, "applied": applied}
 
 
 def _manifest(rng: Random, kind: str, name: str) -> Document:
