@@ -1,12 +1,11 @@
 """The functions of kubectl's Go templates. Pure. They raise ValueError or TypeError for arguments that Go refuses."""
 
-import base64
-import re
 from collections.abc import Callable
 from itertools import pairwise
 from typing import Any
 from urllib.parse import quote_plus
 
+from minik8s.api.encoding.base64_text import decode_base64
 from minik8s.api.encoding.go_format import format_go_value
 from minik8s.kubectl.output.go_printf import GoInt, bytes_of, printf, text_of, type_name
 
@@ -96,5 +95,5 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "println": lambda *values: " ".join(map(format_go_value, values)) + "\n",
     "printf": printf,
     "urlquery": lambda value: quote_plus(bytes_of("<no value>" if value is None else _print(value))),
-    "base64decode": lambda text: text_of(base64.b64decode(re.sub("[\r\n]", "", _string(text)), validate=True)),
+    "base64decode": lambda text: text_of(decode_base64(_string(text))),
 }
