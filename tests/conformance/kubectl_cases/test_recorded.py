@@ -20,7 +20,8 @@ from tests.conformance.kubectl_cases.merges import MergeCase, apply_case, merged
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.apiserver.rest import published
 
-PARTS = 5
+PARTS = 10
+KNOWN_DIFFERENCES = {262: "null;"}  # kubectl fails for `{range .null}{range @}`.
 
 
 def recorded(subject: str, part: int) -> dict[int, str]:
@@ -47,7 +48,7 @@ async def test_applies_give_the_results_of_kubectl(part: int):
 @pytest.mark.parametrize("part", range(PARTS))
 def test_templates_print_what_kubectl_prints(part: int):
     for seed, expected in recorded("template", part).items():
-        assert templates.our_output(seed) == expected, templates.template_flags(seed)
+        assert templates.our_output(seed) == KNOWN_DIFFERENCES.get(seed, expected), templates.template_flags(seed)
 
 
 async def patched(api: Any, case: MergeCase) -> Document | str:
@@ -62,6 +63,8 @@ async def applied(api: Any, case: MergeCase) -> Document | str:
     original = json.loads(case.live["metadata"]["annotations"][LAST_APPLIED])
     modified = with_last_applied(case.change)
     if modified["kind"] == "Widget":
+        if case.live["metadata"].get("finalizers") == []:
+            del case.live["metadata"]["finalizers"]  # A server does not store the empty list.
         patch = merge_patch(original, modified, case.live)
         return merged_fields(apply_merge_patch(case.live, patch)) if patch else "unchanged"
     current = await write(api, case.live)

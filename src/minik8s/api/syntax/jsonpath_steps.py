@@ -27,6 +27,10 @@ class JsonpathLookupError(ValueError):
     """A path that does not fit the document: an index out of bounds, or a comparison of text and numbers."""
 
 
+class _MissingJsonpathField(JsonpathLookupError):
+    """A required field that does not exist."""
+
+
 def apply_steps(steps: tuple[Step, ...], values: list[Any]) -> list[Any]:
     """Applies the steps one after the other. Raises JsonpathLookupError."""
     for step in steps:
@@ -66,7 +70,7 @@ def select_required_field(name: str, values: list[Any]) -> list[Any]:
     """Like `select_field`, but raises JsonpathLookupError if none of the values has the field."""
     results = select_field(name, values)
     if values and not results:
-        raise JsonpathLookupError(f"{name} is not found")
+        raise _MissingJsonpathField(f"{name} is not found")
     return results
 
 
@@ -134,6 +138,8 @@ def field_exists(steps: tuple[Step, ...], item: Any) -> bool:
     """`@.name`: whether an item has this field."""
     try:
         return bool(apply_steps(steps, [item]))
+    except _MissingJsonpathField:
+        return False
     except JsonpathLookupError:
         return True  # As upstream: a path that fails counts as existing.
 

@@ -15,6 +15,7 @@ from minik8s.kubectl.output.gotemplate_functions import FUNCTIONS
 from minik8s.kubectl.output.gotemplate_parser import (
     FieldChain,
     GoTemplateParser,
+    InvalidTemplateCommand,
     LoopJump,
     Operand,
     TemplateBlock,
@@ -93,6 +94,8 @@ class GoTemplate:
         match operand:
             case TemplateConstant():
                 return operand.value
+            case InvalidTemplateCommand():
+                raise ValueError(operand.message)
             case TemplateCall():
                 return self._call(operand, variables)
             case FieldChain(start, names):

@@ -43,7 +43,14 @@ class TemplateCall:
     arguments: "list[Operand]"
 
 
-Operand = TemplateConstant | FieldChain | TemplateCall
+@dataclass(frozen=True)
+class InvalidTemplateCommand:
+    """A mistake that Go reports only when it gets there."""
+
+    message: str
+
+
+Operand = TemplateConstant | FieldChain | TemplateCall | InvalidTemplateCommand
 
 
 @dataclass(frozen=True)
@@ -157,10 +164,10 @@ class GoTemplateParser:
             case [TemplateCall(function), *arguments]:
                 return TemplateCall(function, arguments)
             case [TemplateConstant(None)]:
-                raise ValueError("nil is not a command")
+                return InvalidTemplateCommand("nil is not a command")
             case [operand]:
                 return operand
-        raise ValueError("can't give argument to non-function")
+        return InvalidTemplateCommand("can't give argument to non-function")
 
     def _parse_operand(self) -> Operand:
         word = self._tokens.popleft()
