@@ -6,7 +6,7 @@ The gaps are those of kustomize: in a ReplicaSet, it updates the name of a Secre
 from typing import NamedTuple
 
 
-class ReferenceField(NamedTuple):
+class ReferringField(NamedTuple):
     """A field that refers to another object. Kind and path are written as in `FieldPaths`."""
 
     referrer_kind: str
@@ -27,33 +27,33 @@ _POD_SPECS = {
     "Job": "spec/template/spec",
     "CronJob": "spec/jobTemplate/spec/template/spec",
 }
-_SCALE_TARGET = ReferenceField("HorizontalPodAutoscaler", "spec/scaleTargetRef/name")
+_SCALE_TARGET = ReferringField("HorizontalPodAutoscaler", "spec/scaleTargetRef/name")
 
 
-def _in_pod_specs(*paths: str, except_in: list[str]) -> list[ReferenceField]:
+def _in_pod_specs(*paths: str, except_in: list[str]) -> list[ReferringField]:
     """Returns fields of a pod's spec for each kind that contains one."""
     fields = []
     for kind, pod_spec in _POD_SPECS.items():
         if kind not in except_in:
-            fields += [ReferenceField(kind, f"{pod_spec}/{path}") for path in paths]
+            fields += [ReferringField(kind, f"{pod_spec}/{path}") for path in paths]
     return fields
 
 
-FIELDS_BY_TARGET_KIND: dict[str, list[ReferenceField]] = {
+FIELDS_BY_TARGET_KIND: dict[str, list[ReferringField]] = {
     "storage.k8s.io/StorageClass": [
-        ReferenceField("PersistentVolume", "spec/storageClassName"),
-        ReferenceField("PersistentVolumeClaim", "spec/storageClassName"),
-        ReferenceField("StatefulSet", "spec/volumeClaimTemplates/spec/storageClassName"),
+        ReferringField("PersistentVolume", "spec/storageClassName"),
+        ReferringField("PersistentVolumeClaim", "spec/storageClassName"),
+        ReferringField("StatefulSet", "spec/volumeClaimTemplates/spec/storageClassName"),
     ],
     "v1/ServiceAccount": [
-        ReferenceField(f"{_RBAC}/RoleBinding", "subjects"),
-        ReferenceField(f"{_RBAC}/ClusterRoleBinding", "subjects"),
+        ReferringField(f"{_RBAC}/RoleBinding", "subjects"),
+        ReferringField(f"{_RBAC}/ClusterRoleBinding", "subjects"),
         *_in_pod_specs("serviceAccountName", except_in=["ReplicaSet", "PodTemplate"]),
     ],
-    f"{_RBAC}/Role": [ReferenceField(f"{_RBAC}/RoleBinding", "roleRef/name")],
+    f"{_RBAC}/Role": [ReferringField(f"{_RBAC}/RoleBinding", "roleRef/name")],
     f"{_RBAC}/ClusterRole": [
-        ReferenceField(f"{_RBAC}/RoleBinding", "roleRef/name"),
-        ReferenceField(f"{_RBAC}/ClusterRoleBinding", "roleRef/name"),
+        ReferringField(f"{_RBAC}/RoleBinding", "roleRef/name"),
+        ReferringField(f"{_RBAC}/ClusterRoleBinding", "roleRef/name"),
     ],
     "v1/ConfigMap": [
         *_in_pod_specs(
@@ -65,10 +65,10 @@ FIELDS_BY_TARGET_KIND: dict[str, list[ReferenceField]] = {
             "initContainers/envFrom/configMapRef/name",
             except_in=["ReplicationController"],
         ),
-        ReferenceField("Node", "spec/configSource/configMap"),
-        ReferenceField("Role", "rules/resourceNames"),
-        ReferenceField("ClusterRole", "rules/resourceNames"),
-        ReferenceField("Ingress", f"{_NGINX}|fastcgi-params-configmap"),
+        ReferringField("Node", "spec/configSource/configMap"),
+        ReferringField("Role", "rules/resourceNames"),
+        ReferringField("ClusterRole", "rules/resourceNames"),
+        ReferringField("Ingress", f"{_NGINX}|fastcgi-params-configmap"),
     ],
     "v1/Secret": [
         *_in_pod_specs(
@@ -81,34 +81,34 @@ FIELDS_BY_TARGET_KIND: dict[str, list[ReferenceField]] = {
             "initContainers/envFrom/secretRef/name",
             except_in=["ReplicationController"],
         ),
-        ReferenceField("Ingress", "spec/tls/secretName"),
-        ReferenceField("Ingress", "metadata/annotations/ingress.kubernetes.io|auth-secret"),
-        ReferenceField("Ingress", f"{_NGINX}|auth-secret"),
-        ReferenceField("Ingress", f"{_NGINX}|auth-tls-secret"),
-        ReferenceField("ServiceAccount", "imagePullSecrets/name"),
-        ReferenceField("StorageClass", "parameters/secretName"),
-        ReferenceField("StorageClass", "parameters/adminSecretName"),
-        ReferenceField("StorageClass", "parameters/userSecretName"),
-        ReferenceField("StorageClass", "parameters/secretRef"),
-        ReferenceField("Role", "rules/resourceNames"),
-        ReferenceField("ClusterRole", "rules/resourceNames"),
-        ReferenceField("serving.knative.dev/Service", "spec/template/spec/containers/env/valueFrom/secretKeyRef/name"),
-        ReferenceField("PersistentVolume", "spec/azureFile/secretName"),
+        ReferringField("Ingress", "spec/tls/secretName"),
+        ReferringField("Ingress", "metadata/annotations/ingress.kubernetes.io|auth-secret"),
+        ReferringField("Ingress", f"{_NGINX}|auth-secret"),
+        ReferringField("Ingress", f"{_NGINX}|auth-tls-secret"),
+        ReferringField("ServiceAccount", "imagePullSecrets/name"),
+        ReferringField("StorageClass", "parameters/secretName"),
+        ReferringField("StorageClass", "parameters/adminSecretName"),
+        ReferringField("StorageClass", "parameters/userSecretName"),
+        ReferringField("StorageClass", "parameters/secretRef"),
+        ReferringField("Role", "rules/resourceNames"),
+        ReferringField("ClusterRole", "rules/resourceNames"),
+        ReferringField("serving.knative.dev/Service", "spec/template/spec/containers/env/valueFrom/secretKeyRef/name"),
+        ReferringField("PersistentVolume", "spec/azureFile/secretName"),
     ],
     "v1/Service": [
-        ReferenceField("apps/StatefulSet", "spec/serviceName"),
-        ReferenceField("Ingress", "spec/rules/http/paths/backend/serviceName"),
-        ReferenceField("Ingress", "spec/rules/http/paths/backend/service/name"),
-        ReferenceField("Ingress", "spec/backend/serviceName"),
-        ReferenceField("Ingress", "spec/defaultBackend/service/name"),
-        ReferenceField("apiregistration.k8s.io/APIService", "spec/service/name"),
-        ReferenceField(f"{_ADMISSION}/ValidatingWebhookConfiguration", "webhooks/clientConfig/service"),
-        ReferenceField(f"{_ADMISSION}/MutatingWebhookConfiguration", "webhooks/clientConfig/service"),
+        ReferringField("apps/StatefulSet", "spec/serviceName"),
+        ReferringField("Ingress", "spec/rules/http/paths/backend/serviceName"),
+        ReferringField("Ingress", "spec/rules/http/paths/backend/service/name"),
+        ReferringField("Ingress", "spec/backend/serviceName"),
+        ReferringField("Ingress", "spec/defaultBackend/service/name"),
+        ReferringField("apiregistration.k8s.io/APIService", "spec/service/name"),
+        ReferringField(f"{_ADMISSION}/ValidatingWebhookConfiguration", "webhooks/clientConfig/service"),
+        ReferringField(f"{_ADMISSION}/MutatingWebhookConfiguration", "webhooks/clientConfig/service"),
     ],
     "scheduling.k8s.io/PriorityClass": _in_pod_specs("priorityClassName", except_in=["ReplicaSet", "PodTemplate"]),
     "v1/PersistentVolume": [
-        ReferenceField("PersistentVolumeClaim", "spec/volumeName"),
-        ReferenceField("ClusterRole", "rules/resourceNames"),
+        ReferringField("PersistentVolumeClaim", "spec/volumeName"),
+        ReferringField("ClusterRole", "rules/resourceNames"),
     ],
     "v1/PersistentVolumeClaim": _in_pod_specs(
         "volumes/persistentVolumeClaim/claimName", except_in=["ReplicaSet", "PodTemplate"]
@@ -118,6 +118,6 @@ FIELDS_BY_TARGET_KIND: dict[str, list[ReferenceField]] = {
     "ReplicaSet": [_SCALE_TARGET],
     "ReplicationController": [_SCALE_TARGET],
     f"{_ADMISSION}/ValidatingAdmissionPolicy": [
-        ReferenceField(f"{_ADMISSION}/ValidatingAdmissionPolicyBinding", "spec/policyName")
+        ReferringField(f"{_ADMISSION}/ValidatingAdmissionPolicyBinding", "spec/policyName")
     ],
 }

@@ -26,6 +26,8 @@ _UNSUPPORTED = ("define", "template", "block", "call", "html", "js")
 
 @dataclass(frozen=True)
 class TemplateConstant:
+    """A string, number or boolean in an action, or nil."""
+
     value: object
 
 
@@ -39,6 +41,8 @@ class FieldChain:
 
 @dataclass(frozen=True)
 class TemplateCall:
+    """The call of a function, such as `index .ports 0`."""
+
     function: str
     arguments: "list[Operand]"
 
@@ -65,6 +69,8 @@ class TemplatePipeline:
 
 @dataclass(frozen=True)
 class TemplateBlock:
+    """An action with a body, up to its `end`."""
+
     keyword: str  # if, with or range
     pipeline: TemplatePipeline
     body: "list[TemplateNode]"
@@ -73,6 +79,8 @@ class TemplateBlock:
 
 @dataclass(frozen=True)
 class LoopJump:
+    """An action that leaves the body of a `range`."""
+
     keyword: str  # break or continue
 
 
