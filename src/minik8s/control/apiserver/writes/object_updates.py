@@ -54,6 +54,7 @@ def object_to_create(call: WriteCall, view: SubresourceView, *, is_replacement: 
 def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
     """Returns the change for a PUT. Both raise StatusError BadRequest, Invalid, UnsupportedMediaType."""
     view_resource = view.resource or call.resource
+    sent: DocumentCopyPerAttempt[ChangedObject] | None  # None if only the stored object can make the body valid
     try:
         sent = DocumentCopyPerAttempt(partial(_decode_request_object, call, view))
     except errors.StatusError as error:
