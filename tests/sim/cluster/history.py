@@ -181,6 +181,10 @@ class History:
             if _is_read(key, value):
                 after = Object(msgspec.json.decode(value), revision)
                 after.document["metadata"]["resourceVersion"] = str(revision)
+                if after.kind == "EndpointSlice":  # Clients get null for its empty lists.
+                    after.document.update(
+                        {name: None for name in ("endpoints", "ports") if after.document.get(name) == []}
+                    )
             if before or after:
                 writer = self._writers.pop((key, value or before.revision), Writer(SERVERS))
                 self._apply(key, Change(revision, at_s, writer, before, after))
