@@ -108,8 +108,8 @@ async def _create(users: Users, like: Sample, name: str, document: Document) -> 
 
 def _crashing_pod(name: str) -> Document:
     behaviour = {"c.fake.minik8s.io/exit-after-seconds": "1", "c.fake.minik8s.io/exit-code": "1"}
-    containers = [{"name": "c", "image": "crash"}]
-    pod = pod_document(name, node="n0", containers=containers, automountServiceAccountToken=False)
+    spec = {"nodeName": "n0", "automountServiceAccountToken": False}
+    pod = pod_document(name, container={"name": "c", "image": "crash"}, spec=spec)
     return {"metadata": {"annotations": behaviour}, "spec": pod["spec"]}
 
 

@@ -90,7 +90,7 @@ async def tell(world: World, plan: Plan) -> None:
     if jumps := [step for step in plan.steps if step.action in CLOCK_FAULTS]:
         for observer in observers:
             world.history.observers.remove(observer)
-        await jump_clocks(world, users, jumps)
+        await world.loop.spawn(jump_clocks(world, users, jumps))  # So an exception in it is a violation.
 
 
 def _bound_s(theme: Theme, plan: Plan) -> int:
