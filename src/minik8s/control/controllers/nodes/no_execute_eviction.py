@@ -6,7 +6,7 @@ the taint's `timeAdded` says. That moment is kept only in memory, so a new leade
 
 from collections.abc import Sequence
 
-from minik8s.api.conditions import condition_patch, is_condition_true
+from minik8s.api.conditions import condition_patch, find_condition
 from minik8s.api.core_v1 import PODS, Node, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import is_terminating, key_of
@@ -120,4 +120,7 @@ class NoExecuteEviction:
 
 def _is_evicted(pod: Pod) -> bool:
     """As upstream, a pod that terminates for another reason still gets the condition DisruptionTarget."""
-    return is_terminating(pod) and is_condition_true(pod, "DisruptionTarget")
+    disruption = find_condition(pod, "DisruptionTarget")
+    if not is_terminating(pod) or disruption is None:
+        return False
+    return disruption.reason in (_DISRUPTED["reason"], "TerminationByKubelet")  # A kubelet would restore its reason.
