@@ -3,7 +3,9 @@
 The releases run from the repository's history, with today's dependencies.
 """
 
+import asyncio
 import json
+import os
 import shutil
 import signal
 import sys
@@ -17,6 +19,8 @@ from minik8s.cluster.clients.health import check_readyz
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.supervisor_plan import apply_plan
+from minik8s.kit.process.python_command import PYTHON
+from minik8s.node.runtime.images.store import ImageStore
 from minik8s.store.backups import backup
 from tests.e2e.harness import Cluster, run
 from tests.released.releases import RELEASES, Release
@@ -105,3 +109,28 @@ def test_cluster_and_backups_of_a_release_open_whole(release: Release, cluster: 
     if release != RELEASES[0]:
         cluster.minik8s("restore", str(tmp_path / "cluster.backup"), "--kubeconfig", str(cluster.kubeconfig))
         assert kept_objects(cluster) == written
+
+
+@pytest.mark.parametrize("release", RELEASES if IS_THOROUGH else RELEASES[-1:], ids=str)
+def test_an_image_of_a_release_opens_whole(release: Release, tmp_path: Path) -> None:
+    archive = tmp_path / "image.tar"
+    (tmp_path / "page").write_text("kept")
+    run(
+        [
+            *PYTHON,
+            "-m",
+            "minik8s.cli.entry",
+            "image",
+            "build",
+            "a:1",
+            "sh",
+            f"{tmp_path}/page:/page",
+            f"--output={archive}",
+        ]
+    )
+    old = released_command(release, tmp_path, dict(os.environ))
+    old("image", "load", archive, "--root", tmp_path / "runtime")
+    store = ImageStore(tmp_path / "runtime/images")
+    asyncio.run(store.collect_garbage())
+    assert (store.find("a:1").layers[0] / "page").read_text() == "kept"
+    assert asyncio.run(store.load(archive)) == store.list()
