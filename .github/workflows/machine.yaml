@@ -1,0 +1,17 @@
+# CI cannot reboot its machine, or cut its power. This job does both to a virtual one, which has systemd and a firewall.
+name: Machine
+on:
+  schedule:
+    - cron: "43 2 * * 1"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  tour:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: sudo apt-get update
+      - run: sudo apt-get install -y --no-install-recommends qemu-system-x86 mmdebstrap e2fsprogs debian-archive-keyring
+      - run: sudo scripts/test --machine
