@@ -69,7 +69,7 @@ Example:
     "--cni-bin-dir",
     default="/usr/lib/cni",
     show_default=True,
-    type=click.Path(path_type=Path),
+    type=click.Path(path_type=Path, readable=False),
     help="Directory of the CNI plugins. If bridge, host-local, loopback, portmap or ptp is missing there, a built-in "
     "version is used. Ignored without --engine oci.",
 )
@@ -77,7 +77,7 @@ Example:
     "--cni-conf-dir",
     default="/etc/cni/net.d",
     show_default=True,
-    type=click.Path(path_type=Path),
+    type=click.Path(path_type=Path, readable=False),
     help="Directory of CNI configurations. The first one by name is used for new pods. If there is none, pods are "
     "connected by a bridge with the node's pod CIDR. Ignored without --engine oci.",
 )
@@ -152,6 +152,10 @@ def command(
     if engine == "process":  # It relays the connections of its pods. They inherit the limit, so it stays moderate.
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 16384)), hard))
+    if engine == "oci":  # The others read neither. Where Docker runs, only root may read /etc/cni/net.d.
+        for flag, directory in (("--cni-bin-dir", cni_bin_dir), ("--cni-conf-dir", cni_conf_dir)):
+            if os.access(directory, os.F_OK) and not os.access(directory, os.R_OK):
+                raise click.BadParameter(f"Path '{directory}' is not readable.", param_hint=[flag])
     config = Config(
         listen=Path(listen.removeprefix("unix://")),
         root=root.absolute(),
