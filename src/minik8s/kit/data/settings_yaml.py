@@ -13,7 +13,7 @@ class _TextLoader(yaml.CSafeLoader):
 
 
 for _type in ("bool", "int", "float", "timestamp"):
-    _TextLoader.add_constructor(f"tag:yaml.org,2002:{_type}", _TextLoader.construct_yaml_str)
+    _TextLoader.add_constructor(f"tag:yaml.org,2002:{_type}", lambda loader, node: loader.construct_yaml_str(node))
 
 
 def parse_documents(text: bytes, *, keeps_text: bool = False) -> Iterator[Any]:

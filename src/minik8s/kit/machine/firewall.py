@@ -75,7 +75,7 @@ def allow_command(chains: str, *, is_ufw_enabled: bool) -> str:
     """
     iptables = f"sudo iptables -I INPUT -i {LINK_PREFIX}+ -j ACCEPT"
     needed = [f"sudo ufw allow in on {LINK_PREFIX}+"] if is_ufw_enabled else []
-    possible = []
+    possible: list[str] = []
     for family, table, content in _TABLE.findall(chains):
         if (family, table) == ("inet", "firewalld"):
             trust = f"--zone=trusted --add-interface={LINK_PREFIX}+"

@@ -154,7 +154,7 @@ class GoTemplateParser:
         declares = bool(variables) and self._take(":=", "=") == ":="
         self._variables += variables
         first = self._parse_command()
-        calls = []
+        calls: list[TemplateCall] = []
         while self._take("|"):
             call = self._parse_command()
             if not isinstance(call, TemplateCall):

@@ -259,7 +259,7 @@ class GarbageCollector:
         dependents = [dependent for _, dependent in self._dependents_of(obj.metadata.uid)]
         verdict = dependent_action(obj.metadata.finalizers or (), states, has_dependents=bool(dependents))
         # The server has confirmed the states. The version matters, too: a reference may just have been removed.
-        victim: Victim[ObjectWithMetadata] | None = Victim.unchanged(kind, obj).even_if_busy(self._client)
+        victim: Victim[InvolvedObject] | None = Victim.unchanged(kind, obj).even_if_busy(self._client)
         if victim and verdict.drop:
             await victim.patch(self._client, remove_owners_patch(obj, verdict.drop))
         if victim and verdict.delete and WAITING in states.values() and any(map(is_deleting_dependents, dependents)):

@@ -146,7 +146,8 @@ class JobController:
         """Removes the finalizer from a pod without a controller. A Job that adopts the pod adds it again."""
         pod = self._pods.get(key)
         if pod is not None and controller_of(pod) is None:
-            await _remove_finalizers([Victim.unchanged(PODS, pod).even_if_busy(self._context.client)], writes)
+            victim: Victim[Pod] = Victim.unchanged(PODS, pod)
+            await _remove_finalizers([victim.even_if_busy(self._context.client)], writes)
 
     async def _release_pods_of_gone_jobs(self, key: str, job: Job | None, writes: Writes) -> None:
         """Removes the finalizer from the pods of earlier Jobs of this name."""
