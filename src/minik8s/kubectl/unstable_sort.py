@@ -136,7 +136,7 @@ def _shuffle_middle(entries: list[_SortEntry], places: range) -> None:
     size = len(places)
     number = size
     middle = places[size // 4 * 2]
-    for place in range(middle - 2, middle + 1):
+    for place in range(middle - 1, middle + 2):
         number ^= (number << 13) % 2**64
         number ^= number >> 7
         number ^= (number << 17) % 2**64
