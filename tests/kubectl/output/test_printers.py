@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.kubectl.output.printers import to_json
-from tests.kubectl.server import Server, run
+from tests.kubectl.server import PLACE, Server, run
 
 
 def test_json_is_written_as_go_writes_it():
@@ -27,7 +27,13 @@ def test_repeated_literal_is_refused(server: Server):
     assert run(server, "create", "configmap", "new", "--from-literal=k=1", "--from-literal=k=2") == 1
 
 
-@pytest.mark.parametrize("line", ["get configmaps --server-print=false", "get configmap a --template={{js .kind}}"])
-def test_output_that_is_not_implemented_is_refused(server: Server, capsys: pytest.CaptureFixture[str], line: str):
-    assert run(server, *line.split(maxsplit=3)) == 1
+def test_template_function_that_is_not_implemented_is_refused(server: Server, capsys: pytest.CaptureFixture[str]):
+    assert run(server, "get", "configmap", "a", "--template={{js .kind}}") == 1
     assert "is not supported here" in capsys.readouterr().err
+
+
+def test_table_without_server_print_has_only_names_and_ages(server: Server, capsys: pytest.CaptureFixture[str]):
+    row = {"cells": ["a", 0], "object": server.objects[f"{PLACE}/a"]}
+    server.objects[f"{PLACE}/a"] = {"columnDefinitions": [{"name": "Name"}, {"name": "Data"}], "rows": [row]}
+    assert run(server, "get", "configmap", "a", "--server-print=false", "--show-labels") == 0
+    assert capsys.readouterr().out.split() == ["NAME", "AGE", "LABELS", "a", "<unknown>", "app=a"]

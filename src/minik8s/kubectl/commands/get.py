@@ -36,8 +36,6 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     write = printers.printer_for_flags(flags)
     if write and flags.show_labels:
         raise CommandError(f"--show-labels option cannot be used with {flags.output.partition('=')[0]} printer")
-    if not write and not flags.server_print:
-        raise CommandError("--server-print=false is not supported here: use -o custom-columns, or the real kubectl")
     if flags.watch or flags.watch_only:
         errors.raise_collected()  # A watch may never end.
         _watch_and_print(kubectl, selected, flags, write)
@@ -214,7 +212,7 @@ COMMAND = CommandSpec(
             "server-print",
             kind="bool",
             default=True,
-            help="Tables always come from the server, so false is refused.",
+            help="If false, tables have only the columns NAME and AGE.",
         ),
         FlagDefinition("show-kind", kind="bool", help="Print the kind before each name."),
         FlagDefinition("show-labels", kind="bool", help="Show all labels as the last column."),

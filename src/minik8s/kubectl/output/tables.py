@@ -3,6 +3,8 @@
 from typing import Any
 
 from minik8s.api.documents import Document
+from minik8s.api.syntax.duration import format_object_age
+from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection.command_line import FlagValues
 from minik8s.kubectl.output.tabwriter import align_columns
 
@@ -19,6 +21,8 @@ class TableWriter:
 
     def format_table(self, table: Document, event: str = "") -> str:
         """Formats the rows of `table`, with the headers before the first row."""
+        if not self._flags.server_print:
+            table = _names_and_ages(table)
         self._definitions = table.get("columnDefinitions") or self._definitions
         rows = table.get("rows") or []
         if not rows:
@@ -53,6 +57,17 @@ class TableWriter:
         if self._flags.show_labels:
             cells.append(",".join(f"{key}={labels[key]}" for key in sorted(labels)) or "<none>")
         return "\t".join(cells)
+
+
+def _names_and_ages(table: Document) -> Document:
+    """Returns the table that kubectl prints without the server's columns."""
+    now_s = SystemClock().now_s()
+    rows = []
+    for row in table.get("rows") or []:
+        document = row["object"]
+        cells = [document["metadata"].get("name"), format_object_age(document, now_s)]
+        rows.append(row | {"cells": cells})
+    return {"columnDefinitions": [{"name": "Name"}, {"name": "Age"}], "rows": rows}
 
 
 def _format_cell(value: Any) -> str:
