@@ -1,6 +1,7 @@
 """The store's API as JSON, with the answers that etcd's gateway gives."""
 
 import asyncio
+import base64
 import json
 import threading
 from typing import Any
@@ -9,6 +10,7 @@ import aiohttp
 import pytest
 from google.protobuf import json_format
 
+from minik8s.store.backups.backup import encode_backup
 from tests.factories import scenario
 from tests.store.serving import serving
 from tests.waiting import until
@@ -64,6 +66,19 @@ def test_errors_are_returned_as_json(path: str, body: Any, status: int, code: in
             assert message in answer["message"]
 
     asyncio.run(main())
+
+
+@scenario
+async def test_backup_can_be_read_line_by_line():
+    async with serving() as (service, address):
+        await ask(address, "kv/put", {"key": A, "value": "abcd" * 200_000})
+        async with aiohttp.request("POST", f"http://{address}/v3/maintenance/snapshot") as response:
+            lines = [line async for line in response.content]
+        assert max(map(len, lines)) < 64 << 10
+        results = [json.loads(line)["result"] for line in lines]
+        blobs = [base64.b64decode(result["blob"]) for result in results]
+        assert b"".join(blobs) == b"".join(encode_backup(service.machine))
+        assert [result for result in results if "remaining_bytes" not in result] == results[-1:]
 
 
 def test_json_watch_streams_events_until_the_client_disconnects():

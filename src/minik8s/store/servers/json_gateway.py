@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import json
 import re
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any, cast
@@ -80,6 +80,7 @@ _METHODS = {
     "election/resign": "v3electionpb.Election/Resign",
 }
 _INLINE_BYTES_MAX = 64 << 10  # A larger response is converted in a thread, so that heartbeats go on.
+_BLOB_BYTES_MAX = 32 << 10  # of a backup in one line, as in etcd. Many clients refuse lines above 64 KiB.
 _TOKENS_PER_PIECE = 5000
 _BASE64 = re.compile("[A-Za-z0-9+/_-]*={0,2}")
 _HTTP = {
@@ -125,6 +126,8 @@ def _route_handler(find: Resolve, name: str) -> Callable[[web.Request], Any]:
                 return await _respond(request, await _json_pieces(answered, answer))
         except RpcError as error:
             return web.json_response(_error_document(error), status=_HTTP.get(error.code, 500))
+        if not messages and request_type is rpc_pb2.SnapshotRequest:
+            messages = [b""]  # It has no fields, so clients may send no body.
         call = _JsonStream(request, metadata, messages, answered)
         try:
             await method.call(cast(ServerCall, call))
@@ -177,6 +180,8 @@ class _JsonStream(_JsonCall):
             yield message
 
     async def write(self, *messages: bytes) -> None:
+        if self.answered is rpc_pb2.SnapshotResponse:
+            messages = tuple(_split_backup_responses(messages))
         try:
             if not self.response.prepared:
                 await self.response.prepare(self.request)
@@ -187,6 +192,18 @@ class _JsonStream(_JsonCall):
                 await _write_pieces(self.response, pieces)
         except ConnectionError as error:
             raise RpcError(StatusCode.CANCELLED, "the client has gone") from error
+
+
+def _split_backup_responses(messages: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield the same part of a backup in smaller responses."""
+    for message in messages:
+        response = rpc_pb2.SnapshotResponse.FromString(message)
+        blob = response.blob
+        response.remaining_bytes += len(blob)
+        for start in range(0, len(blob), _BLOB_BYTES_MAX):
+            response.blob = blob[start : start + _BLOB_BYTES_MAX]
+            response.remaining_bytes -= len(response.blob)
+            yield response.SerializeToString()
 
 
 def _decode_json_values(text: str) -> list[Any]:
