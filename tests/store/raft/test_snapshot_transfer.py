@@ -73,6 +73,22 @@ def test_leader_refreshes_its_snapshot_before_it_sends_it():
     assert steps == ["refresh", "send"]
 
 
+def test_leader_keeps_the_snapshot_of_an_interrupted_transfer():
+    steps = []
+
+    async def refresh():
+        steps.append("refresh")
+
+    def send(peer, chunk):
+        steps.append("data" if chunk.data else "end")
+
+    sender = SnapshotSender(CONFIG, disk_with_snapshot(HEADER), LoopClock(), send, MemberLife("a"), None, refresh)
+    virtual_loop.run(send_while(sender, lambda: "data" not in steps))
+    virtual_loop.run(send_while(sender, lambda: "end" not in steps))
+    virtual_loop.run(send_while(sender, lambda: steps[-1] != "data"))
+    assert steps == ["refresh", "data", "data", "end", "refresh", "data"]
+
+
 def test_leader_begins_again_at_once_for_a_follower_that_was_restarted_during_the_transfer():
     offsets, problems = [], []
     life = SimpleNamespace(set_problem=lambda subject, problem: problems.append(problem))

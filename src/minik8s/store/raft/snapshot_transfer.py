@@ -51,6 +51,7 @@ class SnapshotSender:
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._acks: dict[str, asyncio.Queue[SnapshotChunkAck]] = {}
         self._indexes: dict[str, int] = {}
+        self._unfinished_terms: dict[str, int] = {}  # by peer: the term in which it got only a part of a snapshot
 
     def oldest_sent_index(self) -> int | None:
         """The index of the oldest snapshot that is being sent. The log after it must be kept."""
@@ -68,7 +69,8 @@ class SnapshotSender:
     async def _send_to(self, peer: str, term: int, is_wanted: Callable[[], bool]) -> None:
         subject, pause_s = f"snapshot for {peer}", self._config.install_retry_s
         try:
-            if self._refresh_snapshot:
+            # With a new snapshot after each lost connection, a transfer would begin again and again.
+            if self._refresh_snapshot and self._unfinished_terms.get(peer) != term:
                 await self._refresh_snapshot()
             while is_wanted() and (why := await self._send_once(peer, term, is_wanted)):
                 self._life.set_problem(subject, f"{peer} cannot catch up: {why}")
@@ -141,6 +143,10 @@ class SnapshotSender:
             self._send(peer, SnapshotChunk(term, header.index, header.term, sent, data))
             sent += len(data)
             is_at_end = not data
+            if is_at_end:
+                self._unfinished_terms.pop(peer, None)
+            else:
+                self._unfinished_terms[peer] = term
             next_chunk_s = begun_s + len(data) / self._config.install_bytes_per_s
             await asyncio.sleep(max(next_chunk_s - self._clock.monotonic_s(), 0))
         return True
