@@ -61,7 +61,7 @@ _SERVER_SIZES = {
     "minik8s.control.apiserver.reads.reader._PAGE_OBJECTS_MIN": 1,
     "minik8s.control.apiserver.reads.watchers.QUEUE_CHANGES": 2,
     "minik8s.control.apiserver.storage.fenced_writes._READS_MAX": 3,
-    "minik8s.control.apiserver.storage.registry._CLAIMS_PER_TXN": 1,
+    "minik8s.control.apiserver.storage.transactions._CLAIMS_PER_TXN": 1,
 }
 _record_event = EventRecorder.event
 _NEVER_CLOSED = contextlib.ExitStack()
