@@ -106,6 +106,13 @@ def test_old_method_and_argument_names_still_work_as_aliases() -> None:
         plan(replicaset, [], related=[], doomed=[], now_s=0.0)
 
 
+def test_constructor_accepts_the_old_name_of_an_argument() -> None:
+    read_index = pkgutil.resolve_name("minik8s.store.raft.read_index:ReadIndex")
+    reads = read_index(None, None, None, None, hurry=print)
+    assert isinstance(reads, read_index)
+    assert reads.replicate_now is print
+
+
 def test_released_dataclasses_still_support_replace_and_asdict() -> None:
     assert [name for name in offered("dataclass") if not dataclasses.is_dataclass(pkgutil.resolve_name(name))] == []
     request = dataclasses.replace(Request("get", "", "v1", "pods"), name="a")
