@@ -77,7 +77,8 @@ def command() -> None:
     """Inject faults into a running cluster, and measure how long writes fail.
 
     TARGET is a component as `minik8s status` lists it (store-1), all components of a kind (apiserver), a node with its
-    pods (node-1), or `leader`, the current leader of the store. Faults but `damage` end by themselves, or with Ctrl-C.
+    pods (node-1), or `leader`, the current leader of the store. All faults except `damage` end by themselves, or
+    when you press Ctrl-C.
 
     \b
     minik8s fault kill leader

@@ -83,7 +83,7 @@ def _build_help_text() -> str:
     default="5s",
     show_default=True,
     help="How long the fault lasts, such as 30s or 1m. Then delayed requests and events go on, and open watches "
-    "work as usual. The command always runs for this time, also if --times is reached earlier.",
+    "work as usual. The command always runs for this time, even if --times is reached earlier.",
 )
 @cluster_flags
 def command(

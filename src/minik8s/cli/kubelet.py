@@ -155,7 +155,7 @@ Example:
     default="1m",
     show_default=True,
     help="Interval at which the kubelet updates the files from ConfigMaps and Secrets in the volumes of running pods, "
-    "and expands volumes whose claims request more. Environment variables do not change.",
+    "and expands volumes whose PVCs request more. Environment variables do not change.",
 )
 @click.option(
     "--cluster-dns",

@@ -25,7 +25,7 @@ from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 def command(name: str | None, data_dir: Path | None) -> None:
     """Remove this machine from a cluster that continues on others, and delete its data, except for volumes.
 
-    A machine of the control plane can leave only if the other store members keep a majority. Drain its node first.
+    A machine of the control plane can leave only if the other store members keep a quorum. Drain its node first.
 
     \b
     minik8s kubectl drain NODE --ignore-daemonsets

@@ -119,7 +119,7 @@ def command(
     """Run the service proxy, which makes Services reachable at their cluster IPs.
 
     In the mode userspace, cluster IPs are addresses of 127.0.0.0/8; only ports below 1024 need root, and connections
-    end when the proxy stops. In the other modes the kernel forwards connections, also while the proxy is stopped.
+    end when the proxy stops. In the other modes the kernel forwards connections, even while the proxy is stopped.
     """
     from minik8s.client.client import Client
     from minik8s.node.proxy.proxy import Config, ServiceProxy

@@ -81,7 +81,7 @@ def _event_names() -> Collection[str]:
     help="Version of a chart that comes from a repository or a registry.  [default: the newest]",
 )
 @click.option(
-    "--devel", is_flag=True, help="As for helm: the newest version may be a prerelease.  [default: it is none]"
+    "--devel", is_flag=True, help="As for helm: the newest version may be a prerelease.  [default: no prereleases]"
 )
 @click.option("--plain-http", is_flag=True, help="As for helm: pull from a registry without TLS.  [default: use TLS]")
 @click.option(
@@ -180,7 +180,7 @@ def _event_names() -> Collection[str]:
 @click.option(
     "--runs",
     type=click.IntRange(1, 100),
-    help="How often the events are tried that depend on where pods are placed.  [default: 3, and 1 for the copy "
+    help="How many times to try each event that depends on pod placement.  [default: 3, and 1 for the copy "
     "of a cluster]",
 )
 @click.option(

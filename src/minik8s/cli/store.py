@@ -245,7 +245,7 @@ Example, a cluster of one without certificates:
     show_default=True,
     type=click.IntRange(min=100),
     help="Number of new entries in the Raft log after which the member saves the next snapshot of its data, or "
-    "earlier if they are large beside the data. Then it deletes all but the last 5000 entries.",
+    "earlier if they are large compared with the data. Then it deletes all but the last 5000 entries.",
 )
 @click.option(
     "--auto-compaction-mode",

@@ -209,7 +209,7 @@ def _complete_member(ctx: click.Context, param: click.Parameter, incomplete: str
     tls_note="Only used for the store at --endpoints.",
 )
 def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path | None) -> None:
-    """Remove the member NAME. This is refused if the remaining members would have no majority.
+    """Remove the member NAME. This is refused if the remaining members would have no quorum.
 
     In a cluster on this machine, the member's process ends and its data is deleted. A member that you started yourself,
     which you can also name by its ID, stops; its data cannot be used again.
@@ -253,7 +253,7 @@ def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path |
     type=click.FloatRange(min=0),
     default=300.0,
     show_default=True,
-    help="Seconds to wait until the member has all data. After that, the command fails, and you can repeat it.",
+    help="Seconds to wait until the member has all data. After that, the command fails, and you can retry it.",
 )
 @make_store_client_decorator(
     endpoints=f"{ENDPOINTS} Refused without --member-dir.", tls_note="Refused without --member-dir."
@@ -263,9 +263,9 @@ def repair(
 ) -> None:
     """Replace the data of the damaged member NAME by that of the others, while the store serves requests.
 
-    The old data directory is kept beside the new one. Nothing is changed unless it is that of NAME, and the others are
-    a healthy majority. If you started the member yourself, run this on its machine, and start the member again when the
-    command says so.
+    The old data directory is kept beside the new one. Nothing is changed unless that directory belongs to NAME, and
+    the other members form a healthy quorum. If you started the member yourself, run this on its machine, and start the
+    member again when the command says so.
 
     \b
     minik8s store member repair store-1

@@ -80,8 +80,8 @@ def _with_copied_streams(install: InstallFlags) -> InstallFlags:
     multiple=True,
     type=_EXISTING,
     help="Manifest, a file or directory, to apply when the program is idle again after --apply, such as a changed "
-    "version of that. If repeated, each one follows when the program is idle again. Without --apply, the first one "
-    "takes its place.  [default: none]",
+    "version of that manifest. If you pass several, each is applied when the program is idle again. "
+    "Without --apply, the first one takes its place.  [default: none]",
 )
 @click.option(
     "-n",
@@ -136,7 +136,8 @@ def _with_copied_streams(install: InstallFlags) -> InstallFlags:
     "status (never-ready, pods-down, workload-down, claim-unbound, always-denied, rollout-held, update-denied) "
     "and spec (changed, updated, created, updated-to, field-updated). "
     "`second-fault` adds faults during the recovery from the others. "
-    "Their questions fail the sweep, too. May be repeated. Ignored with --only.  [default: all kinds]",
+    "Questions about the disturbances that you name also fail the sweep. "
+    "May be repeated. Ignored with --only.  [default: all kinds]",
 )
 @click.option(
     "--clusters",
@@ -213,8 +214,9 @@ def _with_copied_streams(install: InstallFlags) -> InstallFlags:
     "--checks",
     type=click.IntRange(1, CHECKS_VERSION),
     metavar="VERSION",
-    help="Version of the checks that can fail the sweep. Newer checks only ask. Version 1 has the checks of release "
-    "0.2.0, and also fails on their questions. Version 3 also fails on an exception that the undisturbed runs survive, "
+    help="Version of the checks that can fail the sweep. Checks of a newer version report questions, which do not "
+    "fail the sweep. Version 1 has the checks of release 0.2.0, and also fails on their questions. "
+    "Version 3 also fails on an exception that the undisturbed runs survive, "
     "and is incomplete if less than a tenth of the disturbances is tried. --save records it.  "
     f"[default: {DEFAULT_CHECKS_VERSION}; 1 with a file that has none]",
 )
@@ -253,7 +255,8 @@ def command(
 
     The manifests are applied to small clusters in which PROGRAM runs. After some undisturbed runs, this is repeated
     with one disturbance at a time: a request fails, the program is killed, somebody deletes an object, and so on.
-    What is wrong whatever you intended is a finding. Any other problem is a question, and does not fail the sweep.
+    A problem that is a bug regardless of your intent is a finding. A problem that may be intended is a question, and
+    does not fail the sweep.
 
     \b
     minik8s sweep      in an operator's repository: finds the arguments of the next line

@@ -100,7 +100,7 @@ _SUMMARIES = {
     "--stores",
     type=int,
     help="Number of store members on this machine, from 1 to 7. For an existing cluster, members are added or "
-    "removed, also while it runs. Refused for clusters with --store-endpoints.  [default: 3; an existing cluster "
+    "removed, even while it runs. Refused for clusters with --store-endpoints.  [default: 3; an existing cluster "
     "keeps its number]",
 )
 @click.option(

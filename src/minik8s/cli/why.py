@@ -108,8 +108,9 @@ def command(
 ) -> None:
     """Say why an object does not work, or why a user may not do something.
 
-    The first line names the cause. The second line is a command that resolves it: read it, then run it. If that is not
-    sure to help, it is a comment. Details follow. Nothing is changed. It works with any Kubernetes cluster.
+    The first line names the cause. The second line is a command that resolves it: read it, then run it. If the command
+    is not sure to help, it is printed as a comment. Details follow. `minik8s why` itself changes nothing, and works
+    with any Kubernetes cluster.
 
     \b
     minik8s why pod/web-0

@@ -18,7 +18,7 @@ _OPTIONS = (
         type=click.Path(exists=True, path_type=Path),
         help="Kustomization, Helm chart or manifests that install an operator, such as config/default. PROGRAM then "
         "runs in place of the image of its Deployment, with the arguments, variables, mounted files and ServiceAccount "
-        "of that, and serves its webhooks. Certificates of cert-manager are provided. May be repeated.  "
+        "of that Deployment, and serves its webhooks. Certificates of cert-manager are provided. May be repeated.  "
         "[default: none]",
     ),
     click.option(
@@ -37,7 +37,7 @@ _OPTIONS = (
     click.option(
         "--host-network",
         is_flag=True,
-        help="Let PROGRAM use the network of this machine, to reach other servers than the API server. Its ports must "
+        help="Let PROGRAM use the network of this machine, to reach servers other than the API server. Its ports must "
         "then be free. Only with --install.  [default: with simulated pods, it has a network of its own]",
     ),
 )
