@@ -40,7 +40,7 @@ apiserver_flags = option_group(
         metavar="URL,…",
         help="Client URLs of the store's members, separated by commas: all http, or all https, which require "
         "--etcd-cafile, --etcd-certfile and --etcd-keyfile. The API server uses one of them, which it chooses at "
-        "random, and another one when that fails.",
+        "random, and fails over to another if it stops working.",
     ),
     click.option(
         "--etcd-servers-follow-members",
@@ -117,10 +117,10 @@ apiserver_flags = option_group(
         default="10.96.0.0/16",
         show_default=True,
         metavar="CIDR[,CIDR]",
-        help="Range of addresses from which Services get their cluster IPs, or one IPv4 and one IPv6 range, separated "
-        "by a comma. The first is the default for Services that do not choose an IP family. The first API server of a "
-        "cluster creates the ServiceCIDR `kubernetes` from it. After that, the ServiceCIDRs in the API count, and the "
-        "flag can only add a second range. Use the same value for all API servers of the cluster.",
+        help="Range of addresses from which Services get their cluster IPs, or one IPv4 and one IPv6 range, "
+        "separated by a comma. The first is the default for Services that do not choose an IP family. The first API "
+        "server of a cluster creates the ServiceCIDR `kubernetes` from it. After that, the ServiceCIDRs in the API "
+        "apply, and the flag can only add a second range. Use the same value for all API servers of the cluster.",
     ),
     click.option(
         "--kubelet-certificate-authority",
@@ -148,8 +148,8 @@ apiserver_flags = option_group(
         show_default=True,
         metavar="1.N",
         help=f"Release of Kubernetes, from 1.{releases.OLDEST} to 1.{releases.NEWEST}, whose API versions are served "
-        "in addition to those of today. /version, discovery and OpenAPI then show that release, and only the built-in "
-        "kinds and API versions that it had, so kubectl refuses newer ones. All kinds behave as in "
+        "in addition to the current ones. /version, discovery and OpenAPI then show that release, and only the "
+        "built-in kinds and API versions that it had, so kubectl refuses newer ones. All kinds behave as in "
         f"1.{releases.NEWEST}.",
     ),
     aggregation_flags,

@@ -72,8 +72,8 @@ Example:
     default="40s",
     show_default=True,
     help="How long a node may send no heartbeat before its condition Ready becomes Unknown. Kubelets send one every "
-    "10 seconds, so use a longer time. Its pods then leave their Services, and are deleted when their tolerations "
-    "end, by default after 5 minutes.",
+    "10 seconds, so use a longer time. The node's pods are then removed from the endpoints of their Services, and "
+    "are evicted when their tolerations expire, by default after 5 minutes.",
 )
 @click.option(
     "--trust-simulated-nodes",
@@ -159,15 +159,15 @@ Example:
     "--apiserver-cert-file",
     type=FILE,
     help="Serving certificate of the API servers. If set, kubelets get serving certificates without your approval, "
-    "unless they request another DNS name than that of the node, or an address that is in this certificate or belongs "
-    "to another node.  [default: you approve their CertificateSigningRequests]",
+    "unless they request a DNS name other than the node's, or an address that is in this certificate or belongs to "
+    "another node.  [default: you approve their CertificateSigningRequests]",
 )
 @click.option(
     "--local-volumes-dir",
     type=click.Path(file_okay=False, path_type=Path),
     help="Directory for the volumes of StorageClasses with the provisioner minik8s.io/local-directory. It is created "
-    "if it does not exist. Each volume is a subdirectory without a size limit, for one node, or with ReadWriteMany or "
-    "ReadOnlyMany for all. They must be on this machine: if the cluster has nodes on other machines, set "
+    "if it does not exist. Each volume is a subdirectory without a size limit, for one node, or with ReadWriteMany "
+    "or ReadOnlyMany for all. These nodes must be on this machine: if the cluster has nodes on other machines, set "
     "`allowedTopologies` in the StorageClass to the nodes on this one.  [default: no such volumes are made]",
 )
 @click.option(

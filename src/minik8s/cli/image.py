@@ -148,7 +148,7 @@ def list_images(open_store: "OpenStore") -> None:
     "--from",
     "daemon",
     type=click.Choice(["docker", "podman"]),
-    help="Load the image IMAGE from Docker or from podman, also if there is a file of this name.  [default: the file "
+    help="Load the image IMAGE from Docker or from podman, even if there is a file of this name.  [default: the file "
     "or directory of this name; if there is none, the image of Docker, or that of podman if Docker does not have it]",
 )
 @click.option(

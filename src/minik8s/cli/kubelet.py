@@ -192,7 +192,7 @@ Example:
     default="",
     metavar="IP,…",
     help="Like --cluster-dns, but only for containers that `minik8s runtime --engine process` runs from images. They "
-    "reach these servers also if the user may not listen on port 53. Other runtimes ignore it.  [default: these "
+    "reach these servers even if the user may not listen on port 53. Other runtimes ignore it.  [default: these "
     "containers have the same servers as all others]",
 )
 @node_labels_flag
@@ -253,7 +253,8 @@ Example:
     default=-1,
     show_default=True,
     metavar="NUMBER",
-    help="Most processes and threads in each pod; -1 means no limit. Ignored where --cgroup-root is.",
+    help="Maximum number of processes and threads in each pod; -1 means no limit. Ignored in the same cases as "
+    "--cgroup-root.",
 )
 @click.option(
     "--cgroup-driver",

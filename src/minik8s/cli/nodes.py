@@ -141,8 +141,8 @@ Example:
     default="40s",
     show_default=True,
     help="Duration of the Lease of each node, rounded up to whole seconds. A node renews it after a quarter of this "
-    "time, which must be shorter than --node-monitor-grace-period of the controllers. A shared connection waits "
-    "a twentieth of it for a silent API server, 2 to 20 seconds.",
+    "time, which must be shorter than --node-monitor-grace-period of the controllers. A shared connection gives up "
+    "on an unresponsive API server after a twentieth of this time, but after at least 2 and at most 20 seconds.",
 )
 @click.option(
     "--node-status-report-frequency",

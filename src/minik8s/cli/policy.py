@@ -53,8 +53,8 @@ Example:
     default="",
     metavar="IP[=IP][,IP[=IP]]",
     help="The addresses in --source-addresses of `minik8s ingress`. For ingress rules, they count as a pod of "
-    "ingress-nginx. After `=` follows the address of the controller's machine: an ipBlock with it admits the "
-    "controller, too.  [default: no selector matches the controller]",
+    "ingress-nginx. The part after `=` is the address of the controller's machine: an ipBlock that contains it "
+    "admits the controller, too.  [default: no selector matches the controller]",
 )
 @as_component_command
 def command(

@@ -52,7 +52,7 @@ from minik8s.kubectl.connection.kubeconfig import KubeconfigError
     "--advertise-address",
     metavar="IP",
     help="IPv4 address of this machine at which other machines reach the API, so that they can join. Refused without "
-    "root, and for clusters with another engine than oci, with --no-cloud or with IPv6 addresses.  [default: the "
+    "root, and for clusters with an engine other than oci, with --no-cloud or with IPv6 addresses.  [default: the "
     "address in the backup, if any; if this machine does not have it, the command fails]",
 )
 @click.option(

@@ -78,7 +78,7 @@ def _find_joinable_cluster(name: str | None, data_dir: Path | None) -> tuple[Clu
 @click.option(
     "--print-join-command",
     is_flag=True,
-    help="Print the complete `minik8s join` command for the other machine. Always so with --control-plane.  [default: "
+    help="Print the complete `minik8s join` command for the other machine. Implied by --control-plane.  [default: "
     "print only the token]",
 )
 @click.option(
@@ -87,8 +87,8 @@ def _find_joinable_cluster(name: str | None, data_dir: Path | None) -> tuple[Clu
     help="Make a token with which machines join the control plane, and print their `minik8s join` command. Until the "
     "token expires or is deleted, a Secret in the cluster contains the keys of its CAs, encrypted with the "
     "--certificate-key in that command. Refused for clusters with --fault-injection or --store-endpoints, or with "
-    "several store members on this machine, of which `minik8s up` makes three without --stores: `minik8s up --stores "
-    "1` leaves one.  [default: a token for nodes]",
+    "several store members on this machine. By default, `minik8s up` creates three; `minik8s up --stores 1` reduces "
+    "them to one.  [default: a token for nodes]",
 )
 @_with_cluster_flags
 def create(

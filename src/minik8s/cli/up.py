@@ -134,9 +134,9 @@ _SUMMARIES = {
     "--nodes",
     type=int,
     help="Number of nodes on this machine: from 0 to 250; to 128 with --advertise-address, which needs --engine oci; "
-    "to 10,000 with --engine fake, where one process simulates a thousand. To change it, stop the cluster first. Then "
-    "more than 250 are only possible if the pod networks that it was created with have room. Refused on machines that "
-    "have joined the control plane.  [default: 2; an existing cluster keeps its number]",
+    "to 10,000 with --engine fake, where one process simulates a thousand. To change it, stop the cluster first. An "
+    "existing cluster can grow beyond 250 nodes only if its pod networks have room. Refused on machines that have "
+    "joined the control plane.  [default: 2; an existing cluster keeps its number]",
 )
 @click.option(
     "--engine",
@@ -175,10 +175,10 @@ _SUMMARIES = {
     "--kubernetes-version",
     metavar="1.N",
     help=f"Release of Kubernetes, from 1.{releases.OLDEST} to 1.{releases.NEWEST}, whose API versions are served in "
-    "addition to those of today, for software that needs them. `kubectl version` and discovery then show only that "
-    "release, so kubectl refuses newer API versions: with 1.21, for example, autoscaling/v2. The cluster still behaves "
-    f"as 1.{releases.NEWEST}. To change it, stop the cluster first.  "
-    f"[default: 1.{releases.NEWEST}; an existing cluster keeps its release]",
+    "addition to the current ones, for software that needs them. `kubectl version` and discovery then show only that "
+    "release, so kubectl refuses newer API versions: with 1.21, for example, autoscaling/v2. The cluster still "
+    f"behaves as 1.{releases.NEWEST}. To change it, stop the cluster first.  [default: 1.{releases.NEWEST}; an "
+    "existing cluster keeps its release]",
 )
 @feature_gates_flag
 @click.option(
@@ -240,9 +240,9 @@ _SUMMARIES = {
 @click.option(
     "--gateway-api",
     is_flag=True,
-    help="Install the kinds of the Gateway API (Gateways, HTTPRoutes, …). The cluster's ingress controller then serves "
-    "Gateways without further settings. Works for a running cluster, too. Existing kinds are only replaced if they are "
-    "of an older release of the Gateway API.  [default: do not install them; an existing cluster keeps them]",
+    help="Install the CRDs of the Gateway API (Gateways, HTTPRoutes, …). The cluster's ingress controller then "
+    "serves Gateways without further settings. Works for a running cluster, too. Existing CRDs are only replaced if "
+    "they are of an older release of the Gateway API.  [default: do not install them; an existing cluster keeps them]",
 )
 @click.option(
     "--history-limit",
@@ -258,9 +258,9 @@ _SUMMARIES = {
     "--force-new-cluster",
     is_flag=True,
     help="Start a stopped cluster from the store's data on this machine alone. Use it only if half or more of the "
-    "control plane's machines are lost for good: without them, the cluster does not start. All other machines are "
-    "removed from the control plane, and data that only they had is lost.  [default: start this machine; the cluster "
-    "works while more than half of the control plane's machines run]",
+    "control plane's machines are lost for good: the store then has no quorum, and the cluster does not start. All "
+    "other machines are removed from the control plane, and data that only they had is lost.  [default: start this "
+    "machine; the cluster works while more than half of the control plane's machines run]",
 )
 @click.option(
     "--wait",

@@ -198,7 +198,7 @@ authentication_flags = option_group(
         "--requestheader-client-ca-file",
         type=FILE,
         help="CA certificate that signs the client certificates of authenticating proxies. Their X-Remote-User "
-        "headers name the user, so owners of such certificates can act as any user: use another CA than in "
+        "headers name the user, so owners of such certificates can act as any user: use a CA other than the one in "
         "--client-ca-file.  [default: no proxies are trusted]",
     ),
     click.option(

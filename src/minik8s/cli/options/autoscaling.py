@@ -26,8 +26,8 @@ _FLAGS = option_group(
         type=DURATION,
         default="5m",
         show_default=True,
-        help="How long the autoscaler looks back: it does not scale down below the highest number of replicas that it "
-        "recommended in this time. A HorizontalPodAutoscaler can override it in "
+        help="Stabilization window for scaling down: the autoscaler does not scale down below the highest number of "
+        "replicas that it recommended in this time. A HorizontalPodAutoscaler can override it in "
         "spec.behavior.scaleDown.stabilizationWindowSeconds.",
     ),
     click.option(

@@ -19,8 +19,8 @@ server_flag = click.option(
     "--server",
     required=True,
     metavar="HOST:PORT[,…]",
-    help="gRPC addresses of the API servers (their --grpc-port), separated by commas. They are used in turn, "
-    "without those that fail.",
+    help="gRPC addresses of the API servers (their --grpc-port), separated by commas. They are used round-robin, and "
+    "servers that fail are skipped.",
 )
 client_flags = option_group(
     server_flag,

@@ -100,7 +100,7 @@ _ELECTION = option_group(
         "--leader-elect-identity-file",
         type=click.Path(dir_okay=False, path_type=Path),
         help="File that keeps the name of this instance in leader election; it is created if it does not exist. With "
-        "it, a leader that has crashed leads again at once after its restart. Use another file for each instance. "
+        "it, a leader that has crashed leads again at once after its restart. Use a separate file for each instance. "
         "Ignored with --leader-elect false.  [default: a new name at each start]",
     ),
 )

@@ -71,6 +71,6 @@ restart_backoff_flag = click.option(
     default=10.0,
     show_default=True,
     help="Seconds to wait before the second restart of a container that has ended. The first restart is immediate, "
-    "and each later one waits twice as long, up to 30 times this value. A container that has run for 60 times this "
-    "value starts again from the beginning of this series.",
+    "and each later one waits twice as long, up to 30 times this value. The back-off is reset when a container has "
+    "run for 60 times this value.",
 )

@@ -37,7 +37,7 @@ _flags = option_group(
         "--namespace",
         "-n",
         default="",
-        help="Select only requests in this namespace, and none for all namespaces at once. `*` matches any "
+        help="Select only requests in this namespace, which excludes requests across all namespaces. `*` matches any "
         "characters, as in `team-*`.  [default: all namespaces, and resources without one]",
     ),
     click.option(
