@@ -21,6 +21,7 @@ POD = {"name": "a", "ports": [80, 81], "labels": {"x": "1", "y": "2"}, "token": 
         ("{{range .nope}}x{{else}}none{{end}}", "none"),
         ('{{index .labels "y"}} {{len .ports}} {{.token | base64decode}}', "2 2 hi"),
         ('{{printf "%s-%d" .name (index .ports 0)}}', "a-80"),
+        ('{{printf "%g" 1.5}}', "1.5"),
         ("a {{- /* nothing */ -}} b{{ .labels }}", "abmap[x:1 y:2]"),
     ],
 )

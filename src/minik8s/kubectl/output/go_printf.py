@@ -11,7 +11,7 @@ from minik8s.api.encoding.go_format import format_go_value, go_type_name
 
 _DIRECTIVE = re.compile(r"%([-+0]*)(\d{0,6})(\.\d{0,6})?(.?)", re.DOTALL)
 _ESCAPES = dict(zip("\a\b\f\n\r\t\v\\", "abfnrtv\\", strict=True))
-_VERBS = frozenset("vsqdfextXoT")
+_VERBS = frozenset("vsqdfegxtXoT")
 
 
 class GoInt(int):
@@ -82,7 +82,7 @@ def _format(value: Any, directive: _PrintfDirective) -> str:
             text = _quote(chr(value) if 0 <= value < 0x110000 else "\ufffd", "'")
         case (int(), "d" | "x" | "X" | "o") | (float(), "f" | "e") if not isinstance(value, bool):
             return str(f"%{flags}{width}{precision}{verb}" % value)
-        case float(), "v":
+        case float(), "v" | "g":
             text = format(value, f".{length}g") if precision else format_go_value(value)
         case float(), "x" | "X":
             raise ValueError(f"%{verb} of a float is not supported here")
