@@ -15,6 +15,7 @@ DEPLOYMENT = {
     "spec": {"replicas": 1, "selector": {"matchLabels": {"app": "a"}}, "template": TEMPLATE},
 }
 GROUPS = {
+    "certificatesigningrequests": "certificates.k8s.io",
     "daemonsets": "apps",
     "deployments": "apps",
     "replicasets": "apps",
@@ -31,6 +32,7 @@ GROUPS = {
     "validatingadmissionpolicybindings": "admissionregistration.k8s.io",
 }
 CLUSTER_SCOPED = (
+    "certificatesigningrequests",
     "namespaces",
     "nodes",
     "ingressclasses",

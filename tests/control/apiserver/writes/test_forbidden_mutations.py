@@ -1,5 +1,11 @@
 """A mutating webhook cannot set what a client cannot set."""
 
+import base64
+
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding
+
 from minik8s.api.request import APPLY_PATCH, MERGE_PATCH
 from tests.control.apiserver.admission.dynamic.hooks import ANY, CONFIG_MAP, install, world
 from tests.control.apiserver.admission.dynamic.webhook_server import saying
@@ -10,12 +16,13 @@ from tests.control.apiserver.writes.client import DEPLOYMENT, refused
 LONG_AGO = "2001-01-01T00:00:00Z"
 
 
-async def mutate(api, server, resource, values):
+async def mutate(api, server, resource, values, **settings):
     """Lets a webhook set these values, by their paths."""
     is_installed = bool(server.handlers)
     server.handlers["/"] = saying(patch=[{"op": "add", "path": path, "value": values[path]} for path in values])
     if not is_installed:
-        await install(api, "mutating", {"clientConfig": server.config("/"), "rules": [ANY | {"resources": [resource]}]})
+        webhook = {"clientConfig": server.config("/"), "rules": [ANY | {"resources": [resource]}]}
+        await install(api, "mutating", webhook | settings)
 
 
 @world
@@ -67,3 +74,22 @@ async def test_the_name_is_generated_from_the_prefix_that_a_webhook_has_set(api,
     await mutate(api, server, "configmaps", {"/metadata/generateName": "webhook-"})
     created = await client.create("configmaps", {"metadata": {"generateName": "client-"}})
     assert created["metadata"]["name"].startswith("webhook-")
+
+
+@world
+async def test_a_webhook_cannot_change_the_requester_of_a_csr(api, client, server):
+    resource = "certificatesigningrequests"
+    builder = x509.CertificateSigningRequestBuilder(x509.Name.from_rfc4514_string("CN=jane"))
+    pem = builder.sign(Ed25519PrivateKey.generate(), None).public_bytes(Encoding.PEM)
+    spec = {"request": base64.b64encode(pem).decode(), "signerName": "example.com/s", "usages": ["client auth"]}
+    unmutated = await client.create(resource, {"metadata": {"name": "a"}, "spec": spec})
+    assert unmutated["spec"]["username"] == ADMIN.name
+    forged = {"/spec/username": "other", "/spec/uid": "7", "/spec/groups": ["others"], "/spec/extra": {"a": ["b"]}}
+    # When it is called again, the webhook comes after all mutating plugins.
+    await mutate(
+        api, server, resource, forged | {"/metadata/labels": {"mutated": "yes"}}, reinvocationPolicy="IfNeeded"
+    )
+    created = await client.create(resource, {"metadata": {"name": "b"}, "spec": spec})
+    for written in (created, await client.patch(resource, "a", {})):
+        assert written["metadata"]["labels"] == {"mutated": "yes"}
+        assert written["spec"] == unmutated["spec"]
