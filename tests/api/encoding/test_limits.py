@@ -11,13 +11,14 @@ import pytest
 from minik8s.api.encoding.json_text import decode_json
 from minik8s.api.encoding.yaml_body import decode_yaml, duplicate_key_errors
 from minik8s.api.errors import StatusError
-from minik8s.api.request import JSON_PATCH, MERGE_PATCH
+from minik8s.api.request import APPLY_PATCH, JSON_PATCH, MERGE_PATCH
 from minik8s.api.syntax.selectors import parse_label_selector
 from minik8s.kubectl import manifests
 from minik8s.kubectl.connection.errors import CommandError
 from tests.conformance.values.answers import OPEN_DEFINITION
-from tests.control.apiserver.extensions.samples import GADGETS, call, define, gadget
+from tests.control.apiserver.extensions.samples import GADGETS, call, define, definition, gadget, version
 from tests.control.apiserver.harness import ADMIN, local_core, scenario
+from tests.control.apiserver.writes.client import Client, refused
 
 
 def nested(depth: int) -> bytes:
@@ -78,3 +79,26 @@ def test_repeated_key_is_found_among_many():
 
 def test_selector_may_end_with_many_spaces():
     assert str(parse_label_selector("a" + " " * 1_000_000)) == "a"
+
+
+@scenario
+async def test_only_the_first_unknown_fields_are_reported():
+    unknown = {f"field{number}": 1 for number in range(150)}
+    config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}
+    operation = {"op": "add", "path": "/data", "value": {}}
+    strict = {"fieldValidation": "Strict", "fieldManager": "test"}
+    async with local_core() as core:
+        client = Client(core.api)
+        handler = core.api.as_user(ADMIN)
+        await define(handler, definition(version()))
+        created = await client.create("configmaps", config_map | unknown)
+        assert not created.keys() & unknown.keys()
+        custom = gadget("g", **unknown)
+        errors = [
+            await refused(client.create("configmaps", config_map | unknown, **strict)),
+            await refused(client.patch("configmaps", "a", [operation | unknown], JSON_PATCH, **strict)),
+            await refused(client.patch("configmaps", "a", config_map | unknown, APPLY_PATCH, **strict)),
+            await refused(call(handler, "create", GADGETS, document=custom, namespace="default", query=strict)),
+        ]
+    counts = [error.message.count("unknown field") + error.message.count("not declared") for error in errors]
+    assert counts == [100, 100, 100, 100]

@@ -77,7 +77,7 @@ def parse(request: Request, resource: Resource) -> Patch:
     problems = tuple(duplicate_keys.duplicate_field_errors(tree)) if has_repeated else ()
     if kind == JSON_PATCH:
         in_order = sorted((*problems, *_unknown_field_errors(tree)), key=_operation_index)
-        problems = tuple(f"json patch {error}" for error in in_order)
+        problems = tuple(f"json patch {error}" for error in in_order[: duplicate_keys.REPORTED_MAX])
         if len(tree) > OPERATIONS_MAX:
             message = f"The allowed maximum operations in a JSON patch is {OPERATIONS_MAX}, got {len(tree)}"
             raise StatusError("RequestEntityTooLarge", message)

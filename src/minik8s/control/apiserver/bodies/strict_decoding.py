@@ -15,7 +15,7 @@ from lightkube.models.apiextensions_v1 import JSONSchemaProps
 
 from minik8s.api.documents import Document
 from minik8s.api.encoding import json_text
-from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
+from minik8s.api.encoding.duplicate_keys import REPORTED_MAX, ObjectWithDuplicateKeys
 from minik8s.api.syntax import times
 from minik8s.control.apiserver.bodies import stored_values
 from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of_model, go_type_name
@@ -40,6 +40,9 @@ _TYPES: dict[str, Any] = {
     **_INTEGERS,
 }
 
+# The path of a value as (parent path, name or index). It is formatted only for messages.
+Place = tuple[Any, str | int] | None
+
 
 class TypeMismatch(ValueError):
     """A value has the wrong type for its field. The message is that of Go's JSON decoder."""
@@ -56,7 +59,7 @@ class ValueNotStored(TypeMismatch):
 
 @dataclass(slots=True)
 class StrictDecodingErrors:
-    """The unknown and duplicate fields in a document, in their order."""
+    """The first unknown and duplicate fields in a document, in their order."""
 
     errors: list[str] = field(default_factory=list)
 
@@ -99,7 +102,17 @@ def check_and_prune_fields(
 
     `stored` is the object that the document replaces, whose values it may keep.
     """
-    return _FieldChecker(findings, stored).check_object(tree, model, "", "")
+    return _FieldChecker(findings, stored).check_object(tree, model, None, "")
+
+
+def format_place(place: Place) -> str:
+    """Formats a path: `spec.users[0].name`."""
+    if place is None:
+        return ""
+    above, step = format_place(place[0]), place[1]
+    if isinstance(step, int):
+        return f"{above}[{step}]"
+    return f"{above}.{step}" if above else step
 
 
 class _FieldChecker:
@@ -116,23 +129,28 @@ class _FieldChecker:
     def _stored_fields(self) -> set[tuple[str, object]]:
         return stored_values.scalar_fields(self._stored)
 
-    def check_object(self, node: Document, model: type[msgspec.Struct], path: str, fields: str) -> Document:
+    def _report(self, problem: str, path: Place) -> None:
+        if len(self._errors) < REPORTED_MAX:
+            self._errors.append(f'{problem} "{format_place(path)}"')
+
+    def check_object(self, node: Document, model: type[msgspec.Struct], path: Place, fields: str) -> Document:
         model_fields = fields_of_model(model)
         repeated = set(_duplicate_keys(node))
         clean = {}
         for name, value in node.items():
-            here, place = f"{path}.{name}".lstrip("."), f"{fields}.{name}".lstrip(".")
+            here = (path, name)
             if name in repeated and name in model_fields:
-                self._errors.append(f'duplicate field "{here}"')
+                self._report("duplicate field", here)
             if name not in model_fields:
-                self._errors.append(f'unknown field "{here}"')
+                self._report("unknown field", here)
             elif value is not None:
-                checked = self.check_value(value, model_fields[name].shape, here, place, model.__name__)
+                inner_fields = f"{fields}.{name}".lstrip(".")
+                checked = self.check_value(value, model_fields[name].shape, here, inner_fields, model.__name__)
                 if checked is not None:
                     clean[name] = checked
         return clean
 
-    def check_value(self, node: Any, shape: FieldType, path: str, fields: str, owner: str) -> Any:
+    def check_value(self, node: Any, shape: FieldType, path: Place, fields: str, owner: str) -> Any:
         if node is None:
             return zero_value(shape)
         match shape.form:
@@ -142,13 +160,14 @@ class _FieldChecker:
             case "list" if isinstance(node, list):
                 assert shape.item
                 item = shape.item
-                return [self.check_value(value, item, f"{path}[{i}]", fields, owner) for i, value in enumerate(node)]
+                return [self.check_value(value, item, (path, i), fields, owner) for i, value in enumerate(node)]
             case "map" if isinstance(node, dict):
                 assert shape.item
-                self._errors += [f'duplicate field "{path}.{name}"' for name in _duplicate_keys(node)]
+                for name in _duplicate_keys(node):
+                    self._report("duplicate field", (path, name))
                 item = shape.item
                 filled = {
-                    name: self.check_value(value, item, f"{path}.{name}", fields, owner) for name, value in node.items()
+                    name: self.check_value(value, item, (path, name), fields, owner) for name, value in node.items()
                 }
                 return {name: value for name, value in filled.items() if value is not None}
             case "schema":

@@ -8,6 +8,7 @@ import json
 from collections import deque
 from typing import Any
 
+from minik8s.api.encoding.duplicate_keys import REPORTED_MAX
 from minik8s.control.apiserver.fields.field_set import SELF, FieldSet, format_path_element
 from minik8s.control.apiserver.fields.topology import (
     ANYTHING,
@@ -23,7 +24,7 @@ _Path = tuple[str, ...]  # of path elements
 
 
 class SchemaMismatch(Exception):
-    """A configuration does not match the schema of its kind. The message lists each field, as upstream."""
+    """A configuration does not match the schema of its kind. The message lists the first wrong fields."""
 
 
 def to_field_set(node: Node, value: Any, *, strict: bool = True) -> FieldSet:
@@ -110,6 +111,8 @@ class _FieldSetWalker:
         self._note_error(path, f"expected {expected}, got {_format_as_go_value(value)}")
 
     def _note_error(self, path: _Path, message: str) -> None:
+        if len(self.errors) == REPORTED_MAX:
+            return
         field = "".join(map(format_path_element, path))
         self.errors.append(f"{field}: {message}")
 

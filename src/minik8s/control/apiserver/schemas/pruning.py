@@ -14,9 +14,11 @@ from minik8s.api.documents import Document
 from minik8s.api.encoding.duplicate_keys import REPORTED_MAX, ObjectWithDuplicateKeys
 from minik8s.api.encoding.go_numbers import convert_number
 from minik8s.control.apiserver.bodies.strict_decoding import (
+    Place,
     StrictDecodingErrors,
     check_and_prune_fields,
     conforms_to_model,
+    format_place,
 )
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.schemas.custom_object import CustomObject
@@ -26,7 +28,7 @@ from minik8s.control.apiserver.schemas.structural import OBJECT_META, SchemaNode
 def prune(document: Document, node: SchemaNode, faults: list[str]) -> Document:
     """Returns a copy of an object without unknown fields.
 
-    Adds a message to `faults` for each unknown or duplicate field. Raises ValueError for metadata of wrong types.
+    Adds the first unknown and duplicate fields to `faults`. Raises ValueError for metadata of wrong types.
     """
     messages: list[str] = []
     pruned = _prune_object(document, node, None, messages, is_resource=True, keeps=node.preserves)
@@ -55,12 +57,8 @@ def prune_value(value: Any, node: SchemaNode, faults: list[str] | None = None) -
     return _prune_nested_value(value, node, None, [] if faults is None else faults)
 
 
-# The path of a value as (parent path, name or index). It is formatted only for messages.
-_Place = tuple[Any, str | int] | None
-
-
 def _prune_nested_value(
-    value: Any, node: SchemaNode | None, place: _Place, errors: list[str], *, keeps: bool = False
+    value: Any, node: SchemaNode | None, place: Place, errors: list[str], *, keeps: bool = False
 ) -> Any:
     """Prunes a value.
 
@@ -80,10 +78,10 @@ def _prune_nested_value(
 
 
 def _prune_object(
-    value: Document, node: SchemaNode, place: _Place, errors: list[str], *, is_resource: bool, keeps: bool
+    value: Document, node: SchemaNode, place: Place, errors: list[str], *, is_resource: bool, keeps: bool
 ) -> Document:
     if isinstance(value, ObjectWithDuplicateKeys) and not value.lines and len(errors) < REPORTED_MAX:
-        errors += [f'duplicate field "{_format_path((place, name))}"' for name in value.names[:REPORTED_MAX]]
+        errors += [f'duplicate field "{format_place((place, name))}"' for name in value.names[:REPORTED_MAX]]
     kept: Document = {}
     properties, additional = node.properties, node.additional
     for name, item in value.items():
@@ -92,7 +90,7 @@ def _prune_object(
             continue  # As Go's clients write what they leave empty.
         if is_resource and name == "metadata":
             prune_metadata = _prune_metadata if place is None else _prune_embedded_metadata
-            metadata = prune_metadata(item, _format_path((place, name)), errors)
+            metadata = prune_metadata(item, (place, name), errors)
             # As Go encodes ObjectMeta. The write pipeline handles the other fields of the object's own metadata.
             omitted = ("generateName",) if place is None else metadata
             kept[name] = {key: each for key, each in metadata.items() if key not in omitted or each not in ("", [], {})}
@@ -106,35 +104,27 @@ def _prune_object(
             kept[name] = (
                 item if type(item) in _PLAIN else _prune_nested_value(item, None, (place, name), errors, keeps=True)
             )
-        else:
-            errors.append(f'unknown field "{_format_path((place, name))}"')
+        elif len(errors) < REPORTED_MAX:
+            errors.append(f'unknown field "{format_place((place, name))}"')
     return kept
 
 
-def _format_path(place: _Place) -> str:
-    """Formats a path: `spec.users[0].name`."""
-    if place is None:
-        return ""
-    above, step = _format_path(place[0]), place[1]
-    if isinstance(step, int):
-        return f"{above}[{step}]"
-    return f"{above}.{step}" if above else step
-
-
-def _prune_embedded_metadata(value: Any, path: str, errors: list[str]) -> Any:
-    messages: list[str] = []
+def _prune_embedded_metadata(value: Any, place: Place, errors: list[str]) -> Any:
+    first_new = len(errors)
     try:
-        metadata = _prune_metadata(value, path, messages)
+        metadata = _prune_metadata(value, place, errors)
     except ValueError as error:
+        path = format_place(place)
         raise ValueError(f"{path}: {invalid(path, value, str(error)).message}") from None
-    errors += map(_EmbeddedMetadataMessage, messages)
+    errors[first_new:] = map(_EmbeddedMetadataMessage, errors[first_new:])
     return metadata
 
 
-def _prune_metadata(value: Any, path: str, errors: list[str]) -> Any:
+def _prune_metadata(value: Any, place: Place, errors: list[str]) -> Any:
     if value is None:
         return {}
     if not isinstance(value, dict):
+        path = format_place(place)
         raise ValueError(
             f"json: cannot unmarshal {_json_type(value)} into Go struct field .{path} of type v1.ObjectMeta"
         )
@@ -144,8 +134,9 @@ def _prune_metadata(value: Any, path: str, errors: list[str]) -> Any:
     findings = StrictDecodingErrors()
     # Objects are also pruned when they are read, so these may be stored values.
     walked = check_and_prune_fields({"metadata": value}, CustomObject, findings, stored=value)["metadata"]
-    prefix = path.removesuffix("metadata")
-    errors += [error.replace('field "', f'field "{prefix}', 1) for error in findings.errors]
+    if findings.errors and len(errors) < REPORTED_MAX:
+        prefix = format_place(place).removesuffix("metadata")
+        errors += [error.replace('field "', f'field "{prefix}', 1) for error in findings.errors]
     return walked
 
 
