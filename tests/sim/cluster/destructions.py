@@ -64,16 +64,29 @@ def _check_collector(world: World, change: Change, inquiry: Inquiry) -> None:
     if not set(_OF_COLLECTOR).isdisjoint(_removed_finalizers(change)):
         builtin = {kind.plural for kind in KINDS}.intersection(world.theme.resources)
         listed = {*inquiry.unlistable, *(request.resource for request in inquiry.answered)}
+        deleted_at = _deletion_revision(world, victim)
         for informer in inquiry.cached:
             kind = informer.kind
             may_have_dependents = kind.plural in builtin and (kind.namespaced or not victim.namespace)
-            if may_have_dependents and informer.revision < victim.revision and kind.plural not in listed:
+            if may_have_dependents and informer.revision < deleted_at and kind.plural not in listed:
                 world.fail(_BY_CACHE, f"{host} lets {victim} go, and has not asked for {kind.plural}", victim)
     if begins_deletion(victim, change.after) and not (change.after and _FOREGROUND in change.after.finalizers):
         owners = filter(None, (world.history.now.owner(victim, reference) for reference in victim.owners))
         is_awaited = any(_FOREGROUND in owner.finalizers and owner.kind != "Widget" for owner in owners)
         if is_awaited and not world.is_restored(victim) and _has_cached_dependents(world, victim, inquiry):
             world.fail("an owner goes after its dependents", f"{host} deletes {victim} in the background", victim)
+
+
+def _deletion_revision(world: World, owner: Object) -> int:
+    """Return since when an owner is being deleted with its present finalizers. Other writes need no new look."""
+    revision = owner.revision
+    for change in reversed(world.history.changes_of(owner.kind)):
+        version = change.after
+        if version and version.uid == owner.uid and version.revision < revision:
+            if not version.is_deleting or version["metadata.finalizers"] != owner["metadata.finalizers"]:
+                break
+            revision = version.revision
+    return revision
 
 
 def _has_cached_dependents(world: World, owner: Object, inquiry: Inquiry) -> bool:
