@@ -103,11 +103,14 @@ class World:
         return min(times_s, default=math.inf)
 
     def run(self, story: Coroutine[Any, Any, None]) -> None:
-        """Run until a story ends or a rule is violated. All processes stay as they are."""
+        """Run until a story ends or a rule is violated, and raise its exception. All processes stay as they are."""
         signal.signal(signal.SIGVTALRM, self._interrupt)
         signal.setitimer(signal.ITIMER_VIRTUAL, _RUN_CPU_MAX_S, 1)
-        self.scheduler.run_until_done(self.loop.spawn(story))
+        task = self.loop.create_task(story)
+        self.scheduler.run_until_done(task)
         signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+        if not self.scheduler.violation:
+            task.result()
 
     def fail(self, rule: str, details: str, *involved: Object) -> None:
         if not self.scheduler.is_over:
