@@ -435,6 +435,8 @@ class SchedulingAttemptRunner:
             for pod in displaced:
                 with suppress(StatusError):  # As upstream: it may be gone, and its next attempt corrects the field.
                     await self._writes.clear_nominated_node(pod.pod)
+            if displaced:  # They may preempt on other nodes now.
+                self._queue.on_cluster_change(queueing_hints.ROOM)
             reason = functools.partial(self._still_lacks_room, key, info, outcome.node, counted)
             chosen = [victim.pod for victim in outcome.victims]
             for victim in await Victim.confirmed(PODS, chosen, reason, may_change=True):
