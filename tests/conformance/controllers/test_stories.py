@@ -24,7 +24,7 @@ from tests.sim.store.virtual_loop import run
 from tests.thorough import IS_THOROUGH
 
 # Three stories of each theme, and those in which a rare difference has shown.
-USUAL_SEEDS = {*range(18), 28, 44, 46, 52, 60, 92, 103, 108, 110}
+USUAL_SEEDS = {*range(18), 28, 33, 44, 46, 52, 60, 71, 92, 103, 108, 110}
 # In these stories, chance chooses among nodes with the same score. With this seed, we choose as upstream did.
 TIE_BREAKERS = {5: 2, 53: 2}
 

@@ -232,7 +232,7 @@ def _plan_pod_changes(
     if missing <= 0:
         return
     if job.spec.backoffLimitPerIndex is None:
-        actions.again_s = _retry_in_s(job, pods, now_s) or None
+        actions.again_s = _retry_in_s(job, _without_surplus_pods(pods, counts), now_s) or None
         if not actions.again_s:
             actions.create = (
                 list(map(str, _first_pending_indexes(job, counts, missing)))
@@ -266,6 +266,14 @@ def _duplicate_index_pods(job: Job, active: Sequence[Pod]) -> list[Pod]:
         else:
             seen.add(index)
     return surplus
+
+
+def _without_surplus_pods(pods: Sequence[Pod], counts: JobPodCounts) -> Sequence[Pod]:
+    """Leaves out the terminating pods if none of them was counted as a failure: the Job itself has deleted them."""
+    if counts.total_failed > sum(pod_rules.phase(pod) == "Failed" for pod in pods):
+        return pods
+    surplus = {pod.metadata.uid for pod in counts.terminating}
+    return [pod for pod in pods if pod.metadata.uid not in surplus]
 
 
 def _retry_in_s(job: Job, pods: Sequence[Pod], now_s: float) -> float:
