@@ -144,7 +144,7 @@ ORDER = {
     "node/proxy": "* proxy",
     "node/runtime": "errors pod_addresses state id_prefixes images cdi engines * streaming service server",
     "node/runtime/engines": """
-        * fake oci program_privileges name_lookup_files mount_namespace namespace process
+        * fake oci program_privileges name_lookup_files mount_namespace namespace name_lookup_mounts process
         rootless_images process_or_image
     """,
     "node/runtime/engines/oci": "cni plugins *",

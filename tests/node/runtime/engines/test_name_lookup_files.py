@@ -17,6 +17,17 @@ pytestmark = [pytest.mark.long, needs_sys_admin]
 NSSWITCH = "passwd: files\nhosts: myhostname resolve [!UNAVAIL=return] files dns # a comment\n"
 OWN_FILES = "nameserver 10.0.0.10\nhosts: files dns myhostname\npasswd: files\nof the pod\n"
 MACHINE_FILES = f"nameserver 192.0.2.2\n{NSSWITCH}of the pod\n"
+EXPECTED = {"own": OWN_FILES, "machine": MACHINE_FILES}
+SCRIPT = """
+cd /etc
+if [ -w "$1.conf" ]; then
+    sed -i s/old/new/ "$1.conf"
+    [ "$1" = own ] || echo overwritten >resolv.conf
+fi
+echo
+until [ -e "$0" ] && [ "$(cat resolv.conf nsswitch.conf hosts)" = "$2" ]; do sleep 0.2; done
+cat resolv.conf nsswitch.conf hosts
+"""
 
 
 def replace(file: Path, text: str) -> None:
@@ -24,8 +35,9 @@ def replace(file: Path, text: str) -> None:
     file.with_suffix(".new").replace(file)
 
 
+@pytest.mark.parametrize("access", ["rw", "ro"])  # Only root can write to /etc.
 @pytest.mark.parametrize("is_link", [False, True], ids=["file", "link"])
-def test_a_change_of_network_reaches_only_pods_with_the_machines_settings(tmp_path, is_link):
+def test_a_change_of_network_reaches_only_pods_with_the_machines_settings(tmp_path, is_link, access):
     etc = tmp_path / "etc"
     etc.mkdir()
     resolv_conf = (tmp_path if is_link else etc) / "resolv.conf"
@@ -37,10 +49,9 @@ def test_a_change_of_network_reaches_only_pods_with_the_machines_settings(tmp_pa
     (tmp_path / "hosts").write_text("of the pod\n")
     mounts = [cri.Mount(container_path="/etc/hosts", host_path=str(tmp_path / "hosts"))]
     with_own_etc = (
-        f'cp /etc/ld.so.cache {shlex.quote(str(etc))}; mount --bind {shlex.quote(str(etc))} /etc && exec "$@"'
+        f'cp /etc/ld.so.cache {shlex.quote(str(etc))}; mount -o bind,{access} {shlex.quote(str(etc))} /etc && exec "$@"'
     )
     line = ["unshare", "--mount", "sh", "-c", with_own_etc, "sh", sys.executable, "-m", "minik8s.cli.entry"]
-    script = 'echo; until [ -e "$0" ]; do sleep 0.05; done; cd /etc; cat resolv.conf nsswitch.conf hosts'
 
     async def scenario() -> None:
         async with running_runtime(tmp_path, line=line) as runtime:
@@ -49,16 +60,20 @@ def test_a_change_of_network_reaches_only_pods_with_the_machines_settings(tmp_pa
                 sandbox = runtime.sandbox_config(name)
                 sandbox.dns_config.servers.append(server)
                 sandbox_id = await runtime.client.run_sandbox(sandbox)
-                command = ("sh", "-c", script, str(tmp_path / "changed"))
+                (etc / f"{name}.conf").write_text("old")
+                command = ("sh", "-c", SCRIPT, str(tmp_path / "changed"), name, EXPECTED[name].strip())
                 containers[name] = await runtime.launch(sandbox_id, sandbox, "m", *command, mounts=mounts)
             await until(lambda: all(map(runtime.log_text, containers)))
+            for name in containers:
+                assert (etc / f"{name}.conf").read_text() == ("new" if access == "rw" else "old")
+            assert resolv_conf.read_text() == "nameserver 192.0.2.1\n"
 
             replace(resolv_conf, "nameserver 192.0.2.2\n")
             replace(etc / "nsswitch.conf", NSSWITCH)
             replace(etc / "hosts", "of the machine\n")
             (tmp_path / "changed").touch()
 
-            for name, expected in (("own", OWN_FILES), ("machine", MACHINE_FILES)):
+            for name, expected in EXPECTED.items():
                 await runtime.ended(f"uid-{name}", containers[name])
                 assert runtime.log_text(name).replace("stdout F ", "") == f"\n{expected}"
 

@@ -7,7 +7,8 @@ and all entries of the host's directory are mounted in it. So the host's files n
 create in such directories are deleted with the container.
 
 The same is done with /etc for the files of name lookup, although the host has them. Linux removes a mount when the host
-replaces its mount point, as it does with resolv.conf in each new network.
+replaces its mount point, as it does with resolv.conf in each new network. Root's containers keep the host's /etc, as
+they may replace files in it, and name_lookup_mounts.py restores their mounts.
 """
 
 import os
@@ -31,6 +32,7 @@ and made read-only. So the pod's other volumes within them stay writable."""
 HOSTNAME = "hostname"  # in the same directory, if the pod has a hostname
 RESOLV_CONF = name_lookup_files.RESOLV_CONF
 _HOST_ETC = ".host-etc"  # in the root directory, so that relative links in it lead to the same files as from /etc
+SPARE_MOUNTS = ".name-lookup"  # in the root directory, where the host cannot remove them
 PROC = Path("/proc")
 
 # The machine's consoles, which are half of the entries in /dev. They are left out, as each container with a termination
@@ -86,6 +88,8 @@ def prepare_rootfs(bundle: EngineContainerSpec, *, has_proc: bool) -> None:
     for number, mount in enumerate(mounts):
         source = _prepare_recursive_mount(bundle.home, mount.source, number) if mount.is_recursive else mount.source
         lines.append(_fstab_line(source, Path(f"{root}{mount.target}"), _mount_options(mount)))
+    if name_lookup_files.shares_machine_etc():
+        lines += _prepare_spare_mounts(bundle.home, mounts)
     (bundle.home / TABLE).write_bytes(b"".join(lines))
 
 
@@ -138,13 +142,28 @@ def mirror_host_directory(source: Path, place: Path, rooms: Mapping[Path, bool])
             yield original, mirror
 
 
+def _prepare_spare_mounts(home: Path, mounts: Sequence[BindMount]) -> Iterator[bytes]:
+    """Yields a second mount for each file of name lookup that must outlast the host's."""
+    for mount in mounts:
+        if mount.path not in name_lookup_files.PATHS:
+            continue
+        if not name_lookup_files.is_copy_of_machine_settings(home, mount.source):
+            place = home / "rootfs" / SPARE_MOUNTS / mount.path.name
+            _create_mount_point(place, is_directory=mount.source.is_dir())
+            yield _fstab_line(mount.source, place, _mount_options(mount))
+
+
+def _needs_own_entry(path: Path) -> bool:
+    return path in name_lookup_files.PATHS and not name_lookup_files.shares_machine_etc()
+
+
 def _can_mount_on_host_entry(mount_point: Path) -> bool:
-    return mount_point not in name_lookup_files.PATHS and os.access(mount_point, os.F_OK)
+    return not _needs_own_entry(mount_point) and os.access(mount_point, os.F_OK)
 
 
 def _resolve(path: Path) -> Path:
-    """Follows the host's symbolic links. The files of name lookup take the place of the link itself."""
-    return path.parent.resolve() / path.name if path in name_lookup_files.PATHS else path.resolve()
+    """Follows the host's symbolic links. An entry of the container's own takes the place of the link itself."""
+    return path.parent.resolve() / path.name if _needs_own_entry(path) else path.resolve()
 
 
 def _prepare_recursive_mount(home: Path, source: Path, number: int) -> Path:
@@ -166,7 +185,8 @@ def _sorted_bind_mounts(bundle: EngineContainerSpec) -> list[BindMount]:
             Path(mount.host_path), path, _resolve(path), mount.readonly, restrictions, mount.recursive_read_only
         )
     own_files = [RESOLV_CONF]
-    if RESOLV_CONF.parent not in mounts:  # A volume at /etc hides the host's nsswitch.conf, and may be read-only.
+    # A volume at /etc hides the host's nsswitch.conf, and may be read-only.
+    if RESOLV_CONF.parent not in mounts and name_lookup_files.NSSWITCH_CONF.exists():
         own_files.append(name_lookup_files.NSSWITCH_CONF)
     for path in own_files:
         if (bundle.home / path.name).exists():

@@ -1,5 +1,6 @@
 """Writes the files with which a program of this machine looks up names in its pod. mount_namespace.py mounts them."""
 
+import os
 import re
 from contextlib import suppress
 from pathlib import Path
@@ -18,17 +19,31 @@ _HOSTS_LINE = re.compile(r"^[ \t]*hosts[ \t]*:([^#\n]*).*\n?", re.MULTILINE)
 _ACTION = re.compile(r"\[.*?\]")
 
 
+def shares_machine_etc() -> bool:
+    """Returns whether containers get the machine's /etc itself, as programs such as useradd replace files in it."""
+    return os.geteuid() == 0 and os.access(RESOLV_CONF.parent, os.W_OK)
+
+
 def write(home: Path, dns: DNSConfig) -> None:
     """Writes resolv.conf and nsswitch.conf into a container's directory. Raises OSError.
 
-    A pod with the machine's own settings gets neither, so that it follows the machine into another network.
+    A pod with the machine's own settings gets neither, so that it follows the machine into another network. If it could
+    overwrite the machine's resolv.conf, it gets a copy, which lasts until the machine replaces its file.
     """
     text = render_resolv_conf(dns)
     machine_settings = [resolv.parse(_read(file)) for file in (RESOLV_CONF, _BEHIND_STUB)]
-    if not text or resolv.parse(text) in machine_settings:
+    if not text:
         return
-    _write_public(home / RESOLV_CONF.name, text)
-    _write_public(home / NSSWITCH_CONF.name, render_nsswitch_conf(_read(NSSWITCH_CONF)))
+    has_own_settings = resolv.parse(text) not in machine_settings
+    if has_own_settings or shares_machine_etc():
+        _write_public(home / RESOLV_CONF.name, text)
+    if has_own_settings:
+        _write_public(home / NSSWITCH_CONF.name, render_nsswitch_conf(_read(NSSWITCH_CONF)))
+
+
+def is_copy_of_machine_settings(home: Path, file: Path) -> bool:
+    """Returns whether a file is the resolv.conf that `write` has given to a pod with the machine's own settings."""
+    return file == home / RESOLV_CONF.name and not (home / NSSWITCH_CONF.name).exists()
 
 
 def render_nsswitch_conf(machine_text: str) -> str:

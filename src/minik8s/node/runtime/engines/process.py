@@ -45,6 +45,7 @@ from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.kill import kill_processes
 from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
 from minik8s.node.runtime.engines.loopback import LoopbackAddressAllocator
+from minik8s.node.runtime.engines.name_lookup_mounts import NameLookupMountKeeper
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 from minik8s.node.runtime.engines.program_privileges import RuntimeUser, decide_privileges
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
@@ -76,6 +77,7 @@ class ProcessEngine:
         """The PATH of containers that do not set their own."""
         self._state = state
         self._addresses = LoopbackAddressAllocator(state)
+        self._name_lookup_mounts = NameLookupMountKeeper()
         scratch = state.root / "probe"
         namespaces = (
             namespace.detect_namespaces(scratch, has_view=True) if options.mount_namespaces is not False else "disabled"
@@ -131,7 +133,7 @@ class ProcessEngine:
         self._addresses.release(record)
 
     def close(self) -> None:
-        pass
+        self._name_lookup_mounts.close()
 
     def open_pod_sockets(self, record: SandboxRecord) -> Iterator[tuple[socket.socket, str]]:
         yield socket.socket(), record.ip or "127.0.0.1"
@@ -160,6 +162,7 @@ class ProcessEngine:
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self._cpu.pop(bundle.id, None)
+        self._name_lookup_mounts.forget(bundle.home)
 
     async def start(self, bundle: EngineContainerSpec) -> ShimmedProgram:
         config = bundle.config
@@ -178,9 +181,12 @@ class ProcessEngine:
                 enter=self._namespaces.unshare_prefix(self._pid_namespace_target(bundle)),
                 arrange=self._namespaces.mount_setup_script(bundle.home),
             )
-        return await launch(bundle.home, command_spec, has_terminal=config.tty)
+        program = await launch(bundle.home, command_spec, has_terminal=config.tty)
+        self._name_lookup_mounts.watch(bundle.home)
+        return program
 
     def adopt_program(self, bundle: EngineContainerSpec) -> ShimmedProgram | None:
+        self._name_lookup_mounts.watch(bundle.home)
         return find_running_program(bundle.home, has_terminal=bundle.config.tty)
 
     def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
