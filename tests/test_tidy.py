@@ -699,9 +699,9 @@ def test_links_in_docs_point_to_existing_files_and_headings():
             if not place.exists() or (anchor and anchor not in anchors(place)):
                 violations.append(f"{page.relative_to(ROOT)}: {target}")
         sections = re.findall(r"^(?:#+ |\*\*)([^*\n]+)", prose(page), re.MULTILINE)
-        for name in re.findall(r"see «([^»]+)»", prose(page)):
+        for name in re.findall(r'see "([^"]+)"', prose(page)):
             if not any(section.startswith(name) for section in sections):
-                violations.append(f"{page.relative_to(ROOT)}: see «{name}»")
+                violations.append(f"{page.relative_to(ROOT)}: see {name!r}")
     assert violations == []
 
 
