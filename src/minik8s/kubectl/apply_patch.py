@@ -173,7 +173,7 @@ def _combine(first: Document, second: Document, schema: MergeSchema) -> Document
         if isinstance(earlier, dict) and isinstance(value, dict):
             combined[name] = _combine(earlier, value, field)
         elif _are_merged_lists(earlier, value, field) and field.merge_key:
-            order = second.get(ELEMENT_ORDER + name, value)
+            order: Any = second.get(ELEMENT_ORDER + name, value)
             combined[name] = _combine_lists(first[name], value, order, field)
     return combined
 

@@ -12,8 +12,12 @@ class _TextLoader(yaml.CSafeLoader):
     """Gives each scalar but null as the text that the file has."""
 
 
+def _construct_text(loader: _TextLoader, node: yaml.ScalarNode) -> str:
+    return loader.construct_scalar(node)
+
+
 for _type in ("bool", "int", "float", "timestamp"):
-    _TextLoader.add_constructor(f"tag:yaml.org,2002:{_type}", lambda loader, node: loader.construct_yaml_str(node))
+    _TextLoader.add_constructor(f"tag:yaml.org,2002:{_type}", _construct_text)
 
 
 def parse_documents(text: bytes, *, keeps_text: bool = False) -> Iterator[Any]:

@@ -44,7 +44,7 @@ _STARTED_FD = 3  # An empty line tells the server that the program starts, and a
 _TERMINAL_FD = 5  # the master side
 _TERMINAL_OUTPUT_FD = 6  # the FIFO `out`
 
-_FileAction = tuple[Any, ...]  # of os.posix_spawn
+_FileAction = tuple[Any, ...]  # as `spawn_in_new_session` takes them
 
 # Starts the helper for the terminal or the input, and enters the namespaces. All three scripts get the same arguments:
 # the container's directory, the working directory, the program and its arguments.
