@@ -19,13 +19,14 @@ from minik8s.api.patches.merged_lists import (
     DIRECTIVE,
     ELEMENT_ORDER,
     RETAIN_KEYS,
+    arrange,
     check_element_order,
     element_identity,
     has_directive,
     merge_elements,
     sorted_like,
 )
-from minik8s.kit.data.json_tree import is_same_json, to_hashable
+from minik8s.kit.data.json_tree import is_same_json, to_hashable, without_nulls
 from minik8s.kubectl.unstable_sort import positions_in_sorted_order
 
 
@@ -79,7 +80,7 @@ def merge_patch(original: Document, modified: Document, current: Document) -> Do
             if inner or adds_empty_object:
                 patch[name] = inner
         elif not is_same_json(live, value):
-            patch[name] = value
+            patch[name] = without_nulls(value)
     return patch
 
 
@@ -173,7 +174,7 @@ def _combine(first: Document, second: Document, schema: MergeSchema) -> Document
         if isinstance(earlier, dict) and isinstance(value, dict):
             combined[name] = _combine(earlier, value, field)
         elif _are_merged_lists(earlier, value, field) and field.merge_key:
-            order: Any = second.get(ELEMENT_ORDER + name, value)
+            order = second.get(ELEMENT_ORDER + name) or value
             combined[name] = _combine_lists(first[name], value, order, field)
     return combined
 
@@ -184,7 +185,7 @@ def _combine_lists(
     key = field.merge_key
     check_element_order(second, order, key)
     elements = merge_elements(first, second, key, lambda one, other: _combine(one, other, field.item_schema()))
-    return sorted(sorted_like(elements, order, key), key=has_directive)
+    return sorted(arrange(elements, key, patch_order=order, live_order=first), key=has_directive)
 
 
 def _pairs(old: list[Document], new: list[Document], key: str) -> Iterator[tuple[Document, Document]]:
