@@ -185,7 +185,9 @@ def _combine_lists(
     key = field.merge_key
     check_element_order(second, order, key)
     elements = merge_elements(first, second, key, lambda one, other: _combine(one, other, field.item_schema()))
-    return sorted(arrange(elements, key, patch_order=order, live_order=first), key=has_directive)
+    deleted = {element_identity(element, key) for element in elements if has_directive(element)}
+    deleted_last = sorted(order, key=lambda element: element_identity(element, key) in deleted)
+    return sorted(arrange(elements, key, patch_order=deleted_last, live_order=first), key=has_directive)
 
 
 def _pairs(old: list[Document], new: list[Document], key: str) -> Iterator[tuple[Document, Document]]:
