@@ -64,11 +64,14 @@ def decode_yaml(body: bytes, *, is_first: bool = False, own_keys_win: bool = Fal
         tree = builder.build_document() if builder.begin_document() else None
         if not is_first and builder.begin_document():
             raise ValueError("yaml: expected a single document, but another one follows")
-        return tree
+        return tree if own_keys_win else go_numbers.convert_numbers(tree)
 
 
 def decode_documents(body: bytes) -> list[object]:
-    """Decodes all documents of a text. Raises ValueError with a message for the user."""
+    """Decodes all documents of a text. Raises ValueError with a message for the user.
+
+    Numbers keep all their digits, so that the file can be written back without a change of its values.
+    """
     documents = []
     with _open_builder(body, own_keys_win=False, is_api_object=False) as builder:
         while builder.begin_document():
@@ -132,7 +135,7 @@ class _TreeBuilder:
     def build_document(self) -> Any:
         tree = self._build_value(self._next(), None, 0)
         self._next()  # skip the end of the document
-        return tree if self._own_keys_win else go_numbers.convert_numbers(tree)
+        return tree
 
     def _build_value(self, event: Any, parent: Any, depth: int, *, is_key: bool = False) -> Any:
         """Builds the value that begins with `event`. `parent` is the first event of the collection around it."""

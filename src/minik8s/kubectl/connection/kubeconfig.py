@@ -11,6 +11,7 @@ import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from time import sleep
+from typing import Any
 
 from minik8s.api.documents import Document
 from minik8s.api.encoding.yaml_body import decode_documents, decode_yaml
@@ -180,7 +181,7 @@ def _encode_and_verify(document: Document, path: Path) -> bytes:
     """Returns the new text of a file, after it has been read back as kubectl reads it. Raises KubeconfigError."""
     try:
         text = dump_yaml(document, sort_keys=False).encode()
-        read_back = decode_yaml(text)
+        read_back: Any = decode_documents(text)[0]
     except ValueError as error:
         raise KubeconfigError(f"{path} is left as it is, because its new content is not valid YAML: {error}") from error
     if changed := [key for key in document | read_back if document.get(key) != read_back.get(key)]:
