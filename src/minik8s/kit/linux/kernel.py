@@ -24,6 +24,8 @@ T = TypeVar("T")
 ROUTES_MADE_BY = "110"
 """The routing protocol number that marks the routes of minik8s: `ip route show proto 110` lists them."""
 
+MS_RDONLY = 0x1
+MS_REMOUNT = 0x20
 MS_BIND = 0x1000
 MS_NOSUID_NODEV_NOEXEC = 0x2 | 0x4 | 0x8
 MS_REC, MS_SLAVE, MS_SHARED = 0x4000, 0x80000, 0x100000

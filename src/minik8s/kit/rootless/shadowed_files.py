@@ -31,6 +31,8 @@ def shadow_file(file: Path, text: str) -> None:
     for entry in original.iterdir():
         if entry.name not in (file.name, _ORIGINAL):
             _pass_through(entry, directory / entry.name)
+    # The user cannot write the machine's directory, so a pod with a hostPath volume must not write this one.
+    kernel.mount("tmpfs", directory, flags=kernel.MS_REMOUNT | kernel.MS_RDONLY)
 
 
 def is_link_on_machine(path: Path) -> bool:
