@@ -85,7 +85,10 @@ def stateful_set(reader: Reader) -> None:
     reader.apply(service("web", 80, clusterIP="None"), manifest)
     reader.wait_for_pod("web-1")
     reader.kubectl("exec web-1 -- sh -c 'echo I am $(hostname) >/usr/share/nginx/html/index.html'")
-    reader.kubectl("delete pod web-1")
+    old_uid = reader.kubectl("get pod web-1 -o jsonpath={.metadata.uid}")
+    # kubectl 1.31 waits for ever if the successor appears before its watch has begun.
+    reader.kubectl("delete pod web-1 --wait=false")
+    reader.watch("pods", lambda pod: pod["metadata"]["name"] == "web-1" and pod["metadata"]["uid"] != old_uid)
     reader.wait_for_pod("web-1")
     reader.wait_for_output("exec web-0 -- wget -qO- web-1.web", "I am web-1")
 
