@@ -84,7 +84,8 @@ def test_kubectl_prints_warnings_and_denials_of_admission_webhooks(
 ) -> None:
     webhooks.handlers |= {
         "/warn": saying(
-            warnings=["this is\told"], patch=[{"op": "add", "path": "/metadata/labels", "value": {"by": "webhook"}}]
+            warnings=["this is old", "one with a\ttab is dropped"],
+            patch=[{"op": "add", "path": "/metadata/labels", "value": {"by": "webhook"}}],
         ),
         "/deny": saying(allowed=False, status={"message": "not on my watch"}),
     }
