@@ -16,6 +16,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster, save_cluster
 from minik8s.cluster.directory.known_members import members_file
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
+from minik8s.cluster.processes.component_locks import is_locked, no_restart_lock_path
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
 from minik8s.cluster.replicas import StoreReplicas
@@ -26,6 +27,7 @@ from minik8s.wire.etcd import rpc_pb2
 from tests.cluster.factories import wanted
 from tests.cluster.writer import CONFIGMAPS, Writer, api_of
 from tests.e2e.harness import MINIK8S, Cluster, run
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.long
 
@@ -76,6 +78,21 @@ def test_replacing_all_store_members_under_load_loses_no_acknowledged_write(clus
     cluster.up("--stores", "2")
     assert stores(cluster) == ["store-1", "store-2"]
     assert {item["metadata"]["name"] for item in api.get(CONFIGMAPS)["items"]} >= set(writer.acknowledged)
+
+
+def test_removed_member_is_not_restarted_before_its_data_is_deleted(cluster: Cluster, monkeypatch) -> None:
+    cluster.up("--stores", "2")
+    process = cluster.processes()["store-1"]
+    apply_plan = replicas.supervisor_plan.apply_plan
+
+    def apply_plan_late(*arguments) -> None:
+        wait_until(lambda: not process.is_alive(), "the removed member to exit")
+        assert is_locked(no_restart_lock_path(cluster.directory, "store-1"))
+        apply_plan(*arguments)
+
+    monkeypatch.setattr(replicas.supervisor_plan, "apply_plan", apply_plan_late)
+    StoreReplicas(load_cluster(cluster.directory), cluster.directory, StartupProgress(), wait_s=60).remove("store-1")
+    assert not (cluster.directory / "store-1").exists()
 
 
 def test_next_command_finishes_an_interrupted_membership_change(cluster: Cluster) -> None:

@@ -207,12 +207,14 @@ class StoreReplicas:
             raise ClusterError(f"{name} cannot be removed: it is the only store of this machine; {way}")
         self._save_cluster_record(changing=name)
         refusal = ""
-        try:
-            if member := self._find_member(name):
-                self._membership_client().remove(member.ID)
-        except StoreCallError as error:
-            refusal = str(error)
-        self._finish_interrupted_change()
+        # A removed member exits. If the supervisor restarted it, it would write to its directory during the deletion.
+        with hold_shared_lock(no_restart_lock_path(self._directory, name)):
+            try:
+                if member := self._find_member(name):
+                    self._membership_client().remove(member.ID)
+            except StoreCallError as error:
+                refusal = str(error)
+            self._finish_interrupted_change()
         if name in self.cluster.store_names:
             raise ClusterError(_removal_refused_message(self._directory, name, refusal))
 
