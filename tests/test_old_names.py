@@ -229,3 +229,31 @@ def test_released_parsers_still_take_the_query_as_a_mapping() -> None:
     watch = options.parse_watch_options({"resourceVersion": "7", "allowWatchBookmarks": "true", "timeoutSeconds": "3"})
     assert (watch.revision, watch.wants_bookmarks, watch.timeout_s) == (7, True, 3)
     assert options.parse_revision({}) is None
+
+
+@pytest.mark.parametrize(
+    ("name", "keywords"),
+    [
+        ("node.kubelet.lifecycle.plan:PodSyncInputs", "now_s having whole"),
+        ("control.scheduler.scheduling_cycle:FeasibleNodes", "nodes totals measures reasons plugins"),
+        (f"{OLD_API}.reads.watchers:WatchSelection", "exact shown"),
+        (
+            f"{OLD_API}.request.admission:AdmissionAttributes",
+            "verb resource namespace name subresource user_name groups old dry_run reader upon",
+        ),
+        ("store.raft.read_index:PendingReads", "reads questions"),
+        ("store.raft.read_index:LeadershipConfirmation", "number term index askers confirmed"),
+    ],
+)
+def test_constructors_take_their_released_keywords(name: str, keywords: str) -> None:
+    arguments = {keyword: object() for keyword in keywords.split()}
+    instance = pkgutil.resolve_name(f"minik8s.{name}")(**arguments)
+    assert {keyword: getattr(instance, keyword) for keyword in arguments} == arguments
+
+
+def test_key_version_can_be_used_as_a_named_tuple() -> None:
+    values = (b"key", 2, 3, 1, 0, b"")
+    record = pkgutil.resolve_name("minik8s.store.state.mvcc:KeyVersion")._make(values)
+    assert (tuple(record), record[0], record[1:3], len(record), bool(record)) == (values, b"key", (2, 3), 6, True)
+    assert record._asdict() == dict(zip(record._fields, values, strict=True))
+    assert record < record._replace(mod_revision=4)

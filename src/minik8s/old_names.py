@@ -27,7 +27,10 @@ PUBLIC_MODULES = re.compile(
     r"|client\.(client|transport_rest|transport_grpc|informer|controller|workqueue|leader)|operators"
     r"|control\.scheduler\.extension|control\.cloud\.provider|node\.disks\.server|kubectl\.api_client|kit\.time\.clock"
 )
-_OLD_METHODS = {"minik8s.store.services.service": "minik8s._released.store_service"}
+_OLD_METHODS = {
+    "minik8s.store.services.service": "minik8s._released.store_service",
+    "minik8s.store.state.key_versions": "minik8s._released.key_version_tuple",
+}
 """The modules whose classes have lost methods without a successor, with the modules that define those."""
 
 

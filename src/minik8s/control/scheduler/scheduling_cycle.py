@@ -86,8 +86,8 @@ class FeasibleNodes(msgspec.Struct, frozen=True):
     """The nodes that passed all filters, with their scores so far, and the reasons against the other nodes."""
 
     nodes: list[NodeInfo]
-    scores: list[int]  # for each node, the weighted sum of the scores that need no normalization
-    raw_scores: list[Sequence[int]]  # for each node, the values that still have to be normalized
+    totals: list[int]  # for each node, the weighted sum of the scores that need no normalization
+    measures: list[Sequence[int]]  # for each node, the values that still have to be normalized
     reasons: dict[str, Sequence[str]]  # excluded node → why it is not suitable
     plugins: set[str]  # names of the plugins that excluded nodes
 
@@ -97,8 +97,8 @@ class FeasibleNodes(msgspec.Struct, frozen=True):
         without_reason: dict[str, Sequence[str]] = {node.name: () for node in self.nodes if node.name not in names}
         return FeasibleNodes(
             nodes=[self.nodes[index] for index in kept],
-            scores=[self.scores[index] for index in kept],
-            raw_scores=[self.raw_scores[index] for index in kept],
+            totals=[self.totals[index] for index in kept],
+            measures=[self.measures[index] for index in kept],
             reasons={**self.reasons, **without_reason, **reasons},
             plugins=self.plugins if len(kept) == len(self.nodes) else self.plugins | {plugin},
         )
@@ -167,10 +167,10 @@ def total_scores(
     rankings: Mapping[str, tuple[Ranking, int]],
 ) -> list[int]:
     """Returns the weighted sum of scores of each feasible node, without those of extenders."""
-    totals = feasible.scores
-    if any(feasible.raw_scores):
+    totals = feasible.totals
+    if any(feasible.measures):
         for plugin_index, (_, normalize, weight) in enumerate(normalized_scores.values()):
-            raw_scores = [of_node[plugin_index] if of_node else 0 for of_node in feasible.raw_scores]
+            raw_scores = [of_node[plugin_index] if of_node else 0 for of_node in feasible.measures]
             totals = _add_scores(totals, normalize(raw_scores), weight)
     for rank, weight in rankings.values():
         if scores := rank(feasible.nodes):
@@ -190,7 +190,7 @@ def _filter_nodes(
     prepared: Mapping[str, Filter],
 ) -> FeasibleNodes:
     """Checks one node after another, until the wanted number has passed."""
-    feasible = FeasibleNodes(nodes=[], scores=[], raw_scores=[], reasons={}, plugins=set())
+    feasible = FeasibleNodes(nodes=[], totals=[], measures=[], reasons={}, plugins=set())
     for node in nodes:
         verdict = verdict_for(node)
         plugin = verdict.plugin
@@ -202,8 +202,8 @@ def _filter_nodes(
             feasible.plugins.add(plugin)
             continue
         feasible.nodes.append(node)
-        feasible.scores.append(verdict.score)
-        feasible.raw_scores.append(verdict.raw_scores)
+        feasible.totals.append(verdict.score)
+        feasible.measures.append(verdict.raw_scores)
         if len(feasible.nodes) == wanted:
             break
     return feasible

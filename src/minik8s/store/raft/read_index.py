@@ -65,7 +65,7 @@ class PendingReads:
     """The reads that wait for a read index from this member as leader: its own ones, and those of followers."""
 
     reads: list[PendingRead] = field(default_factory=list)
-    follower_requests: list[_FollowerRequest] = field(default_factory=list)
+    questions: list[_FollowerRequest] = field(default_factory=list)  # the requests of followers
 
 
 @dataclass(slots=True)
@@ -75,8 +75,8 @@ class LeadershipConfirmation:
     number: int
     term: int
     index: int
-    pending: PendingReads
-    confirmed_by: set[str]
+    askers: PendingReads
+    confirmed: set[str]  # the members that have confirmed it
 
 
 @dataclass(slots=True)
@@ -149,7 +149,7 @@ class ReadIndex:
 
     def process_reads(self) -> float | None:
         """Process everything that can proceed. Returns when to call again, if a round waits for more reads."""
-        if not self.has_work and not self._rounds.queued.follower_requests:
+        if not self.has_work and not self._rounds.queued.questions:
             return None
         view = self.view()
         while self._confirmed and self._confirmed[0].read_index <= view.applied_index:
@@ -166,7 +166,7 @@ class ReadIndex:
         match message:
             case ReadRequest(number):
                 # No response if this member does not lead: the follower learns of the new leader, or tries again.
-                requests = self._rounds.queued.follower_requests
+                requests = self._rounds.queued.questions
                 if view.is_leader and len(requests) < self.config.max_pending_commands:
                     requests.append(_FollowerRequest(peer, number))
             case ConfirmLeadership(term, number):
@@ -256,8 +256,8 @@ class ReadIndex:
         confirmation = self._rounds.take_confirmed(view)
         if confirmation is None:
             return
-        self._wait_until_applied(confirmation.pending.reads, confirmation.index)
-        for request in confirmation.pending.follower_requests:
+        self._wait_until_applied(confirmation.askers.reads, confirmation.index)
+        for request in confirmation.askers.questions:
             self.send(request.peer, ReadReply(request.number, confirmation.index))
             self.replicate_now(request.peer, confirmation.index)
 
@@ -300,7 +300,7 @@ class _ConfirmationRounds:
         """Whether reads wait for a round, none is running, and the leader has committed an entry of its term."""
         if self.current or view.commit_index < view.own_term_index:
             return False
-        return bool(self.queued.reads or self.queued.follower_requests)
+        return bool(self.queued.reads or self.queued.questions)
 
     def begin(self, number: int, view: RaftStateForReads, now_s: float) -> None:
         """Start a round for the queued reads. The present commit index becomes their read index."""
@@ -308,28 +308,28 @@ class _ConfirmationRounds:
         self.queued = PendingReads()
         self.current = LeadershipConfirmation(number, view.term, view.commit_index, pending, {self._config.name})
         self.request_confirmations(view)
-        self._delay_next_round(len(pending.reads) + len(pending.follower_requests), now_s)
+        self._delay_next_round(len(pending.reads) + len(pending.questions), now_s)
 
     def request_confirmations(self, view: RaftStateForReads, *, from_all: bool = False) -> None:
         """Ask only enough peers for a majority, unless `from_all`. The one that has responded last comes first."""
         assert self.current
-        expected = set(self.current.confirmed_by)
+        expected = set(self.current.confirmed)
         for peer in sorted(view.peers, key=lambda peer: peer != self._last_responder):
             if not from_all and view.configuration.is_majority(expected):
                 return
-            if peer not in self.current.confirmed_by:
+            if peer not in self.current.confirmed:
                 expected.add(peer)
                 self._send(peer, ConfirmLeadership(self.current.term, self.current.number))
 
     def on_confirmed(self, peer: str, message: LeadershipConfirmed) -> None:
         if self.current and message.term == self.current.term and message.round == self.current.number:
-            self.current.confirmed_by.add(peer)
+            self.current.confirmed.add(peer)
             self._last_responder = peer
 
     def take_confirmed(self, view: RaftStateForReads) -> LeadershipConfirmation | None:
         """End and return the current round, if a majority has confirmed it."""
         confirmation = self.current
-        if confirmation and view.configuration.is_majority(confirmation.confirmed_by):
+        if confirmation and view.configuration.is_majority(confirmation.confirmed):
             self.current = None
             return confirmation
         return None
@@ -345,7 +345,7 @@ class _ConfirmationRounds:
 
     def own_reads(self) -> list[PendingRead]:
         """Return the reads of this member that wait for a confirmation."""
-        current_reads = self.current.pending.reads if self.current else []
+        current_reads = self.current.askers.reads if self.current else []
         return self.queued.reads + current_reads
 
     def _delay_next_round(self, read_count: int, now_s: float) -> None:

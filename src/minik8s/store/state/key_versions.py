@@ -16,7 +16,7 @@ FROM_KEY = b"\0"
 _COPIED_PER_STEP = 20_000
 
 
-class KeyVersion(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True, gc=False):
+class KeyVersion(msgspec.Struct, frozen=True, order=True, array_like=True, forbid_unknown_fields=True, gc=False):
     """One version of a key in the store, with its value in encoded form.
 
     Snapshots contain the fields in this order. The garbage collector need not visit them, as they form no cycle.

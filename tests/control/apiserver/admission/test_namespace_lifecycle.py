@@ -50,4 +50,4 @@ class Cached(Namespaces):
 def test_a_create_in_an_active_namespace_does_not_read_the_store(subresource, guards):
     given = attributes(subresource=subresource, reader=Cached())
     admit(NamespaceLifecycle(), {}, given)
-    assert len(given.guards) == guards
+    assert len(given.upon) == guards

@@ -330,14 +330,9 @@ def test_container_is_resized_to_its_allocated_resources(policy, expected):
 
     before, after = pod("1"), pod("2")
     having = {"c0": resizing.fully_actuated_resources(before, before.spec.containers[0])}
-    assert (
-        compute_pod_actions(before, view(running()), PodSyncInputs(now_s=NOW_S, actuated_resources=having)).actions
-        == ()
-    )
-    assert compute_pod_actions(
-        after, view(running()), PodSyncInputs(now_s=NOW_S, actuated_resources=having)
-    ).actions == (expected,)
-    failed = PodSyncInputs(now_s=NOW_S, actuated_resources=having, resize_at_s=110.0)
+    assert compute_pod_actions(before, view(running()), PodSyncInputs(now_s=NOW_S, having=having)).actions == ()
+    assert compute_pod_actions(after, view(running()), PodSyncInputs(now_s=NOW_S, having=having)).actions == (expected,)
+    failed = PodSyncInputs(now_s=NOW_S, having=having, resize_at_s=110.0)
     assert compute_pod_actions(after, view(running()), failed) == PodActionPlan(
         PodLifecycleStage.RUNNING, wake_at_s=110.0
     )
@@ -348,7 +343,7 @@ def test_running_init_container_is_resized_in_place():
         return api_pod(initContainers=[{"name": "one", "resources": {"limits": {"cpu": cpu}}}])
 
     having = {"one0": resizing.fully_actuated_resources(pod("1"), pod("1").spec.initContainers[0])}
-    plan = compute_pod_actions(pod("2"), view(running("one")), PodSyncInputs(now_s=NOW_S, actuated_resources=having))
+    plan = compute_pod_actions(pod("2"), view(running("one")), PodSyncInputs(now_s=NOW_S, having=having))
     assert plan.actions == (ResizeContainer("one0", "one"),)
 
 

@@ -144,7 +144,7 @@ class Reader:
             backlog = _initial_events(list(self._select_objects(kind, selection)), resource, now, end)
         else:
             after = max(revision or 0, now)
-            changes = [*older, *kind.changes_since(last_revision, selection.index_key)] if is_resumed else []
+            changes = [*older, *kind.changes_since(last_revision, selection.exact)] if is_resumed else []
             backlog = iter([event for change in changes if (event := change.event_for_selection(selection))])
         watcher = Watcher(
             kind.watchers,
@@ -242,7 +242,7 @@ class Reader:
             raise errors.service_unavailable("the apiserver has not read the store yet") from None
 
     def _select_objects(self, kind: KindCache, selection: WatchSelection) -> Iterable[CachedObject]:
-        return (entry for entry in kind.select(selection.namespace, selection.index_key) if selection.matches(entry))
+        return (entry for entry in kind.select(selection.namespace, selection.exact) if selection.matches(entry))
 
     async def _list_from_cache(self, resource: Resource, selection: WatchSelection, limit: int) -> Response:
         is_whole = selection == WatchSelection(selection.namespace, has_bare_items=selection.has_bare_items)
@@ -359,10 +359,8 @@ async def _convert_and_select(resource: Resource, selection: WatchSelection, bod
     shown: list[bytes] = []
     async for part in in_parts(bodies, _CONVERTED_AT_ONCE_BYTES):
         converted = await version_conversion.convert_from_stored(resource, part)
-        if selection.converted_fields:
-            converted = [
-                body for body in converted if matches_field_selector(resource, selection.converted_fields, body)
-            ]
+        if selection.shown:
+            converted = [body for body in converted if matches_field_selector(resource, selection.shown, body)]
         shown += converted
     return shown
 
@@ -391,7 +389,7 @@ def _parse_selection(resource: Resource, request: Request) -> WatchSelection:
 
 
 def _has_selectors(selection: WatchSelection) -> bool:
-    return any(each is not None for each in (selection.labels, selection.fields, selection.converted_fields))
+    return any(each is not None for each in (selection.labels, selection.fields, selection.shown))
 
 
 def _matches_selection(resource: Resource, stored: StoredObject, selection: WatchSelection) -> bool:

@@ -46,7 +46,7 @@ class VersionConvertingWatcher:
 
     async def batches(self, size: int = 256) -> AsyncIterator[list[WatchEvent]]:
         """Yields the available events, up to `size` at a time."""
-        selector = self._watcher.selection.converted_fields
+        selector = self._watcher.selection.shown
         async for events in self._watcher.batches(size):
             converted = await self._convert(events)
             if selector is None:

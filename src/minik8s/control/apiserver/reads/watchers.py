@@ -59,9 +59,9 @@ class WatchSelection(msgspec.Struct, frozen=True):
     namespace: str = ""
     labels: SelectorMatcher | None = None
     fields: SelectorMatcher | None = None
-    index_key: _IndexKey | None = None  # set if the selector fixes one of INDEXED_FIELDS
+    exact: _IndexKey | None = None  # set if the selector fixes one of INDEXED_FIELDS
     # The selector for those fields of a custom kind that depend on the requested version (`watch_conversion`).
-    converted_fields: SelectorMatcher | None = None
+    shown: SelectorMatcher | None = None
     has_bare_items: bool = False  # as in Request
 
     def matches(self, entry: CachedObject) -> bool:
@@ -95,7 +95,7 @@ class ObjectChange:
         """Returns the event for a selection: objects that start or stop matching are reported as ADDED or DELETED."""
         is_match = self.after is not None and selection.matches(self.after)
         was_match = self.before is not None and selection.matches(self.before)
-        if is_match and was_match and selection.converted_fields:
+        if is_match and was_match and selection.shown:
             modified = self._event_of_type("MODIFIED")
             return ModifiedEvent(modified.type, modified.object, modified.revision, self._event_of_type("DELETED"))
         if is_match:
@@ -317,8 +317,8 @@ def _index_keys_of_change(change: ObjectChange) -> Iterable[_IndexKey]:
 
 
 def _index_key_of_watch(selection: WatchSelection) -> _IndexKey:
-    if selection.index_key:
-        return selection.index_key
+    if selection.exact:
+        return selection.exact
     return ("metadata.namespace", selection.namespace) if selection.namespace else _UNINDEXED
 
 

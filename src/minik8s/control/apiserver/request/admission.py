@@ -80,7 +80,7 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     view: SubresourceView = OBJECT  # the object as this version or subresource shows it
     size_bytes: int = 0  # approximate size of the document; large ones are not for the event loop
     # Objects that a create depends on. If one changes, it is checked again.
-    guards: list[RevisionGuard] = msgspec.field(default_factory=list)
+    upon: list[RevisionGuard] = msgspec.field(default_factory=list)
     taken_values: frozenset[str] = frozenset()  # unique values that are known to be held, by their names
     generate_name: str = ""  # stands for the name in errors until that is generated
     is_name_generated: bool = False  # whether preparation has chosen the name

@@ -164,9 +164,9 @@ class AdmissionPipeline:
 
         Raises StatusError if it may not be created any more.
         """
-        if not admitted.guards:
+        if not admitted.upon:
             return
-        admitted.guards.clear()
+        admitted.upon.clear()
         with admitted.attach_warnings_to_errors():
             if admitted.resource.custom:
                 await guard_by_definition(admitted)

@@ -223,7 +223,7 @@ class WritePipeline:
             lease=await self._leases.lease_for(resource),
             acquire=[claim.name for claim in claims],
             also_write=[*charges, *self._ip_address_records(claims)],
-            guards=admitted.guards,
+            guards=admitted.upon,
         )
         add_revision_annotation(call.request.annotations, stored.revision)
         return Response(stored.body, stored.revision, code=201)

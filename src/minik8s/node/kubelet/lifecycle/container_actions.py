@@ -112,7 +112,7 @@ def _running_container_step(
 
 
 def _resize_step(pod: Pod, container: Container, running: ContainerView, facts: PodSyncInputs) -> ContainerStep:
-    actuated = facts.actuated_resources.get(running.id)
+    actuated = facts.having.get(running.id)
     if actuated is None or (actuated.resources == container.resources and not pod.spec.resources):
         return ContainerStep()
     desired = resizing.fully_actuated_resources(pod, container)

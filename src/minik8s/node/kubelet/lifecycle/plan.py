@@ -125,10 +125,10 @@ class PodSyncInputs(msgspec.Struct, frozen=True):
     stopped_sandboxes: Collection[str] = ()  # their ids. One that is merely not ready may still have its address.
     # Removed containers by name: see ContainerStartHistory.removed.
     removed: Mapping[str, ContainerView] = msgspec.field(default_factory=dict)
-    actuated_resources: Mapping[str, ActuatedResources] = msgspec.field(default_factory=dict)  # by container id
+    having: Mapping[str, ActuatedResources] = msgspec.field(default_factory=dict)  # actuated, by container id
     resizes: Collection[ResizeProgress] = ()  # conditions that are true
     # fields of the pod's status about all containers together
-    pod_level_resources: Mapping[str, Any] = msgspec.field(default_factory=dict)
+    whole: Mapping[str, Any] = msgspec.field(default_factory=dict)
     devices: Mapping[str, Sequence[Mapping[str, Any]]] = msgspec.field(default_factory=dict)
     """By container name: the health of its devices, as `allocatedResourcesStatus`."""
     has_recursive_readonly: bool = False  # whether the runtime supports recursive read-only mounts

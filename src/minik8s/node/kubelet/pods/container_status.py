@@ -90,7 +90,7 @@ def _resource_status(container: Container, latest: ContainerView | None, facts: 
     granted = container.resources
     requests = {name: str(amount) for name, amount in ((granted and granted.requests) or {}).items()}
     resources = resizing.container_status_resources(
-        granted, facts.actuated_resources.get(latest.id) if latest.state == "running" else None
+        granted, facts.having.get(latest.id) if latest.state == "running" else None
     )
     return {"resources": resources, "allocatedResources": requests or None}
 

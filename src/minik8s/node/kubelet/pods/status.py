@@ -72,7 +72,7 @@ def pod_status(
         "initContainerStatuses": inits or None,
         "containerStatuses": containers,
         "ephemeralContainerStatuses": ephemeral or None,
-        **facts.pod_level_resources,
+        **facts.whole,
     }
 
 
