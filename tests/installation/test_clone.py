@@ -1,4 +1,4 @@
-"""The scripts of the README set up everything that they need in a fresh clone."""
+"""In a fresh clone, the README's installation is all that its example of a failover needs."""
 
 import os
 import subprocess
@@ -12,16 +12,18 @@ from tests.e2e.harness import strays
 pytestmark = pytest.mark.installation
 
 
-def test_readme_scripts_run_a_grpc_watch_across_a_failover_in_a_fresh_clone(repository: Path, home: Path) -> None:
+def test_readme_installation_runs_a_grpc_watch_across_a_failover_in_a_fresh_clone(repository: Path, home: Path) -> None:
     clone = home / "minik8s"
     subprocess.run(["git", "clone", "-q", repository, clone], check=True)
     environment = os.environ | {"XDG_DATA_HOME": str(home / "data"), "KUBECONFIG": str(home / "kubeconfig")}
-    environment.pop("MINIK8S_VENV", None)
-    script = "\n".join(f"{line} || exit" if line[-1] != "&" else line for line in readme.commands("Kill a leader"))
+    lines = [*readme.commands("Install"), *readme.commands("Kill a leader")]
+    script = "\n".join(line if line.endswith("&") else f"{line} || exit" for line in lines)
+    script = script.replace("~/", f"{home}/")  # HOME stays, because pip reads its settings there.
     try:
         done = subprocess.run(["bash", "-c", script], cwd=clone, env=environment, capture_output=True, text=True)
     finally:
-        subprocess.run([clone / "scripts/down", "--delete"], env=environment, capture_output=True)
+        for installed in home.glob("*/bin/minik8s"):
+            subprocess.run([installed, "down", "--delete"], env=environment, capture_output=True)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert not (clone / ".venv/bin/pytest").exists(), "these scripts need no tools for development"
+    assert "once and in order" in done.stdout
     assert not strays(home)
