@@ -115,3 +115,19 @@ async def test_conflicts_unknown_fields_status_and_scale_are_as_for_built_in_kin
         await apply(handler, "hpa", scale, subresource="scale", force="true")
         after = await call(handler, "get", GADGETS, namespace="default", name="g")
         assert (after["spec"]["replicas"], owned(after, "hpa")) == (3, {"f:spec": {"f:replicas": {}}})
+
+
+@pytest.mark.parametrize("owner", ["me", "other"])
+@scenario
+async def test_giving_up_a_field_keeps_the_nulls_beside_it(owner):
+    async with local_api() as api:
+        handler = api.as_user(ADMIN)
+        await define(handler, definition(VERSION))
+        kept = {"kept": 1, "unset": None}
+        mine = kept if owner == "me" else {"kept": 1}
+        await apply(handler, owner, {"spec": {"free": kept}})
+        before = await apply(handler, "me", {"spec": {"free": mine | {"dropped": 2, "droppedNull": None}}})
+        assert before["spec"]["free"] == kept | {"dropped": 2, "droppedNull": None}
+        after = await apply(handler, "me", {"spec": {"free": mine}})
+        assert after["spec"]["free"] == kept
+        assert "f:unset" in owned(after, owner)["f:spec"]["f:free"]

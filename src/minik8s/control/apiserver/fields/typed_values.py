@@ -220,7 +220,8 @@ def _remove_from_object(node: ObjectTopology, value: dict[str, Any], fields: Fie
             kept[name] = child
         elif not _includes_self(child_fields):
             kept[name] = remove_fields(node.child_topology(name), child, child_fields)
-    return {name: child for name, child in kept.items() if child is not None}
+    # A null that the object had before is a value. Any other one stands for a list or map of which nothing is left.
+    return {name: child for name, child in kept.items() if child is not None or value[name] is None}
 
 
 def _remove_from_list(node: ListTopology, items: list[Any], fields: FieldSet) -> list[Any]:
