@@ -195,6 +195,22 @@ def test_health_check_node_port_cannot_be_reused_as_a_node_port():
         allocate({"spec": old["spec"] | {"ports": ports}}, old=old)
 
 
+@pytest.mark.parametrize("is_update", [False, True])
+def test_node_port_cannot_be_reused_as_the_health_check_node_port(is_update):
+    spec = allocate(service({"port": 80, "nodePort": 30080}, type="LoadBalancer"))
+    old = {"metadata": {"name": "s"}, "spec": spec} if is_update else None
+    with pytest.raises(StatusError, match="HealthCheck NodePort 30080: provided port is already allocated") as caught:
+        allocate({"spec": spec | {"externalTrafficPolicy": "Local", "healthCheckNodePort": 30080}}, old=old)
+    assert caught.value.code == 500
+
+
+def test_stored_service_with_its_node_port_as_health_check_node_port_can_be_updated():
+    spec = allocate(service({"port": 80, "nodePort": 30080}, type="LoadBalancer", externalTrafficPolicy="Local"))
+    spec["healthCheckNodePort"] = 30080
+    changed = spec | {"selector": {"app": "other"}}
+    assert allocate({"spec": dict(changed)}, old={"metadata": {"name": "s"}, "spec": spec}) == changed
+
+
 def test_prefer_dual_stack_service_is_unchanged_when_the_cluster_becomes_dual_stack():
     spec = allocate(service(ipFamilyPolicy="PreferDualStack"), V4)
     assert allocate({"spec": dict(spec)}, V4_V6, {"metadata": {"name": "s"}, "spec": spec}) == spec

@@ -165,20 +165,22 @@ class ServiceAddressAllocator(AdmissionPlugin):
         return []
 
     def _unavailable_port_cause(self, path: str, number: int) -> Cause:
-        if number in self._node_ports:
-            return invalid(path, number, "provided port is already allocated")
-        return invalid(path, number, self._port_out_of_range_message())
+        return invalid(path, number, self._unavailable_port_reason(number))
 
-    def _port_out_of_range_message(self) -> str:
+    def _unavailable_port_reason(self, number: int) -> str:
+        if number in self._node_ports:
+            return "provided port is already allocated"
         first = self._node_ports[0]
         last = self._node_ports[-1]
         return f"provided port is not in the valid range. The range of valid ports is {first}-{last}"
 
     def _allocate_health_check_port(self, spec: Document, taken: set[int]) -> None:
         number = spec.get("healthCheckNodePort", 0)
-        if number and number not in self._node_ports:  # As upstream, an internal error instead of a validation error.
+        is_own_node_port = any(port.get("nodePort") == number for port in spec.get("ports", ()))
+        if number and (is_own_node_port or number not in self._node_ports):
+            # As upstream, this is an internal error instead of a validation error.
             raise errors.internal(
-                f"failed to allocate requested HealthCheck NodePort {number}: {self._port_out_of_range_message()}"
+                f"failed to allocate requested HealthCheck NodePort {number}: {self._unavailable_port_reason(number)}"
             )
         spec["healthCheckNodePort"] = number or self._allocate_node_port(taken)
 
