@@ -29,7 +29,7 @@ def command() -> None:
 def save(client: StoreClient, file: Path) -> None:
     """Save a snapshot of the running store in FILE, which appears when it is complete."""
     try:
-        with durable_files.open_replacement(file, mode=0o600) as target:
+        with durable_files.open_replacement(file, mode=0o600, is_large=True) as target:
             for piece in client.stream_snapshot():
                 target.write(piece)
     except OSError as error:

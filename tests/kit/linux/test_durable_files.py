@@ -1,7 +1,10 @@
 """A replaced file is old or new, and what is not a file stays."""
 
 import os
+import signal
 import stat
+import subprocess
+import sys
 
 import pytest
 
@@ -48,3 +51,28 @@ def test_a_file_is_deleted_with_its_unfinished_replacements(tmp_path):
         (tmp_path / name).touch()
     durable_files.delete_file(tmp_path / "a.json")
     assert list(tmp_path.iterdir()) == [tmp_path / "b.json"]
+
+
+def test_killed_writer_leaves_only_the_old_file(tmp_path):
+    file = tmp_path / "backup"
+    file.write_bytes(b"old")
+    code = (
+        "import pathlib, signal, sys; from minik8s.kit.linux.durable_files import open_replacement\n"
+        "with open_replacement(pathlib.Path(sys.argv[1]), is_large=True) as new:\n"
+        "    new.write(bytes(100_000)); signal.raise_signal(signal.SIGKILL)"
+    )
+    assert subprocess.run([sys.executable, "-c", code, file], check=False).returncode == -signal.SIGKILL
+    assert [each.name for each in tmp_path.iterdir()] == ["backup"]
+    assert file.read_bytes() == b"old"
+
+
+@pytest.mark.parametrize("flag", [os.O_TMPFILE, os.O_DIRECTORY], ids=["supported", "refused"])
+def test_a_large_file_is_replaced_with_and_without_support_for_unnamed_files(tmp_path, monkeypatch, flag):
+    monkeypatch.setattr(os, "O_TMPFILE", flag)
+    file = tmp_path / "backup"
+    file.write_bytes(b"old")
+    with durable_files.open_replacement(file, mode=0o600, is_large=True) as replacement:
+        replacement.write(b"new")
+    assert list(tmp_path.iterdir()) == [file]
+    assert file.read_bytes() == b"new"
+    assert stat.S_IMODE(file.stat().st_mode) == 0o600

@@ -17,6 +17,7 @@ RESERVE_BYTES_MAX = 256 << 20
 """The room that a copy leaves for all other writers. On a small file system, it leaves a twentieth."""
 
 _NULL_DEVICE = os.makedev(1, 3)
+_OWN_DESCRIPTORS = Path("/proc/self/fd")
 _SCRATCH_NAME_MAX = 60  # characters of up to four bytes, as a name has 255 bytes at most
 
 
@@ -39,11 +40,16 @@ def replace_file(file: Path, content: bytes, *, mode: int = 0o666, is_synced: bo
 
 
 @contextmanager
-def open_replacement(file: Path, *, mode: int = 0o666, is_synced: bool = True) -> Iterator[BinaryIO]:
+def open_replacement(
+    file: Path, *, mode: int = 0o666, is_synced: bool = True, is_large: bool = False
+) -> Iterator[BinaryIO]:
     """Yields a new file, which takes the place of `file` unless the block raises. The umask applies to `mode`.
 
     Readers see the old content, or all of the new one. With `is_synced`, that also holds after a power cut.
     The null device discards the content. Other devices, pipes and sockets are refused.
+
+    With `is_large`, the new file has no name until it is complete, so that a process that is killed while it writes
+    leaves nothing behind. That takes a second sync, and not every file system supports it.
     """
     if file.is_char_device() and file.stat().st_rdev == _NULL_DEVICE:
         with file.open("wb") as device:
@@ -53,8 +59,11 @@ def open_replacement(file: Path, *, mode: int = 0o666, is_synced: bool = True) -
     scratch = file.with_name(f".{file.name[:_SCRATCH_NAME_MAX]}.{threading.get_native_id()}")
     scratch.unlink(missing_ok=True)
     try:
-        with os.fdopen(os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as replacement:
+        unnamed = _open_unnamed_file(file.parent, mode) if is_large else None
+        with unnamed or os.fdopen(os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as replacement:
             yield replacement
+            if unnamed:
+                _link_unnamed_file(unnamed, scratch)
             if is_synced:
                 replacement.flush()
                 os.fsync(replacement.fileno())
@@ -69,7 +78,7 @@ def open_replacement(file: Path, *, mode: int = 0o666, is_synced: bool = True) -
 def require_replaceable(file: Path) -> None:
     """Raises OSError for a device, pipe or socket, and for a link such as /dev/stdout. Other programs need them."""
     is_special = file.exists() and not file.is_file() and not file.is_dir()
-    if is_special or (file.is_symlink() and file.readlink().is_relative_to("/proc/self/fd")):
+    if is_special or (file.is_symlink() and file.readlink().is_relative_to(_OWN_DESCRIPTORS)):
         raise OSError(errno.EINVAL, "it is not a regular file", str(file))
 
 
@@ -90,6 +99,23 @@ def require_room(directory: Path, size_bytes: int) -> None:
             f"{-(-size_bytes >> 20)} MiB are needed, and {reserve_bytes >> 20} MiB must stay free for other writers"
         )
         raise OSError(errno.ENOSPC, f"No space left on device: {free_bytes >> 20} MiB are free, but {needed}")
+
+
+def _open_unnamed_file(directory: Path, mode: int) -> BinaryIO | None:
+    """Returns a new file that the kernel deletes unless it gets a name, or None if that is not possible here."""
+    if not _OWN_DESCRIPTORS.is_dir():
+        return None
+    try:
+        return os.fdopen(os.open(directory, os.O_WRONLY | os.O_TMPFILE, mode), "wb")
+    except OSError:
+        return None
+
+
+def _link_unnamed_file(file: BinaryIO, path: Path) -> None:
+    file.flush()
+    os.fsync(file.fileno())  # This can take long, so it is done while the file has no name.
+    with _opened(_OWN_DESCRIPTORS) as descriptors:  # Python follows the symbolic link only if it gets a descriptor.
+        os.link(str(file.fileno()), path, src_dir_fd=descriptors)
 
 
 def _sync_names(directory: Path) -> None:

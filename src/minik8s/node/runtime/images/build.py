@@ -98,7 +98,7 @@ def build_image(output: Path, name: str, items: Sequence[HostPathInImage], comma
             "RepoTags": [str(reference)],
             "Layers": [blob_path_in_archive(diff_id)],
         }
-        with durable_files.open_replacement(output) as file, tarfile.open(fileobj=file, mode="w") as tar:
+        with durable_files.open_replacement(output, is_large=True) as file, tarfile.open(fileobj=file, mode="w") as tar:
             _add_tar_entry(tar, "oci-layout", _encode_json(imageLayoutVersion="1.0.0"))
             _add_tar_entry(tar, "index.json", index)
             _add_tar_entry(tar, "manifest.json", msgspec.json.encode([docker]))
