@@ -1,7 +1,11 @@
 """A TCP relay: copies data between two sockets in both directions, with half-close.
 
-It uses asyncio protocols instead of streams, so that a chunk costs one call and a connection needs no task. If one side
-cannot write, the relay stops reading from the other side.
+    client ◀──▶ RelayConnection ◀── peers ──▶ RelayConnection ◀──▶ server
+
+Each connection passes on to its peer what it receives: data, the end of the data, or a reset. If one side cannot write,
+the relay stops reading from the other side, so a slow receiver does not fill the memory.
+
+It uses asyncio protocols instead of streams, so that a chunk costs one call and a connection needs no task.
 """
 
 import asyncio
@@ -14,7 +18,7 @@ from typing import cast
 from minik8s.kit.net.bytestream import read_remaining_input
 
 HIGH_WATER_BYTES = 256 * 1024
-_IP_BIND_ADDRESS_NO_PORT = 24
+_IP_BIND_ADDRESS_NO_PORT = 24  # The module `socket` of some Python versions lacks this option of Linux.
 _NO_LINGER = struct.pack("ii", 1, 0)  # With a linger time of zero, close sends RST.
 
 
@@ -27,8 +31,8 @@ class RelayConnection(asyncio.Protocol):
     def __init__(self) -> None:
         self.transport: asyncio.Transport | None = None
         self.peer: RelayConnection | None = None
-        self.has_ended = False  # the peer has closed its sending direction
-        self._early: list[bytes] = []
+        self.has_ended = False  # whether the remote end has closed its sending direction
+        self._early_data: list[bytes] = []
         self._is_lost = False
         self._has_failed = False
 
@@ -41,79 +45,106 @@ class RelayConnection(asyncio.Protocol):
             with contextlib.suppress(OSError):
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
+    def data_received(self, data: bytes) -> None:
+        """Passes data on to the peer, or keeps it until there is one."""
+        if self.peer is None:
+            self._early_data.append(data)
+            if transport := self._open_transport:
+                transport.pause_reading()
+            return
+        peer_transport = self.peer.transport  # `_open_transport` would cost another call for each chunk.
+        if peer_transport and not peer_transport.is_closing():
+            peer_transport.write(data)
+
+    def eof_received(self) -> bool:
+        """Passes on the end of the data. Returns whether this connection stays open for the other direction."""
+        self.has_ended = True
+        stays_open = self.peer is None or self._half_close_peer(self.peer)
+        return stays_open and self.transport is not None and self.transport.can_write_eof()
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """Ends the peer's connection, too. Data that has arrived before a failure is still passed on."""
+        self._is_lost = True
+        self._has_failed = error is not None
+        if error and self.transport:
+            last_data = read_remaining_input(self.transport)
+            if last_data:
+                RelayConnection.data_received(self, last_data)  # A subclass must not delay it beyond the reset.
+        peer = self.peer
+        self.peer = None
+        if peer:
+            self._end_peer(peer)
+
+    def pause_writing(self) -> None:
+        """Stops reading from the peer, because this connection's write buffer is full."""
+        if self.peer and (peer_transport := self.peer._open_transport):
+            peer_transport.pause_reading()
+
+    def resume_writing(self) -> None:
+        """Reads from the peer again, because the write buffer has room."""
+        if self.peer and (peer_transport := self.peer._open_transport):
+            peer_transport.resume_reading()
+
+    def start_relaying_to(self, peer: "RelayConnection") -> None:
+        """Starts to copy data to `peer`. It first passes on what has happened before: data, its end, or a loss."""
+        self.peer = peer
+        early_data = self._early_data
+        self._early_data = []
+        if early_data and (peer_transport := peer._open_transport):
+            peer_transport.writelines(early_data)
+        if self._is_lost:
+            self._end_peer(peer)
+            return
+        transport = self._open_transport
+        if transport is None:
+            return
+        if not self.has_ended:
+            transport.resume_reading()
+            return
+        stays_open = self._half_close_peer(peer)
+        if not stays_open:
+            transport.close()
+
+    def reset(self) -> None:
+        """Resets the connection, so that the remote end gets an error instead of an end of file."""
+        if transport := self._open_transport:
+            if connection := transport.get_extra_info("socket"):
+                _reset_at_close(connection)
+            transport.abort()
+
     @property
     def _open_transport(self) -> asyncio.Transport | None:
         """The transport, unless it is closing. Then uvloop raises RuntimeError for most calls."""
         return self.transport if self.transport and not self.transport.is_closing() else None
 
-    def data_received(self, data: bytes) -> None:
-        if self.peer is None:
-            self._early.append(data)
-            if own := self._open_transport:
-                own.pause_reading()
-        elif (other := self.peer.transport) and not other.is_closing():  # `_open_transport` would cost another call.
-            other.write(data)
-
-    def eof_received(self) -> bool:
-        self.has_ended = True
-        stays_open = self.peer is None or self._half_close_peer(self.peer)
-        return stays_open and self.transport is not None and self.transport.can_write_eof()
-
-    def start_relaying_to(self, peer: "RelayConnection") -> None:
-        """Starts to copy data to `peer`, beginning with the buffered data."""
-        self.peer = peer
-        early, self._early = self._early, []
-        if early and (other := peer._open_transport):
-            other.writelines(early)
-        if self._is_lost:
-            self._end_peer(peer)
-        elif own := self._open_transport:
-            if not self.has_ended:
-                own.resume_reading()
-            elif not self._half_close_peer(peer):
-                own.close()
-
     def _half_close_peer(self, peer: "RelayConnection") -> bool:
         """Closes the sending direction of the peer's connection. Returns False if this side can be closed, too."""
-        if (other := peer._open_transport) is None:
+        peer_transport = peer._open_transport
+        if peer_transport is None:
             return False
-        if peer.has_ended or not other.can_write_eof():  # TLS transports can only close both directions.
-            other.close()
+        if peer.has_ended or not peer_transport.can_write_eof():  # TLS transports can only close both directions.
+            peer_transport.close()
             return False
         with contextlib.suppress(OSError, RuntimeError):
-            other.write_eof()
-        return True  # stay open, as the peer may still send data
-
-    def connection_lost(self, error: Exception | None) -> None:
-        self._is_lost, self._has_failed = True, error is not None
-        if error and self.transport and (data := read_remaining_input(self.transport)):
-            RelayConnection.data_received(self, data)  # A subclass must not delay it beyond the reset.
-        peer, self.peer = self.peer, None
-        if peer:
-            self._end_peer(peer)
+            peer_transport.write_eof()
+        return True  # The peer may still send data.
 
     def _end_peer(self, peer: "RelayConnection") -> None:
         if self._has_failed:
             # Pass on a reset, so that a truncated response does not look complete. uvloop sends the last data only at
             # the end of this pass of the event loop.
             asyncio.get_running_loop().call_soon(peer.reset)
-        elif other := peer._open_transport:
-            other.close()
+        elif peer_transport := peer._open_transport:
+            peer_transport.close()
 
-    def pause_writing(self) -> None:
-        if self.peer and (other := self.peer._open_transport):
-            other.pause_reading()
 
-    def resume_writing(self) -> None:
-        if self.peer and (other := self.peer._open_transport):
-            other.resume_reading()
-
-    def reset(self) -> None:
-        """Resets the connection, so that the remote end gets an error instead of an end of file."""
-        if own := self._open_transport:
-            if connection := own.get_extra_info("socket"):
-                _reset_at_close(connection)
-            own.abort()
+def join_connections(client: RelayConnection, server: RelayConnection) -> None:
+    """Connects the two sides. If one connection is already closed, closes the other."""
+    # Both need their peer first, because the early data of one can make the other pause it.
+    client.peer = server
+    server.peer = client
+    client.start_relaying_to(server)
+    server.start_relaying_to(client)
 
 
 async def relay_accepted_socket(connection: socket.socket, connecting: Awaitable[RelayConnection]) -> None:
@@ -122,7 +153,8 @@ async def relay_accepted_socket(connection: socket.socket, connecting: Awaitable
     If that fails, it raises the error, usually OSError. The client then gets a reset, which is the closest to refusing
     a connection that was accepted already.
     """
-    client, server = RelayConnection(), None
+    client = RelayConnection()
+    server: RelayConnection | None = None
     try:
         server = await connecting
         await asyncio.get_running_loop().connect_accepted_socket(lambda: client, connection)
@@ -154,13 +186,6 @@ async def connect_socket(
         connection.close()
         raise
     return side
-
-
-def join_connections(client: RelayConnection, server: RelayConnection) -> None:
-    """Connects the two sides. If one connection is already closed, closes the other."""
-    client.peer, server.peer = server, client
-    client.start_relaying_to(server)
-    server.start_relaying_to(client)
 
 
 def parse_sockaddr(sockaddr: bytes) -> tuple[str, int]:

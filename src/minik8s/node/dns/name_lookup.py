@@ -1,6 +1,12 @@
-"""Looks up DNS names in the cluster's Services, EndpointSlices, Namespaces and Pods. Pure: Stores in, DnsTargets out.
+"""Looks up DNS names in the cluster's Services, EndpointSlices, Namespaces and Pods. Pure.
 
-It is called for each query that is not cached, so changes of objects cost nothing here.
+    web.shop.svc               the cluster IPs of the Service `web`, or its ready endpoints if it is headless
+    web-0.web.shop.svc         its endpoint with the hostname `web-0`
+    _http._tcp.web.shop.svc    its port `http`
+    10-244-0-5.shop.pod        the address 10.244.0.5
+
+There is no table of records to keep up to date. Each query that is not cached reads the informers' copies of the
+objects, so a change of an object only updates their indexes.
 """
 
 import ipaddress
@@ -20,6 +26,7 @@ PodsMode = Literal["disabled", "insecure", "verified"]
 
 SERVICE_NAME = "kubernetes.io/service-name"
 _LABEL_BYTES_MAX = 63
+_NO_PORT = 0
 
 
 class DnsTarget(NamedTuple):
@@ -27,7 +34,7 @@ class DnsTarget(NamedTuple):
 
     host: str  # an address, or the name of an ExternalName Service
     owner: str = ""  # the canonical name of the address, without the cluster's domain; empty if `host` is a name
-    port: int = 0  # 0: no port
+    port: int = _NO_PORT
 
 
 class ClusterNameIndex(msgspec.Struct, frozen=True):
@@ -46,7 +53,11 @@ class ClusterNameIndex(msgspec.Struct, frozen=True):
         self.pods.add_index("address", _pod_addresses)
 
     def find_targets(self, query: ParsedClusterName) -> list[DnsTarget] | None:
-        """Returns the targets of a name: none if only names below it exist, None if the name does not exist."""
+        """Returns the targets of a name, or None if the name does not exist.
+
+        A name such as `shop.svc` exists without targets. A resolver would otherwise conclude that there are no names
+        below it.
+        """
         if not query.namespace:
             return []
         if query.namespace not in self.namespaces.items:
@@ -56,22 +67,24 @@ class ClusterNameIndex(msgspec.Struct, frozen=True):
         if query.kind == "pod":
             return self._pod_targets(query)
         service = self.services.items.get(f"{query.namespace}/{query.name}")
-        return (list(self._service_targets(query, service)) or None) if service else None
+        if service is None:
+            return None
+        targets = list(self._service_targets(query, service))
+        return targets or None
 
     def names_of_address(self, address: str) -> list[str]:
-        """Returns the names of an address, without the cluster's domain: of a Service, or of endpoints with a
-        hostname.
+        """Returns the names for a reverse lookup, without the cluster's domain.
+
+        A cluster IP has the name of its Service. An endpoint has a name only if it is ready and has a hostname.
         """
-        for service in self.services.by_index("address", address):
-            return [_service_dns_name(service)]
-        return sorted(
-            {
-                f"{endpoint.hostname}.{_slice_dns_name(endpoint_slice)}"
-                for endpoint_slice in self.slices.by_index("address", address)
-                for endpoint in _ready_endpoints(endpoint_slice)
-                if endpoint.hostname and address in map(canonical_address, endpoint.addresses)
-            }
-        )
+        if services := self.services.by_index("address", address):
+            return [_service_dns_name(services[0])]
+        names: set[str] = set()
+        for endpoint_slice in self.slices.by_index("address", address):
+            for endpoint in _ready_endpoints(endpoint_slice):
+                if endpoint.hostname and address in map(canonical_address, endpoint.addresses):
+                    names.add(f"{endpoint.hostname}.{_slice_dns_name(endpoint_slice)}")
+        return sorted(names)
 
     def _pod_targets(self, query: ParsedClusterName) -> list[DnsTarget] | None:
         address = address_from_dashed_name(query.name)
@@ -80,8 +93,8 @@ class ClusterNameIndex(msgspec.Struct, frozen=True):
         targets = [DnsTarget(address, f"{query.name}.{query.namespace}.pod")]
         if self.pods_mode == "insecure":
             return targets
-        owners = {pod.metadata.namespace for pod in self.pods.by_index("address", address)}
-        return targets if query.namespace in owners else None
+        namespaces = {pod.metadata.namespace for pod in self.pods.by_index("address", address)}
+        return targets if query.namespace in namespaces else None
 
     def _service_targets(self, query: ParsedClusterName, service: Service) -> Iterator[DnsTarget]:
         spec = service.spec
@@ -94,34 +107,49 @@ class ClusterNameIndex(msgspec.Struct, frozen=True):
             for endpoint_slice in self.slices.by_index("service", f"{query.namespace}/{query.name}"):
                 yield from _endpoint_targets(query, endpoint_slice)
         else:
-            for port in spec.ports or ():
-                if _matches_port(query, port.name, port.protocol):
-                    for address in _service_addresses(service):
-                        yield DnsTarget(address, _service_dns_name(service), port.port)
+            yield from _cluster_ip_targets(query, service)
+
+
+def _cluster_ip_targets(query: ParsedClusterName, service: Service) -> Iterator[DnsTarget]:
+    for port in service.spec.ports or ():
+        if _matches_port(query, port.name, port.protocol):
+            for address in _service_addresses(service):
+                yield DnsTarget(address, _service_dns_name(service), port.port)
 
 
 def _endpoint_targets(query: ParsedClusterName, endpoint_slice: EndpointSlice) -> Iterator[DnsTarget]:
-    # A headless Service may have no ports; its endpoints still have names.
-    ports = [port.port or 0 for port in endpoint_slice.ports or () if _matches_port(query, port.name, port.protocol)]
-    if not endpoint_slice.ports and not query.port:
-        ports = [0]
+    """Yields the ready endpoints that a query asks for. One without a hostname is named after its address."""
+    ports = _matching_port_numbers(query, endpoint_slice)
     for endpoint in _ready_endpoints(endpoint_slice):
         for address in map(canonical_address, endpoint.addresses):
             hostname = endpoint.hostname or address.replace(".", "-").replace(":", "-")
-            if query.endpoint in ("", hostname):
-                for port in ports:
-                    yield DnsTarget(address, f"{hostname}.{_slice_dns_name(endpoint_slice)}", port)
+            if query.endpoint and query.endpoint != hostname:
+                continue
+            for port in ports:
+                yield DnsTarget(address, f"{hostname}.{_slice_dns_name(endpoint_slice)}", port)
+
+
+def _matching_port_numbers(query: ParsedClusterName, endpoint_slice: EndpointSlice) -> list[int]:
+    if not endpoint_slice.ports:
+        # A headless Service may have no ports, but its endpoints still have names.
+        return [] if query.port else [_NO_PORT]
+    return [port.port or _NO_PORT for port in endpoint_slice.ports if _matches_port(query, port.name, port.protocol)]
 
 
 def _ready_endpoints(endpoint_slice: EndpointSlice) -> Iterator[Endpoint]:
+    if endpoint_slice.addressType == "FQDN":  # Such endpoints have no IP addresses.
+        return
     # Unknown readiness counts as ready. With publishNotReadyAddresses all endpoints are marked as ready.
-    for endpoint in (endpoint_slice.endpoints or ()) if endpoint_slice.addressType != "FQDN" else ():
+    for endpoint in endpoint_slice.endpoints or ():
         if endpoint.conditions is None or endpoint.conditions.ready is not False:
             yield endpoint
 
 
 def _matches_port(query: ParsedClusterName, name: str | None, protocol: str | None) -> bool:
-    return not query.port or (query.port, query.protocol) == (name or "", (protocol or "TCP").lower())
+    if not query.port:
+        return True
+    protocol = protocol or "TCP"
+    return query.port == name and query.protocol == protocol.lower()
 
 
 def _is_dns_name(text: str) -> bool:
@@ -136,7 +164,9 @@ def _pod_addresses(pod: Pod) -> Iterable[str]:
     status = pod.status
     if status is None:
         return []
-    return [address.ip for address in status.podIPs or () if address.ip] or list(filter(None, [status.podIP]))
+    if addresses := [pod_ip.ip for pod_ip in status.podIPs or () if pod_ip.ip]:
+        return addresses
+    return [status.podIP] if status.podIP else []
 
 
 def _service_addresses(service: Service) -> Iterable[str]:
@@ -149,6 +179,7 @@ def _service_dns_name(service: Service) -> str:
 
 
 def _slice_service_keys(endpoint_slice: EndpointSlice) -> Iterable[str]:
+    """Returns the key of the Service that an EndpointSlice belongs to, if any, as a list for the index."""
     meta = endpoint_slice.metadata
     name = (meta.labels or {}).get(SERVICE_NAME)
     return [f"{meta.namespace}/{name}"] if name else []
@@ -157,7 +188,10 @@ def _slice_service_keys(endpoint_slice: EndpointSlice) -> Iterable[str]:
 def _slice_addresses(endpoint_slice: EndpointSlice) -> Iterable[str]:
     if not _slice_service_keys(endpoint_slice):
         return []
-    return [canonical_address(text) for endpoint in endpoint_slice.endpoints or () for text in endpoint.addresses]
+    addresses: list[str] = []
+    for endpoint in endpoint_slice.endpoints or ():
+        addresses += map(canonical_address, endpoint.addresses)
+    return addresses
 
 
 def _slice_dns_name(endpoint_slice: EndpointSlice) -> str:

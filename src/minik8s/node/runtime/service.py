@@ -39,6 +39,8 @@ from minik8s.wire.cri import api_pb2 as cri
 
 log = get_logger(__name__)
 
+_SECOND_NS = 1e9
+
 NODE_NAME = "minik8s.io/node-name"
 """The sandbox annotation in which our kubelet passes the hostname for pods with hostNetwork."""
 
@@ -90,6 +92,8 @@ class RuntimeService:
                 group.create_task(self._try_stop_sandbox(sandbox))
         self._engine.close()
 
+    # The runtime itself.
+
     def version(self, request: cri.VersionRequest) -> cri.VersionResponse:
         return runtime_status.version_response(self._engine)
 
@@ -104,7 +108,10 @@ class RuntimeService:
     def runtime_config(self, request: cri.RuntimeConfigRequest) -> cri.RuntimeConfigResponse:
         return cri.RuntimeConfigResponse(linux=cri.LinuxRuntimeConfiguration(cgroup_driver=cri.CgroupDriver.CGROUPFS))
 
+    # Sandboxes. A sandbox holds what the containers of a pod share, such as its address.
+
     async def run_pod_sandbox(self, request: cri.RunPodSandboxRequest) -> cri.RunPodSandboxResponse:
+        """Creates a sandbox. It becomes ready only when the engine has set it up."""
         request_checks.check_new_sandbox(request, self._index.sandboxes.values(), self._engine)
         config = request.config
         config.hostname = config.hostname or config.annotations.get(NODE_NAME, "")
@@ -127,10 +134,11 @@ class RuntimeService:
         return cri.RunPodSandboxResponse(pod_sandbox_id=record.id)
 
     async def stop_pod_sandbox(self, request: cri.StopPodSandboxRequest) -> cri.StopPodSandboxResponse:
+        """Kills the containers of a sandbox, and frees its address. Their records stay until it is removed."""
         if sandbox := self._index.find_sandbox(request.pod_sandbox_id):
             sandbox.is_ending = True
             containers = self._index.sandbox_containers(sandbox.record.id)
-            # Not a TaskGroup, which would raise an exception group.
+            # A TaskGroup would wrap a CriCallError in an exception group.
             await asyncio.gather(*(container.stop(0) for container in containers))
             await self._stop_sandbox(sandbox)
             if sandbox.record.ready:
@@ -162,7 +170,10 @@ class RuntimeService:
             sandboxes = [sandbox for sandbox in sandboxes if sandbox.state == request.filter.state.state]
         return cri.ListPodSandboxResponse(items=[sandbox.to_cri_pod_sandbox() for sandbox in sandboxes])
 
+    # Containers.
+
     async def create_container(self, request: cri.CreateContainerRequest) -> cri.CreateContainerResponse:
+        """Records a container and prepares its files. Its program does not run before `start_container`."""
         config = request.config
         device_edits = cdi.OciContainerEdits()
         if cdi.device_names(config):
@@ -172,12 +183,11 @@ class RuntimeService:
         sandbox = self._index.get_sandbox(request.pod_sandbox_id)
         siblings = self._index.sandbox_containers(sandbox.record.id)
         request_checks.check_new_container(config, sandbox, siblings, self._engine)
-        directory = sandbox.config.log_directory
         record = ContainerRecord(
             id=self._new_id(),
             sandbox_id=sandbox.record.id,
             config=config.SerializeToString(),
-            log_path=str(Path(directory, config.log_path)) if directory and config.log_path else "",
+            log_path=_log_path(sandbox.config, config),
             created_at_ns=self._now_ns(),
         )
         self._state.save_container(record)
@@ -189,11 +199,13 @@ class RuntimeService:
 
     async def start_container(self, request: cri.StartContainerRequest) -> cri.StartContainerResponse:
         # The start continues if its caller disconnects: the program may be running already.
-        return await await_shielded(asyncio.ensure_future(self._start_container(request)))
+        starting = asyncio.ensure_future(self._start_container(request))
+        return await await_shielded(starting)
 
     async def _start_container(self, request: cri.StartContainerRequest) -> cri.StartContainerResponse:
         container = self._index.get_container(request.container_id)
-        request_checks.check_sandbox_ready(self._index.get_sandbox(container.record.sandbox_id))
+        sandbox = self._index.get_sandbox(container.record.sandbox_id)
+        request_checks.check_sandbox_ready(sandbox)
         await container.start()
         assert self._spawn is not None, "restore_state comes first"
         self._spawn(container.run())
@@ -236,6 +248,8 @@ class RuntimeService:
         await asyncio.to_thread(container.update_resources, request.linux)
         return cri.UpdateContainerResourcesResponse()
 
+    # Statistics.
+
     async def container_stats(self, request: cri.ContainerStatsRequest) -> cri.ContainerStatsResponse:
         container = self._index.get_container(request.container_id)
         stats = await self._stats.stats_of_container(container)
@@ -252,7 +266,8 @@ class RuntimeService:
 
     async def pod_sandbox_stats(self, request: cri.PodSandboxStatsRequest) -> cri.PodSandboxStatsResponse:
         sandbox = self._index.get_sandbox(request.pod_sandbox_id)
-        (stats,) = await self._stats.stats_of_sandboxes({sandbox: self._index.sandbox_containers(sandbox.record.id)})
+        containers = self._index.sandbox_containers(sandbox.record.id)
+        (stats,) = await self._stats.stats_of_sandboxes({sandbox: containers})
         return cri.PodSandboxStatsResponse(stats=stats)
 
     async def list_pod_sandbox_stats(self, request: cri.ListPodSandboxStatsRequest) -> cri.ListPodSandboxStatsResponse:
@@ -260,6 +275,8 @@ class RuntimeService:
         containers = {sandbox: self._index.sandbox_containers(sandbox.record.id) for sandbox in ready}
         stats = await self._stats.stats_of_sandboxes(containers)
         return cri.ListPodSandboxStatsResponse(stats=stats)
+
+    # Commands and streams. A streaming call only returns a URL, at which the stream server awaits the client.
 
     async def exec_sync(self, request: cri.ExecSyncRequest) -> cri.ExecSyncResponse:
         container = self._index.get_container(request.container_id)
@@ -294,6 +311,8 @@ class RuntimeService:
 
     def get_container_events(self, request: cri.GetEventsRequest) -> AsyncIterator[cri.ContainerEventResponse]:
         return self._events.subscribe()
+
+    # The steps of these calls.
 
     async def _start_sandbox(self, sandbox: Sandbox, config: cri.PodSandboxConfig) -> Sequence[str]:
         """Has the engine create a sandbox, and returns its addresses. If that fails, the sandbox is removed."""
@@ -343,6 +362,7 @@ class RuntimeService:
             sandbox.record.ready = is_ready
 
     async def _stop_sandbox(self, sandbox: Sandbox) -> None:
+        """Has the engine stop a sandbox. A start in progress finishes first, or its resources would be left behind."""
         sandbox.is_ending = True
         async with sandbox.stopping:
             if sandbox.starting:
@@ -362,7 +382,7 @@ class RuntimeService:
         return False
 
     def _status_of(self, container: Container) -> cri.ContainerStatus:
-        """Our kubelet does not call a running container ready while it has the reason PortInUse."""
+        """Returns a container's status. A port conflict becomes its reason, so that our kubelet calls it not ready."""
         status = container.status()
         if container.record.state == "running" and (conflict := self._port_conflict(container.record.sandbox_id)):
             status.reason = "PortInUse"
@@ -402,10 +422,18 @@ class RuntimeService:
 
     def _now_ns(self) -> int:
         """Returns the time. It ignores small steps back, because clients compare the times of events and statuses."""
-        now_ns = round(self._clock.now_s() * 1e9)
-        if not 0 < self._last_ns - now_ns < 1e9:
+        now_ns = round(self._clock.now_s() * _SECOND_NS)
+        is_small_step_back = 0 < self._last_ns - now_ns < _SECOND_NS
+        if not is_small_step_back:
             self._last_ns = now_ns
         return self._last_ns
+
+
+def _log_path(sandbox: cri.PodSandboxConfig, container: cri.ContainerConfig) -> str:
+    """Returns the path of a container's log, or "" if the client wants none."""
+    if not sandbox.log_directory or not container.log_path:
+        return ""
+    return str(Path(sandbox.log_directory, container.log_path))
 
 
 @contextlib.contextmanager

@@ -137,6 +137,11 @@ class PodWorker:
             await self._clean_up_pod()
 
     async def _run_sync_loop(self, group: asyncio.TaskGroup) -> None:
+        """Observes, decides, reports and acts, until the pod is finished.
+
+        After an action it observes again at once, and otherwise it waits for a change. The flag for changes is cleared
+        before the observation, so that one which arrives during a round causes another round.
+        """
         while True:
             self._tracked.changed.clear()
             try:
@@ -159,6 +164,8 @@ class PodWorker:
             resize_at_s = None if plan.stage.is_final else self._resizer.retry_at_s
             await self._wait_for_change(plan.wake_at_s, report_at_s, resize_at_s, self._refresher.due_at_s)
 
+    # What the kubelet tells and asks the worker.
+
     def update(self, pod: Pod | None) -> None:
         """Takes the API's newest state of the pod; None when it was deleted."""
         before = self._tracked.last_seen
@@ -172,7 +179,7 @@ class PodWorker:
         if before and pod:
             self._status.resend_if_restored(before, pod)
             is_own_status = is_unchanged_for_kubelet(before, pod) and self._status.is_last_status_in_pod(pod)
-        if not is_own_status:
+        if not is_own_status:  # The echo of the worker's own report needs no new round.
             self._tracked.changed.set()
         if self._is_done and self.pod_restored_in_api:
             self._status.cancel()  # It would delete the pod that was created again.
@@ -182,7 +189,8 @@ class PodWorker:
 
         `at_s` is its time by the clock of the runtime: changes that the worker has just seen do not wake it.
         """
-        if not 0 < self._observed_at_s - at_s < SEEN_S:
+        is_already_observed = 0 < self._observed_at_s - at_s < SEEN_S
+        if not is_already_observed:
             self._tracked.changed.set()
 
     def evict(self, verdict: PodRejection, grace_s_max: int) -> None:
@@ -208,8 +216,10 @@ class PodWorker:
             return
         if view.sandboxes:  # The sandbox is from an earlier kubelet, so the age of the pod's tokens is unknown.
             self._refresher.start(pod, delay_s=0.0)
-        elif self._should_run(view) and (rejection := await self._request_admission(pod)):
-            self._tracked.reject(rejection)
+        elif self._should_run(view):
+            rejection = await self._request_admission(pod)
+            if rejection:
+                self._tracked.reject(rejection)
         self._is_admitted = True
 
     @property
@@ -252,10 +262,13 @@ class PodWorker:
         """The pod of a finished worker, if it is in the API again, as after a cluster was restored from a backup."""
         return None if self._tracked.is_deleted else self._tracked.last_seen
 
+    # Observing.
+
     async def _observe_pod(self, group: asyncio.TaskGroup) -> PodView:
         """Reads the runtime's view of the pod, and brings its probes, admission and resize up to date."""
         view = await self._read_pod_view()
-        self._prober.sync_probe_tasks(self.pod, view, self._executor.pod_ips(view)[0], group)
+        primary_ip = self._executor.pod_ips(view)[0]
+        self._prober.sync_probe_tasks(self.pod, view, primary_ip, group)
         await self.check_admission(view)
         if self._should_run(view):
             await self._advance_resize(view)
@@ -276,9 +289,12 @@ class PodWorker:
         return with_lost_containers(pod, view, removed=self._attempts.removed)
 
     def _should_run(self, view: PodView) -> bool:
-        return not self._tracked.is_ending and not pod_actions.has_pod_finished(self.pod, view, self._pod_sync_inputs())
+        if self._tracked.is_ending:
+            return False
+        return not pod_actions.has_pod_finished(self.pod, view, self._pod_sync_inputs())
 
     async def _request_admission(self, pod: Pod) -> PodRejection | None:
+        """Returns why the node rejects the pod, or None. Errors that a later round can overcome are raised."""
         try:
             return await self._admit(pod)
         except (CriError, LaunchError):
@@ -295,6 +311,7 @@ class PodWorker:
         await self._resizer.update_progress(self._tracked.pod, view)
 
     def _pod_sync_inputs(self) -> PodSyncInputs:
+        """Collects what a decision needs besides the pod and its containers, so that deciding stays pure."""
         started_at = self.pod.status.startTime if self.pod and self.pod.status else None
         default_handler = self._launcher.runtime().handlers.get("", RuntimeHandlerView())
         return PodSyncInputs(
@@ -324,9 +341,12 @@ class PodWorker:
         self._tracked.emit_event(NORMAL, DEADLINE_EXCEEDED.reason, DEADLINE_EXCEEDED.message)
         self._tracked.rejection = DEADLINE_EXCEEDED
 
+    # Reporting.
+
     def _try_to_report_status(
         self, view: PodView, plan: PodActionPlan, inputs: PodSyncInputs, group: asyncio.TaskGroup
     ) -> float | None:
+        """Calls `_report_status`. A failure is only reported, because it must not keep the pod from stopping."""
         if self.pod:
             with self._tracked.continuing_after_errors("report the status"):
                 self._status.start_reporter(self.pod, group)
@@ -334,7 +354,10 @@ class PodWorker:
         return None
 
     def _report_status(self, pod: Pod, view: PodView, plan: PodActionPlan, inputs: PodSyncInputs) -> float | None:
-        """Reports the state before this plan, if clients should see it. Returns when to ask again if it is too new."""
+        """Reports the state before this plan, unless it is so brief that clients need not see it.
+
+        If a container has only just started and may exit at once, it returns the time at which to try again.
+        """
         # Both facts hold only for the first plan after containers were stopped.
         is_replacing = self._attempts.plan_replaces_killed_container(plan)
         has_killed = self._executor.has_killed
@@ -352,6 +375,7 @@ class PodWorker:
         return None
 
     def _is_start_blocked(self, pod: Pod, plan: PodActionPlan) -> bool:
+        """Whether the pod waits for its volumes or the network. That can take long, so clients should see it."""
         if plan.stage is not PodLifecycleStage.STARTING:
             return False
         return self._has_awaited_volumes or self._executor.awaits_network(pod)
@@ -362,6 +386,8 @@ class PodWorker:
         if self.pod:
             with self._tracked.continuing_after_errors("report the status"):
                 self._status.report_health_change(self.pod)
+
+    # Acting, and waiting for the next round.
 
     async def _release_volumes_if_stopped(self, plan: PodActionPlan) -> None:
         """As upstream, a pod exists until its volumes are unmounted. Raises LaunchError."""
@@ -377,7 +403,7 @@ class PodWorker:
             case PlanOutcome.AWAITS_NETWORK:
                 return False
             case PlanOutcome.AWAITS_VOLUMES:
-                # The short lifecycle has not reported the pod yet: one more round does.
+                # A policy that skips brief states has not reported the pod yet, so one more round has to.
                 needs_report = self._report_policy.is_short and not self._has_awaited_volumes
                 self._has_awaited_volumes = True
                 return needs_report
