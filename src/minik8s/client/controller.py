@@ -53,7 +53,7 @@ class Writes:
 
     def __init__(self, client: Client) -> None:
         self._client = client
-        self.floors: dict[str, int] = {}  # plural → revision
+        self.floors: dict[str, int] = {}  # plural → the revision that its informer must reach
         self.doubtful: set[str] = set()  # plurals with a write of unknown outcome
 
     async def create(self, kind: Kind[T], obj: T | Mapping[str, Any], *, namespace: str = "") -> T:
@@ -127,8 +127,11 @@ class Controller:
         workers: int = 4,
         slow_after_s: float | None = None,
     ) -> None:
-        """`informers` are those that `reconcile` reads. The barrier waits for these only. A key that takes longer than
-        `slow_after_s` no longer counts for `workers`, so that one which waits for a webhook holds up no others."""
+        """Create a controller. `informers` are those that `reconcile` reads, and the barrier waits only for them.
+
+        A key that takes longer than `slow_after_s` no longer counts for `workers`, so that one which waits for a
+        webhook holds up no others.
+        """
         self.name = name
         self.queue = queue
         self._reconcile = reconcile
@@ -137,7 +140,7 @@ class Controller:
         self._workers = workers
         self._slow_after_s = slow_after_s
         self.faults = 0  # exceptions that no reconcile should raise
-        self._pending: dict[str, Writes] = {}  # key → writes that its informers may not show yet
+        self._last_writes: dict[str, Writes] = {}  # key → writes that its informers may not show yet
         self._failures: dict[str, FailureLog] = {}  # of the keys whose last reconcile has failed
 
     async def run(self) -> None:
@@ -147,7 +150,8 @@ class Controller:
         vacancies = asyncio.Semaphore(self._workers)
         try:
             async with TaskGroup() as tasks:
-                while await vacancies.acquire():
+                while True:
+                    await vacancies.acquire()
                     tasks.create_task(self._run_worker(vacancies))
         finally:
             self.queue.close()
@@ -164,6 +168,7 @@ class Controller:
                 self.queue.done(key)
 
     async def _process_key(self, key: str) -> None:
+        """Wait at the barrier, reconcile the key, and keep its writes for the next barrier."""
         try:
             await self._wait_for_own_writes(key)
             await self._wait_for_relists()
@@ -173,34 +178,37 @@ class Controller:
         writes = Writes(self._client)
         try:
             again_s = await self._reconcile(key, writes)
-        except StatusError as error:
-            if error.has_cause(NAMESPACE_TERMINATING):
-                self.queue.forget(key)
-                self._failures.pop(key, None)
-                return
-            self._retry(key).warn_of_response("reconcile failed", error)
-            return
-        except ReconcileError as error:
-            self._retry(key).warn("reconcile failed", str(error))
-            return
-        except TimeoutError as error:  # as from `Informer.reach`, if a watch lags
-            self._retry(key).warn("reconcile timed out", str(error) or "TimeoutError")
-            return
         except (Exception, asyncio.CancelledError) as error:
-            worker = asyncio.current_task()
-            if isinstance(error, asyncio.CancelledError) and worker and worker.cancelling():
-                raise  # Any other CancelledError is that of a task which `reconcile` has awaited.
-            self.faults += 1
-            self._retry(key).report_exception("reconcile raised an exception", error)
-            return
+            if _is_own_cancellation(error):
+                raise
+            self._handle_failure(key, error)
+        else:
+            self._handle_success(key, again_s)
         finally:
             if writes.floors or writes.doubtful:
-                self._pending[key] = writes
+                self._last_writes[key] = writes
+
+    def _handle_success(self, key: str, again_s: float | None) -> None:
         self.queue.forget(key)
         if failures := self._failures.pop(key, None):
             failures.resolve("reconcile no longer fails")
         if again_s is not None:
             self.queue.add_after(key, again_s)
+
+    def _handle_failure(self, key: str, error: Exception | asyncio.CancelledError) -> None:
+        match error:
+            case StatusError() if error.has_cause(NAMESPACE_TERMINATING):  # A retry would be refused, too.
+                self.queue.forget(key)
+                self._failures.pop(key, None)
+            case StatusError():
+                self._retry(key).warn_of_response("reconcile failed", error)
+            case ReconcileError():
+                self._retry(key).warn("reconcile failed", str(error))
+            case TimeoutError():  # `Informer.reach` raises it if a watch lags.
+                self._retry(key).warn("reconcile timed out", str(error) or "TimeoutError")
+            case _:
+                self.faults += 1
+                self._retry(key).report_exception("reconcile raised an exception", error)
 
     def _retry(self, key: str) -> FailureLog:
         """Add the key after its back-off, and return the log for the cause."""
@@ -208,6 +216,36 @@ class Controller:
         if key not in self._failures:
             self._failures[key] = FailureLog(__name__, controller=self.name, key=key)
         return self._failures[key]
+
+    async def _wait_for_own_writes(self, key: str) -> None:
+        """Wait until the informers show what the last reconcile of a key has written. This is the barrier."""
+        writes = self._last_writes.get(key)
+        if writes is None:
+            return
+        await self._wait_for_doubtful_writes(writes)
+        await self._wait_for_confirmed_writes(writes)
+        del self._last_writes[key]
+
+    async def _wait_for_doubtful_writes(self, writes: Writes) -> None:
+        """Wait for the server's current revision, because that of a write with an unknown outcome is unknown, too."""
+        for plural in sorted(writes.doubtful):
+            if plural in self._informers:
+                revision = await self._client.current_revision(self._informers[plural].kind)
+                # The newest write is probably of another kind, so no event would come.
+                await self._informers[plural].reach(revision, expects_event=False)
+            writes.doubtful.discard(plural)
+
+    async def _wait_for_confirmed_writes(self, writes: Writes) -> None:
+        for plural, revision in writes.floors.items():
+            if plural not in self._informers:
+                continue
+            try:
+                await self._informers[plural].reach(revision)
+            except TimeoutError:
+                # A restored store may not reach this revision for days. Its current one is as good a barrier.
+                del writes.floors[plural]
+                writes.doubtful.add(plural)
+                raise
 
     async def _wait_for_relists(self) -> None:
         """Wait until no informer is older than the last list of another one.
@@ -217,27 +255,14 @@ class Controller:
         """
         informers = tuple(self._informers.values())
         revision = max((informer.relisted_revision for informer in informers), default=0)
-        for informer in informers if revision else ():
+        if not revision:
+            return
+        for informer in informers:
             if not informer.is_broken:
                 await informer.reach(revision, expects_event=False)
 
-    async def _wait_for_own_writes(self, key: str) -> None:
-        writes = self._pending.get(key)
-        if writes is None:
-            return
-        for plural in sorted(writes.doubtful):
-            if plural in self._informers:
-                revision = await self._client.current_revision(self._informers[plural].kind)
-                # The newest write is probably of another kind, so no event would come.
-                await self._informers[plural].reach(revision, expects_event=False)
-            writes.doubtful.discard(plural)
-        for plural, revision in writes.floors.items():
-            if plural in self._informers:
-                try:
-                    await self._informers[plural].reach(revision)
-                except TimeoutError:
-                    # A restored store may not reach this revision for days. Its current one is as good a barrier.
-                    del writes.floors[plural]
-                    writes.doubtful.add(plural)
-                    raise
-        del self._pending[key]
+
+def _is_own_cancellation(error: BaseException) -> bool:
+    """Whether the current task is being cancelled. A task that `reconcile` awaits can raise CancelledError, too."""
+    task = asyncio.current_task()
+    return isinstance(error, asyncio.CancelledError) and task is not None and task.cancelling() > 0

@@ -47,9 +47,11 @@ Handler = Callable[[str, Any, Any], None]
 """Called with (type, old, new). The type is ADDED (old is None), MODIFIED, or DELETED (new is the last known state)."""
 
 _REVISION_TOO_LARGE = "ResourceVersionTooLarge"  # the cause of an error
-_STALE_AFTER_S = 10.0  # of failures without news between them; a change of the server takes much less
-BROKEN_AFTER_S = 10.0
-_STEP_CHANGES = 1000  # of a list
+_STALE_AFTER_S = 10.0  # A copy is stale after failing for so long. A change of the server takes much less.
+BROKEN_AFTER_S = 10.0  # See `Informer.is_broken`.
+_STEP_CHANGES = 1000  # Other tasks can run after so many changes of a list.
+_QUIET_FAILURES = 3  # So many failures in a row are not logged, because most end by themselves.
+_SHORT_WATCH_S = 1.0  # A watch that ends sooner does not reset the back-off.
 # How long `reach` waits for an event before it requests a bookmark, and between such requests.
 _PROGRESS_DELAY_S = 0.05
 _PAGE_OBJECTS = 2000  # A larger response would block the API server and this process for too long.
@@ -95,22 +97,16 @@ class Store(Generic[T]):
 
     def replace_in_steps(self, items: Iterable[T], revision: int) -> Iterator[list[Change[T]]]:
         """Do as `replace`, and yield the changes of each step. The store reaches `revision` with the last one."""
-        listed = {_object_key(obj): obj for obj in items}
-        changes = [Change("DELETED", key, old, old) for key, old in self.items.items() if key not in listed]
-        for key, new in listed.items():
-            old = self.items.get(key)
-            if old is None:
-                changes.append(Change("ADDED", key, None, new))
-            elif _object_uid(old) != _object_uid(new):
-                changes += [Change("DELETED", key, old, old), Change("ADDED", key, None, new)]
-            elif old != new:  # A restored store can give another content the same resourceVersion.
-                changes.append(Change("MODIFIED", key, old, new))
+        changes = self._changes_to(items)
+        # A list without changes still needs one step, which sets the revision.
         for start in range(0, len(changes) or 1, _STEP_CHANGES):
             step = changes[start : start + _STEP_CHANGES]
             for change in step:
                 self._apply_change(change)
-            if start + _STEP_CHANGES >= len(changes):
-                self.revision = self.complete_revision = revision
+            is_last_step = start + _STEP_CHANGES >= len(changes)
+            if is_last_step:
+                self.revision = revision
+                self.complete_revision = revision
                 self.must_list = False
             yield step
 
@@ -122,7 +118,8 @@ class Store(Generic[T]):
         old = self.items.get(key)
         if revision == self.revision and old is not None and _object_revision(old) == revision:
             return None  # A resumed watch repeats the events of an incomplete revision.
-        self.revision, self.complete_revision = revision, revision - 1
+        self.revision = revision
+        self.complete_revision = revision - 1
         if type_ == "DELETED":
             if old is None:
                 return None
@@ -138,8 +135,10 @@ class Store(Generic[T]):
         self.complete_revision = max(self.complete_revision, revision)
 
     def fail(self, error: StatusError) -> None:
-        """Process an error of the watch: a new list is needed if the server's history is gone, or if the kind was not
-        served, as it may return with another history. Otherwise watch again."""
+        """Decide whether an error of the watch requires a new list.
+
+        It does if the server's history is gone, or if the kind was not served, as it may return with another history.
+        """
         if error.reason in ("Expired", "Gone") or error.code in (404, 410):
             self.must_list = True
 
@@ -175,14 +174,28 @@ class Store(Generic[T]):
         """Return the objects with `value` in an index by key, without a copy. Do not keep the result over an await."""
         return self._buckets[name].get(value) or {}
 
+    def _changes_to(self, items: Iterable[T]) -> list[Change[T]]:
+        """Return the changes that turn the copy into a list. An object with another uid was deleted and added."""
+        listed = {_object_key(obj): obj for obj in items}
+        changes = [Change("DELETED", key, old, old) for key, old in self.items.items() if key not in listed]
+        for key, new in listed.items():
+            old = self.items.get(key)
+            if old is None:
+                changes.append(Change("ADDED", key, None, new))
+            elif _object_uid(old) != _object_uid(new):
+                changes += [Change("DELETED", key, old, old), Change("ADDED", key, None, new)]
+            elif old != new:  # A restored store can give another content the same resourceVersion.
+                changes.append(Change("MODIFIED", key, old, new))
+        return changes
+
     def _apply_change(self, change: Change[T]) -> None:
-        gone = change.type == "DELETED"
-        if gone:
+        is_deleted = change.type == "DELETED"
+        if is_deleted:
             del self.items[change.key]
         else:
             self.items[change.key] = change.new
         for name in self._indexes:
-            self._update_index(name, change.key, change.old, None if gone else change.new)
+            self._update_index(name, change.key, change.old, None if is_deleted else change.new)
 
     def _update_index(self, name: str, key: str, old: T | None, new: T | None) -> None:
         values = self._indexes[name]
@@ -190,14 +203,16 @@ class Store(Generic[T]):
         after = values(new) if new is not None else ()
         if not (before or after):
             return  # Most indexes are about few objects.
-        buckets, key, after = self._buckets[name], self._prefixes[name] + key, set(after)
+        buckets = self._buckets[name]
+        bucket_key = self._prefixes[name] + key
+        after = set(after)
         for value in set(before) - after:
-            buckets[value].pop(key, None)
+            buckets[value].pop(bucket_key, None)
             if not buckets[value]:
                 del buckets[value]
         for value in after:
             assert new is not None
-            buckets.setdefault(value, {})[key] = new
+            buckets.setdefault(value, {})[bucket_key] = new
 
 
 class Informer(Generic[T]):
@@ -218,8 +233,10 @@ class Informer(Generic[T]):
         rng: random.Random,
         relists: bool = False,
     ) -> None:
-        """With `relists`, a failed watch is followed by a list. That suits a selector for a few of many objects: to
-        resume its watch, the server would read the changes of all.
+        """Create an informer, which sends no request before `run`.
+
+        With `relists`, a failed watch is followed by a list. That suits a selector for a few of many objects: to resume
+        its watch, the server would read the changes of all.
         """
         self.kind = kind
         self.synced = asyncio.Event()  # set once the first list is in; stays set
@@ -240,9 +257,28 @@ class Informer(Generic[T]):
         self._relist_handlers: list[Callable[[], None]] = []
         self._decode = model_decoder(kind.model)
         self._failures = FailureLog(__name__, kind=kind.name)
-        self._misfits: dict[str, str] = {}  # key → why the object does not fit the model
+        self._decode_errors: dict[str, str] = {}  # key → why the object does not fit the model
         self._stream: WatchStream | None = None
-        self._moved = LightweightAsyncEvent()  # set and replaced whenever `revision` changes
+        self._revision_changed = LightweightAsyncEvent()  # set and replaced whenever `revision` changes
+
+    async def run(self) -> None:
+        """List and watch until cancelled. Failures are retried with back-off, without a limit."""
+        while True:
+            try:
+                if self.store.must_list:
+                    await self._list_and_replace()
+                await self._watch_until_restored()
+            except StatusError as error:
+                self._record_failure(error)
+                self.store.fail(error)
+                if self._relists:
+                    self.store.must_list = True
+                delay_s = self._backoff.next_delay_s()
+                if self._backoff.attempts > _QUIET_FAILURES:
+                    self._failures.warn("cannot watch", self._describe_failure(error), reason=error.reason)
+                await sleep(delay_s)
+
+    # Reading the copy, and subscribing to its changes.
 
     @property
     def revision(self) -> int:
@@ -302,54 +338,47 @@ class Informer(Generic[T]):
                 await self._stream.request_progress()
             delay_s = _PROGRESS_DELAY_S
             while not self._has_reached(revision, expects_event):
-                moved = self._moved
+                revision_changed = self._revision_changed
                 try:
                     async with asyncio.timeout(delay_s):
-                        await moved.wait()
+                        await revision_changed.wait()
                 except TimeoutError:
                     # There may be no event at that revision (another kind, or filtered out): request a bookmark.
                     if self._stream is not None:
                         delay_s = min(4 * delay_s, 1.0)  # Each further bookmark delays a watch that is already slow.
                         await self._stream.request_progress()
 
-    async def run(self) -> None:
-        """List and watch until cancelled. Failures are retried with back-off, without a limit."""
-        while True:
-            try:
-                if self.store.must_list:
-                    await self._list_and_replace()
-                await self._watch_until_restored()
-            except StatusError as error:
-                self._record_failure(error)
-                self.store.fail(error)
-                self.store.must_list |= self._relists
-                delay_s = self._backoff.next_delay_s()
-                if self._backoff.attempts > 3:
-                    self._failures.warn("cannot watch", self._describe_failure(error), reason=error.reason)
-                await sleep(delay_s)
-
-    def _describe_failure(self, error: StatusError) -> str:
-        if error.code != 404:
-            return error.message
-        kind = self.kind
-        return f"the cluster has no {kind.plural} in {kind.api_version}. Is their CustomResourceDefinition installed?"
-
-    def _record_failure(self, error: StatusError) -> None:
-        now_s = self._clock.monotonic_s()
-        if self._failing_since_s is None:
-            self._failing_since_s = now_s
-        if is_server_failure(error):
-            self._refused_since_s = None
-        elif self._refused_since_s is None and error.code != 410:
-            self._refused_since_s = now_s
-        if error.code == 404:
-            self.stale_reason = None  # A kind that is not served has no news.
-        elif self.synced.is_set() and now_s - self._failing_since_s >= _STALE_AFTER_S:
-            self.stale_reason = error.message
-
     def _has_reached(self, revision: int, expects_event: bool) -> bool:
         reached = self.store.revision if expects_event else self.store.complete_revision
         return reached >= revision and not self.store.must_list
+
+    # The list, and then the watch.
+
+    async def _list_and_replace(self) -> None:
+        listed = await self._list_decodable()
+        if self.synced.is_set():
+            self.relisted_revision = listed.revision
+        else:
+            self._failures.resolve("the watch no longer fails")
+        for changes in self.store.replace_in_steps(listed.items, listed.revision):
+            self._notify_handlers(changes)
+            if self.store.must_list:
+                await sleep(0)  # The handlers of 100,000 pods take so long that the process would lose its Lease.
+        self._announce_news()
+        if self.synced.is_set():
+            for handler in self._relist_handlers:
+                handler()
+        self.synced.set()
+
+    async def _list_decodable(self) -> ObjectList[T]:
+        try:
+            listed = await self._list(self.kind)
+        except msgspec.ValidationError:  # Decoding each object by itself is slower, so it is the second choice.
+            listed = await self._list(self.kind.read_as(_Undecoded))
+            decoded = [self._decode_or_last_state(item.text) for item in listed.items]
+            return ObjectList([obj for obj in decoded if obj is not None], listed.revision)
+        self._decode_errors.clear()
+        return listed
 
     async def _list(self, kind: Kind[Any]) -> ObjectList[Any]:
         return await self._client.list(
@@ -360,47 +389,6 @@ class Informer(Generic[T]):
             page_size=_PAGE_OBJECTS,
         )
 
-    async def _list_what_fits(self) -> ObjectList[T]:
-        try:
-            listed = await self._list(self.kind)
-        except msgspec.ValidationError:  # Rare, so other lists are decoded page by page.
-            listed = await self._list(self.kind.read_as(_Undecoded))
-            decoded = [self._decode_or_last_state(item.text) for item in listed.items]
-            return ObjectList([obj for obj in decoded if obj is not None], listed.revision)
-        self._misfits.clear()
-        return listed
-
-    def _decode_or_last_state(self, text: bytes) -> T | None:
-        """Return the object; if it does not fit the model, its state in the copy, or None."""
-        try:
-            obj = self._decode(text)
-        except msgspec.ValidationError as error:
-            misfit = model_decoder(PartialObject)(text)
-            key = key_of(misfit)
-            if self._misfits.get(key) != str(error):
-                self._misfits[key] = str(error)
-                log.warning("ignoring an object that does not fit its class", kind=self.kind.name, key=key, error=error)
-            last = self.get(key)
-            return last if last is not None and _object_uid(last) == misfit.metadata.uid else None
-        if self._misfits:
-            self._misfits.pop(_object_key(obj), None)
-        return obj
-
-    async def _list_and_replace(self) -> None:
-        listed = await self._list_what_fits()
-        if self.synced.is_set():
-            self.relisted_revision = listed.revision
-        else:
-            self._failures.resolve("the watch no longer fails")
-        for changes in self.store.replace_in_steps(listed.items, listed.revision):
-            self._notify_handlers(changes)
-            if self.store.must_list:
-                await sleep(0)  # The handlers of 100,000 pods take so long that the process would lose its Lease.
-        self._announce_news()
-        for handler in self._relist_handlers if self.synced.is_set() else ():
-            handler()
-        self.synced.set()
-
     async def _watch_until_restored(self) -> None:
         """Apply the events of one watch, and request a list if the store has lost the revision that it began at."""
         try:
@@ -408,7 +396,8 @@ class Informer(Generic[T]):
         except StatusError as error:
             # A server that merely lags gives the same error. A list would only add to its work.
             if error.has_cause(_REVISION_TOO_LARGE):
-                self.store.must_list = await self._current_revision() < self.revision
+                server_revision = await self._current_revision()
+                self.store.must_list = server_revision < self.revision
             raise
 
     async def _current_revision(self) -> int:
@@ -437,7 +426,7 @@ class Informer(Generic[T]):
             self._stream = None
             await stream.close()
             # If a server ends every watch quickly, do not send requests in a tight loop.
-            if self._clock.monotonic_s() - opened_s >= 1.0:
+            if self._clock.monotonic_s() - opened_s >= _SHORT_WATCH_S:
                 self._backoff.reset()
         await sleep(self._backoff.next_delay_s())
 
@@ -458,8 +447,8 @@ class Informer(Generic[T]):
         if obj is None:  # The copy lacks it, but must reach its revision.
             obj = model_decoder(PartialObject)(event.object)
             type_ = "DELETED"
-        if event.type == "DELETED" and self._misfits:
-            self._misfits.pop(_object_key(obj), None)
+        if event.type == "DELETED" and self._decode_errors:
+            self._decode_errors.pop(_object_key(obj), None)
         return self.store.apply(type_, obj, event.revision)
 
     def _notify_handlers(self, changes: Iterable[Change[T]]) -> None:
@@ -468,9 +457,50 @@ class Informer(Generic[T]):
                 handler(change.type, change.old, change.new)
 
     def _announce_news(self) -> None:
-        self._failing_since_s = self._refused_since_s = self.stale_reason = None
-        self._moved.set()
-        self._moved = LightweightAsyncEvent()
+        """Record that the server has sent a list, an event or a bookmark, and wake the callers of `reach`."""
+        self._failing_since_s = None
+        self._refused_since_s = None
+        self.stale_reason = None
+        self._revision_changed.set()
+        self._revision_changed = LightweightAsyncEvent()
+
+    # Failed requests, and objects that do not fit the model.
+
+    def _describe_failure(self, error: StatusError) -> str:
+        if error.code != 404:
+            return error.message
+        kind = self.kind
+        return f"the cluster has no {kind.plural} in {kind.api_version}. Is their CustomResourceDefinition installed?"
+
+    def _record_failure(self, error: StatusError) -> None:
+        """Keep the times from which `is_current`, `is_broken` and `stale_reason` follow."""
+        now_s = self._clock.monotonic_s()
+        if self._failing_since_s is None:
+            self._failing_since_s = now_s
+        if is_server_failure(error):
+            self._refused_since_s = None
+        elif self._refused_since_s is None and error.code != 410:
+            self._refused_since_s = now_s
+        if error.code == 404:
+            self.stale_reason = None  # A kind that is not served has no news.
+        elif self.synced.is_set() and now_s - self._failing_since_s >= _STALE_AFTER_S:
+            self.stale_reason = error.message
+
+    def _decode_or_last_state(self, text: bytes) -> T | None:
+        """Return the object; if it does not fit the model, its state in the copy, or None."""
+        try:
+            obj = self._decode(text)
+        except msgspec.ValidationError as error:
+            partial_object = model_decoder(PartialObject)(text)
+            key = key_of(partial_object)
+            if self._decode_errors.get(key) != str(error):
+                self._decode_errors[key] = str(error)
+                log.warning("ignoring an object that does not fit its class", kind=self.kind.name, key=key, error=error)
+            last = self.get(key)
+            return last if last is not None and _object_uid(last) == partial_object.metadata.uid else None
+        if self._decode_errors:
+            self._decode_errors.pop(_object_key(obj), None)
+        return obj
 
 
 async def reach_all(informers: Iterable[Informer[Any]], revision: int, *, expects_event: bool = True) -> None:
@@ -488,7 +518,9 @@ def stale_watches_error(informers: Iterable[Informer[Any]]) -> str | None:
     stale = [informer for informer in informers if informer.stale_reason]
     if not stale:
         return None
-    kinds = stale[0].kind.plural + (f" and {len(stale) - 1} more" if len(stale) > 1 else "")
+    kinds = stale[0].kind.plural
+    if len(stale) > 1:
+        kinds += f" and {len(stale) - 1} more"
     return f"the watches of {kinds} are stale: {stale[0].stale_reason}"
 
 

@@ -2,6 +2,9 @@
 
 Pods whose binding is in progress are *assumed*: they count on their node at once, so that the next pod does not get the
 same resources. This ends when the informer shows the pod as bound or deleted, or when the binding fails.
+
+Upstream copies its cache into a snapshot for each cycle. Here the cycles read this one object, and cache their results
+in it. So each method that changes a node or its pods also drops the results that depend on them.
 """
 
 from collections.abc import Hashable, Iterable, Mapping, Sequence
@@ -47,7 +50,7 @@ class NodeInfo:
     scored: Amounts = field(default_factory=lambda: {CPU: 0, MEMORY: 0})
 
     verdicts: BoundedCache[Hashable, Verdict] = field(default_factory=lambda: BoundedCache(_VERDICTS_MAX))
-    """`PodInfo.shape` → result, until the node changes."""
+    """The results by `PodInfo.shape`. Pods of one shape get the same result until the node or its pods change."""
 
     def keep(self, shape: Hashable, verdict: Verdict) -> Verdict:
         """Caches a result for pods of this shape, and returns it."""
@@ -59,16 +62,16 @@ class NodeInfo:
         self.pods[info.uid] = info
         if info.presence == EXPECTED:
             self.nominated[info.uid] = info
-        _add_amounts(self.requested, info.requests, 1)
-        _add_amounts(self.scored, info.scored, 1)
+        _add_amounts(self.requested, info.requests, sign=1)
+        _add_amounts(self.scored, info.scored, sign=1)
 
     def remove(self, uid: str) -> PodInfo:
         """Removes a pod from the node and its sums."""
         self.verdicts.clear()
         info = self.pods.pop(uid)
         self.nominated.pop(uid, None)
-        _add_amounts(self.requested, info.requests, -1)
-        _add_amounts(self.scored, info.scored, -1)
+        _add_amounts(self.requested, info.requests, sign=-1)
+        _add_amounts(self.scored, info.scored, sign=-1)
         return info
 
 
@@ -79,18 +82,18 @@ class Snapshot:
         self.pod_counts = PodCounts()
         self.domains: DomainCountsCache[NodeInfo] = DomainCountsCache()
         self.images = NodeImages()
-        self.namespaces: dict[str, Mapping[str, str]] = {}  # their labels
+        self.namespaces: dict[str, Mapping[str, str]] = {}  # name → labels
         self.services: dict[str, dict[str, Mapping[str, str]]] = {}  # namespace → name → selector, if there is one
         self._nodes: dict[str, NodeInfo] = {}
-        self._existing: NodesWithCachedValues[NodeInfo] | None = None  # None: has to be computed again
+        self._node_list: NodesWithCachedValues[NodeInfo] | None = None  # built by `nodes` when it is needed
         self._node_of_pod: dict[str, str] = {}  # pod's uid → node
         self._assumed: set[str] = set()
 
     def nodes(self) -> list[NodeInfo]:
-        """The existing nodes, in the order in which they were added. Do not modify the list."""
-        if self._existing is None:
-            self._existing = NodesWithCachedValues(info for info in self._nodes.values() if info.node is not None)
-        return self._existing
+        """Returns the existing nodes, in the order in which they were added. Do not modify the list."""
+        if self._node_list is None:
+            self._node_list = NodesWithCachedValues(info for info in self._nodes.values() if info.node is not None)
+        return self._node_list
 
     def node(self, name: str) -> NodeInfo:
         """Returns a node that exists or has pods."""
@@ -103,81 +106,21 @@ class Snapshot:
 
     def find_pod(self, uid: str) -> PodInfo | None:
         """Returns a pod that uses resources of a node, by UID; None if there is none."""
-        return self._nodes[self._node_of_pod[uid]].pods[uid] if uid in self._node_of_pod else None
-
-    def set_node(self, node: Node) -> None:
-        """Adds or updates a node."""
-        info = self._get_or_create_node(node.metadata.name)
-        if info.node is None:
-            self._invalidate_node_list()
-        labels = node.metadata.labels or {}
-        # Labels and taints decide which topology domains count for a pod.
-        if info.node is None or info.node.spec != node.spec or info.labels != labels:
-            self.domains.clear()
-        info.node = node
-        info.labels = labels
-        info.allocatable = _allocatable_resources(node)
-        info.verdicts.clear()
-        self._invalidate_node(info)
-        self.images.set_node(node)
-
-    def delete_node(self, name: str) -> None:
-        """Removes a node. Its pods may stay for a while."""
-        info = self._get_or_create_node(name)
-        info.node = None
-        info.labels = {}
-        self._invalidate_node_list()
-        self.domains.clear()
-        self.images.delete_node(name)
-        self._forget_if_empty(info)
-
-    def set_namespace(self, namespace: Namespace) -> None:
-        """Adds or updates a namespace."""
-        self.namespaces[namespace.metadata.name] = namespace.metadata.labels or {}
-
-    def delete_namespace(self, name: str) -> None:
-        """Removes a namespace."""
-        self.namespaces.pop(name, None)
-
-    def set_service(self, service: Service) -> None:
-        """Adds or updates a Service."""
-        self.delete_service(service)
-        if selector := service.spec.selector:
-            self.services.setdefault(service.metadata.namespace, {})[service.metadata.name] = selector
-
-    def delete_service(self, service: Service) -> None:
-        """Removes a Service."""
-        self.services.get(service.metadata.namespace, {}).pop(service.metadata.name, None)
+        node_name = self._node_of_pod.get(uid)
+        if node_name is None:
+            return None
+        return self._nodes[node_name].pods[uid]
 
     def count_by_domain(self, topology_key: str, hosts: Hosts) -> dict[str, int]:
         """Returns the number of pods by the value of a node label. Nodes without the label do not count."""
         counts: dict[str, int] = {}
         for name, count in hosts.items():
-            if (value := self._nodes[name].labels.get(topology_key)) is not None:
-                counts[value] = counts.get(value, 0) + count
+            domain = self._nodes[name].labels.get(topology_key)
+            if domain is not None:
+                counts[domain] = counts.get(domain, 0) + count
         return counts
 
-    def set_pod(self, pod: Pod) -> None:
-        """Adds or updates a bound pod. A finished pod uses no resources."""
-        uid = pod.metadata.uid
-        if is_finished(pod):
-            self.delete_pod(uid)
-            return
-        node_name = pod.spec.nodeName
-        if not node_name:
-            return
-        self._assumed.discard(uid)
-        info = pod_info(pod)
-        if self._is_counted_as(info, node_name):
-            self._nodes[node_name].pods[uid] = info
-        else:
-            self.place_pod(info, node_name)
-
-    def delete_pod(self, uid: str) -> None:
-        """Removes a pod."""
-        self._assumed.discard(uid)
-        if uid in self._node_of_pod:
-            self._forget_if_empty(self.remove_from_node(uid))
+    # Pods whose binding is in progress.
 
     def assume(self, info: PodInfo, node_name: str) -> None:
         """Counts a pod on the node to which it is being bound."""
@@ -202,6 +145,79 @@ class Snapshot:
         """Returns the node to which a pod is being bound; "" if none."""
         return self._node_of_pod.get(uid, "") if uid in self._assumed else ""
 
+    # The events of the informers.
+
+    def set_pod(self, pod: Pod) -> None:
+        """Adds or updates a bound pod. A finished pod uses no resources."""
+        uid = pod.metadata.uid
+        if is_finished(pod):
+            self.delete_pod(uid)
+            return
+        node_name = pod.spec.nodeName
+        if not node_name:
+            return
+        self._assumed.discard(uid)
+        info = pod_info(pod)
+        if self._is_counted_as(info, node_name):
+            self._nodes[node_name].pods[uid] = info
+        else:
+            self.place_pod(info, node_name)
+
+    def delete_pod(self, uid: str) -> None:
+        """Removes a pod."""
+        self._assumed.discard(uid)
+        if uid in self._node_of_pod:
+            node = self.remove_from_node(uid)
+            self._forget_if_empty(node)
+
+    def set_node(self, node: Node) -> None:
+        """Adds or updates a node."""
+        info = self._get_or_create_node(node.metadata.name)
+        if info.node is None:
+            self._invalidate_node_list()
+        labels = node.metadata.labels or {}
+        # Labels and taints decide which topology domains count for a pod.
+        if info.node is None or info.node.spec != node.spec or info.labels != labels:
+            self.domains.clear()
+        info.node = node
+        info.labels = labels
+        info.allocatable = _allocatable_resources(node)
+        info.verdicts.clear()
+        self._invalidate_node(info)
+        self.images.set_node(node)
+
+    def delete_node(self, name: str) -> None:
+        """Removes a node. Its pods still count on it, because their deletions arrive through another watch."""
+        info = self._get_or_create_node(name)
+        info.node = None
+        info.labels = {}
+        self._invalidate_node_list()
+        self.domains.clear()
+        self.images.delete_node(name)
+        self._forget_if_empty(info)
+
+    def set_namespace(self, namespace: Namespace) -> None:
+        """Records the labels of a namespace, by which pod affinity can select it."""
+        self.namespaces[namespace.metadata.name] = namespace.metadata.labels or {}
+
+    def delete_namespace(self, name: str) -> None:
+        """Removes a namespace."""
+        self.namespaces.pop(name, None)
+
+    def set_service(self, service: Service) -> None:
+        """Records the selector of a Service, because the pods of one Service are spread by default."""
+        self.delete_service(service)
+        if selector := service.spec.selector:
+            selectors = self.services.setdefault(service.metadata.namespace, {})
+            selectors[service.metadata.name] = selector
+
+    def delete_service(self, service: Service) -> None:
+        """Removes a Service."""
+        selectors = self.services.get(service.metadata.namespace, {})
+        selectors.pop(service.metadata.name, None)
+
+    # Keeping the sums and the cached results up to date.
+
     def place_pod(self, info: PodInfo, node_name: str) -> None:
         """Counts a pod on this node, and no longer on any other."""
         if info.uid in self._node_of_pod:
@@ -215,7 +231,8 @@ class Snapshot:
 
     def remove_from_node(self, uid: str) -> NodeInfo:
         """Removes a pod from its node, and returns the node."""
-        node = self._nodes[self._node_of_pod.pop(uid)]
+        node_name = self._node_of_pod.pop(uid)
+        node = self._nodes[node_name]
         info = node.remove(uid)
         self._invalidate_node(node)
         self.domains.count_pod(info, node, -1)
@@ -230,13 +247,14 @@ class Snapshot:
         return replace(counted, pod=info.pod) == info
 
     def _invalidate_node(self, node: NodeInfo) -> None:
-        if self._existing is not None:
-            self._existing.invalidate_node(node)
+        if self._node_list is not None:
+            self._node_list.invalidate_node(node)
 
     def _invalidate_node_list(self) -> None:
-        if self._existing is not None:
-            self._existing.is_current = False
-        self._existing = None
+        """Drops the list of nodes. A cycle may still hold it, and must no longer trust its cached values."""
+        if self._node_list is not None:
+            self._node_list.is_current = False
+        self._node_list = None
 
     def _get_or_create_node(self, name: str) -> NodeInfo:
         if name not in self._nodes:
@@ -278,6 +296,6 @@ def _allocatable_resources(node: Node) -> Amounts:
     return parse_amounts(node.status.allocatable or node.status.capacity or {})
 
 
-def _add_amounts(total: Amounts, more: Amounts, sign: int) -> None:
-    for name, amount in more.items():
+def _add_amounts(total: Amounts, amounts: Amounts, *, sign: int) -> None:
+    for name, amount in amounts.items():
         total[name] = total.get(name, 0) + sign * amount

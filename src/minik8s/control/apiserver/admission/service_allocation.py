@@ -28,7 +28,7 @@ from minik8s.kit.net.ip_ranges import Network, parse_ranges
 
 NODE_PORTS = range(30000, 32768)
 _LOWER_BAND_MIN = 16
-_WITH_NODE_PORTS = ("NodePort", "LoadBalancer")
+_TYPES_WITH_NODE_PORTS = ("NodePort", "LoadBalancer")
 
 
 class ServiceAddressAllocator(AdmissionPlugin):
@@ -41,7 +41,7 @@ class ServiceAddressAllocator(AdmissionPlugin):
         networks = parse_ranges(service_cidr)
         self._networks = {f"IPv{network.version}": network for network in networks}  # by IP family
         # The first address of the first range belongs to the Service `kubernetes`, even while that is missing.
-        self._own_address = networks[0].network_address + 1
+        self._kubernetes_service_ip = networks[0].network_address + 1
         self._random = random
         self._node_ports = node_ports
 
@@ -69,14 +69,18 @@ class ServiceAddressAllocator(AdmissionPlugin):
         spec = service["spec"]
         cidrs = await attributes.reader.list("servicecidrs")
         addresses = list(spec.get("clusterIPs", ()))
-        addresses += [""] * (len(spec["ipFamilies"]) - len(addresses))
+        families = spec["ipFamilies"]
+        addresses += [""] * (len(families) - len(addresses))  # The Service needs one address of each family.
         for index in indices:
-            networks = service_networks(cidrs, self._networks[spec["ipFamilies"][index]])
+            default_network = self._networks[families[index]]
+            networks = service_networks(cidrs, default_network)
             if not addresses[index]:
                 addresses[index] = self._pick_free_ip(networks, attributes)
-            elif why := await self._cluster_ip_error(addresses[index], networks, attributes):
-                why = f"failed to allocate IP {addresses[index]}: {why}"
-                raise _invalid_service_error(attributes, [invalid("spec.clusterIPs", addresses, why)])
+                continue
+            reason = await self._cluster_ip_error(addresses[index], networks, attributes)
+            if reason:
+                message = f"failed to allocate IP {addresses[index]}: {reason}"
+                raise _invalid_service_error(attributes, [invalid("spec.clusterIPs", addresses, message)])
         spec["clusterIP"] = addresses[0]
         spec["clusterIPs"] = addresses
 
@@ -92,9 +96,10 @@ class ServiceAddressAllocator(AdmissionPlugin):
 
     def _pick_free_ip(self, networks: list[Network], attributes: AdmissionAttributes) -> str:
         """Returns a random address that is not known to be taken. Raises StatusError InternalError."""
-        for network in self._random.sample(networks, len(networks)):
+        shuffled_networks = self._random.sample(networks, len(networks))
+        for network in shuffled_networks:
             address_type = type(network.network_address)
-            bands = _split_into_bands(_host_numbers(network), step=16, lower_size_max=256)
+            bands = _split_into_bands(_host_numbers(network), lower_divisor=16, lower_size_max=256)
             is_taken = partial(self._is_ip_taken, address_type, attributes.taken_values)
             number = self._pick_free_number(bands, is_taken)
             if number is not None:
@@ -103,11 +108,16 @@ class ServiceAddressAllocator(AdmissionPlugin):
 
     def _is_ip_taken(self, address_type: type[IPv4Address | IPv6Address], taken: frozenset[str], number: int) -> bool:
         address = address_type(number)
-        return address == self._own_address or f"serviceips/{address}" in taken
+        return address == self._kubernetes_service_ip or f"serviceips/{address}" in taken
 
     def _pick_free_number(self, bands: Iterable[range], is_taken: Callable[[int], bool]) -> int | None:
-        """Returns a random free number of the first band that has one."""
-        for band in filter(None, bands):
+        """Returns a free number of the first band that has one.
+
+        The search begins at a random number, so that simultaneous requests rarely pick the same one.
+        """
+        for band in bands:
+            if not band:
+                continue
             first = self._random.randrange(band.start, band.stop)
             for number in chain(range(first, band.stop), range(band.start, first)):
                 if not is_taken(number):
@@ -115,6 +125,7 @@ class ServiceAddressAllocator(AdmissionPlugin):
         return None
 
     def _allocate_node_ports(self, service: Document, old_spec: Document, attributes: AdmissionAttributes) -> None:
+        """Sets the node ports that the Service lacks, including the one for the health checks of a load balancer."""
         old = attributes.old
         taken = _used_node_ports(service["spec"]) | _taken_node_ports(attributes)
         if old:
@@ -130,42 +141,44 @@ class ServiceAddressAllocator(AdmissionPlugin):
     def _allocate_node_ports_on_create(self, service: Document, taken: set[int]) -> list[Cause]:
         """Sets missing node ports. As upstream, ports with one number but different protocols share a node port."""
         spec = service["spec"]
-        if spec["type"] not in _WITH_NODE_PORTS:
+        if spec["type"] not in _TYPES_WITH_NODE_PORTS:
             return []
         ports = spec.get("ports", [])
-        # Both have node ports by the port of the Service. The first one for each port counts.
-        requested = {port.get("port"): port["nodePort"] for port in reversed(ports) if port.get("nodePort")}
-        assigned: dict[int, int] = {}
+        requested = _requested_node_ports(ports)
+        assigned: dict[int, int] = {}  # port of the Service → its first node port
         allocated: set[int] = set()
         for index, port in enumerate(ports):
             service_port = port.get("port", 0)
-            if not port.get("nodePort"):
-                if not wants_node_ports(service):
-                    continue
+            if not port.get("nodePort") and wants_node_ports(service):
                 shared = assigned.get(service_port) or requested.get(service_port)
                 port["nodePort"] = shared or self._allocate_node_port(taken)
-            number = port["nodePort"]
-            if number != assigned.get(service_port):
-                if number in allocated or number not in self._node_ports:
-                    return [self._unavailable_port_cause(f"spec.ports[{index}].nodePort", number)]
-                allocated.add(number)
-                assigned.setdefault(service_port, number)
+            node_port = port.get("nodePort")
+            if not node_port or node_port == assigned.get(service_port):
+                continue  # A shared node port was checked at its first use.
+            if node_port in allocated or node_port not in self._node_ports:
+                return [self._unavailable_port_cause(index, node_port)]
+            allocated.add(node_port)
+            assigned.setdefault(service_port, node_port)
         return []
 
     def _allocate_node_ports_on_update(self, service: Document, old_spec: Document, taken: set[int]) -> list[Cause]:
         """Sets missing node ports in an update, and checks new ones. Existing ones are kept."""
+        spec = service["spec"]
         old_node_ports = {port.get("nodePort") for port in old_spec.get("ports", ())}
-        for index, port in enumerate(service["spec"].get("ports", ())):
-            number = port.get("nodePort", 0)
-            if service["spec"]["type"] in _WITH_NODE_PORTS and number and number not in old_node_ports:
-                if number not in self._node_ports or number == old_spec.get("healthCheckNodePort"):
-                    return [self._unavailable_port_cause(f"spec.ports[{index}].nodePort", number)]
-            elif not number and wants_node_ports(service):
-                port["nodePort"] = self._allocate_node_port(taken)
+        for index, port in enumerate(spec.get("ports", ())):
+            node_port = port.get("nodePort", 0)
+            if not node_port:
+                if wants_node_ports(service):
+                    port["nodePort"] = self._allocate_node_port(taken)
+                continue
+            is_new = spec["type"] in _TYPES_WITH_NODE_PORTS and node_port not in old_node_ports
+            is_available = node_port in self._node_ports and node_port != old_spec.get("healthCheckNodePort")
+            if is_new and not is_available:
+                return [self._unavailable_port_cause(index, node_port)]
         return []
 
-    def _unavailable_port_cause(self, path: str, number: int) -> Cause:
-        return invalid(path, number, self._unavailable_port_reason(number))
+    def _unavailable_port_cause(self, index: int, number: int) -> Cause:
+        return invalid(f"spec.ports[{index}].nodePort", number, self._unavailable_port_reason(number))
 
     def _unavailable_port_reason(self, number: int) -> str:
         if number in self._node_ports:
@@ -186,7 +199,7 @@ class ServiceAddressAllocator(AdmissionPlugin):
 
     def _allocate_node_port(self, taken: set[int]) -> int:
         """Returns a random free node port, and adds it to `taken`. Raises StatusError InternalError."""
-        bands = _split_into_bands(self._node_ports, step=32, lower_size_max=128)
+        bands = _split_into_bands(self._node_ports, lower_divisor=32, lower_size_max=128)
         number = self._pick_free_number(bands, lambda port: port in taken)
         if number is None:
             raise errors.internal("failed to allocate a nodePort: range is full")
@@ -200,27 +213,43 @@ def _host_numbers(network: Network) -> range:
     return range(int(network[0]) + 1, last if network.version == 4 else last + 1)
 
 
-def _split_into_bands(numbers: range, *, step: int, lower_size_max: int) -> tuple[range, range]:
+def _split_into_bands(numbers: range, *, lower_divisor: int, lower_size_max: int) -> tuple[range, range]:
     """Returns the upper and the lower band of a range.
 
     As upstream, the lower band is left to clients that choose a value themselves, until the upper one is full.
     """
-    size = numbers.stop - numbers.start
+    size = numbers.stop - numbers.start  # `len` would overflow for a range of IPv6.
     lower_size = 0
     if size > _LOWER_BAND_MIN:
-        lower_size = min(max(_LOWER_BAND_MIN, size // step), lower_size_max)
+        lower_size = max(_LOWER_BAND_MIN, size // lower_divisor)
+        lower_size = min(lower_size, lower_size_max)
     return numbers[lower_size:], numbers[:lower_size]
 
 
+def _requested_node_ports(ports: Iterable[Document]) -> dict[int | None, int]:
+    """Returns the first node port that the client has chosen for each port of a Service."""
+    requested: dict[int | None, int] = {}
+    for port in ports:
+        if node_port := port.get("nodePort"):
+            requested.setdefault(port.get("port"), node_port)
+    return requested
+
+
 def _used_node_ports(spec: Document) -> set[int]:
-    """The node ports that the Service uses."""
-    return {port.get("nodePort", 0) for port in spec.get("ports", ())} | {spec.get("healthCheckNodePort", 0)}
+    """Returns the node ports that a Service names itself."""
+    node_ports = {port.get("nodePort", 0) for port in spec.get("ports", ())}
+    node_ports.add(spec.get("healthCheckNodePort", 0))
+    return node_ports
 
 
 def _taken_node_ports(attributes: AdmissionAttributes) -> set[int]:
-    """The node ports that are known to belong to a Service."""
-    names = (name.partition("/") for name in attributes.taken_values)
-    return {int(number) for range_name, _, number in names if range_name == "servicenodeports"}
+    """Returns the node ports that earlier attempts of this write have found to be taken."""
+    node_ports: set[int] = set()
+    for name in attributes.taken_values:
+        range_name, _, number = name.partition("/")
+        if range_name == "servicenodeports":
+            node_ports.add(int(number))
+    return node_ports
 
 
 def _invalid_service_error(attributes: AdmissionAttributes, causes: list[Cause]) -> StatusError:

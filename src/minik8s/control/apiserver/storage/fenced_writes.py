@@ -49,53 +49,65 @@ class ExactlyOnceWriter:
         """
         guard = txn.compare.add(key=FENCE_KEY, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL)
         txn.failure.add(request_range={"key": FENCE_KEY})
-        backoff: Backoff | None = None
-        deadline_s = 0.0
+        retries: _Retries | None = None
         while True:
             guard.mod_revision = self._fence_revision
             since = self._known_revision()
             try:
                 response = await self._store.txn(txn)
             except StoreError as error:
-                if error.is_out_of_space and (revision := await self._find_write_beyond_quota(txn, since, error)):
+                retries = retries or _Retries(self._make_backoff(), self._settle_timeout_s)
+                revision = await self._recover(txn, since, error, retries)
+                if revision:
                     return _success_at(revision)
-                if not error.is_outcome_unknown:
-                    raise
-                loop = asyncio.get_running_loop()
-                if backoff is None:  # The time limit begins with the first lost response.
-                    backoff = self._make_backoff()
-                    deadline_s = loop.time() + self._settle_timeout_s
-                else:
-                    await sleep(backoff.next_delay_s())
-                if revision := await self._resolve_unknown_outcome(txn, since, deadline_s, error):
-                    return _success_at(revision)
-                if loop.time() >= deadline_s:
-                    raise
                 continue
             if response.succeeded:
                 return response
-            self._fence_revision = _key_revision(response.responses.pop())
+            fence_read = response.responses.pop()  # The caller gets only the results of its own operations.
+            self._fence_revision = _key_revision(fence_read)
             if self._fence_revision == guard.mod_revision:  # The fence held, so a condition of the caller has failed.
                 return response
+
+    async def _recover(self, txn: rpc.TxnRequest, since: int, error: StoreError, retries: "_Retries") -> int:
+        """Returns the revision of a transaction that was executed in spite of `error`, or 0 to have it sent again.
+
+        Raises `error` if the store has refused the transaction, or if no time is left for another attempt.
+        """
+        if error.is_out_of_space:
+            revision = await self._find_write_beyond_quota(txn, since, error)
+            if revision:
+                return revision
+        if not error.is_outcome_unknown:
+            raise error
+        deadline_s = await retries.pause()
+        revision = await self._resolve_unknown_outcome(txn, since, deadline_s, error)
+        if not revision and asyncio.get_running_loop().time() >= deadline_s:
+            raise error
+        return revision
 
     async def _resolve_unknown_outcome(
         self, txn: rpc.TxnRequest, since: int, deadline_s: float, cause: StoreError
     ) -> int:
         """Returns the revision of a transaction that was sent after revision `since`; 0 if it will never have one."""
-        guard = txn.compare[-1]  # the condition that `commit` has added
-        backoff = self._make_backoff()
         try:
             async with asyncio.timeout_at(deadline_s):
-                while True:
-                    try:
-                        until = await self._fence_off_pending_write(guard, since)
-                        return await self._find_commit_revision(txn, since, until)
-                    except StoreError as error:
-                        if error.was_sent and not error.is_outcome_unknown:
-                            raise
-                    await sleep(backoff.next_delay_s())
+                return await self._fence_off_and_search(txn, since)
         except (TimeoutError, StoreError):
             raise _unknown_outcome_error(cause.text) from cause
+
+    async def _fence_off_and_search(self, txn: rpc.TxnRequest, since: int) -> int:
+        """Writes the fence and searches the history. Both are safe to repeat, so it tries until the store responds."""
+        guard = txn.compare[-1]  # the condition that `commit` has added
+        backoff = self._make_backoff()
+        while True:
+            try:
+                until = await self._fence_off_pending_write(guard, since)
+                return await self._find_commit_revision(txn, since, until)
+            except StoreError as error:
+                is_refused = error.was_sent and not error.is_outcome_unknown
+                if is_refused:
+                    raise
+            await sleep(backoff.next_delay_s())
 
     async def _fence_off_pending_write(self, guard: rpc.Compare, since: int) -> int:
         """Makes `guard` false for ever, unless another write has. Returns a revision from which on it is false."""
@@ -124,15 +136,19 @@ class ExactlyOnceWriter:
             revisions = range(first, min(first + _READS_MAX, until + 1))
             mod_revisions = await self._read_mod_revisions(key, revisions)
             for revision, (before, after) in zip(revisions[1:], pairwise(mod_revisions), strict=True):
-                if before != expected or after == expected:
+                replaces_expected_state = before == expected and after != expected
+                if not replaces_expected_state:
                     continue
                 if operation.HasField("request_delete_range"):
                     return 0 if after else revision
-                response = await self._store.range(rpc.RangeRequest(key=key, revision=revision))
-                kvs = response.kvs
-                if kvs and kvs[0].value == operation.request_put.value:
+                if await self._has_value(key, revision, operation.request_put.value):
                     return revision
         return 0
+
+    async def _has_value(self, key: bytes, revision: int, value: bytes) -> bool:
+        """Whether a key had this value at a revision. No two writes have the same value, so it identifies one."""
+        response = await self._store.range(rpc.RangeRequest(key=key, revision=revision))
+        return any(kv.value == value for kv in response.kvs)
 
     async def _read_mod_revisions(self, key: bytes, revisions: range) -> list[int]:
         """Returns the revision that a key had at each of these revisions of the store; 0 where it did not exist."""
@@ -153,6 +169,23 @@ class ExactlyOnceWriter:
 
     def _make_backoff(self) -> Backoff:
         return Backoff(self._rng, first_s=0.02, max_s=0.1)
+
+
+class _Retries:
+    """The back-off and the time limit for one transaction whose responses are lost."""
+
+    def __init__(self, backoff: Backoff, timeout_s: float) -> None:
+        self._backoff = backoff
+        self._timeout_s = timeout_s
+        self._deadline_s: float | None = None
+
+    async def pause(self) -> float:
+        """Waits after a lost response, and returns the deadline. The first loss only starts the time limit."""
+        if self._deadline_s is None:
+            self._deadline_s = asyncio.get_running_loop().time() + self._timeout_s
+        else:
+            await sleep(self._backoff.next_delay_s())
+        return self._deadline_s
 
 
 def _success_at(revision: int) -> rpc.TxnResponse:

@@ -4,7 +4,11 @@ There are no locks: a write succeeds only if the object still has the revision t
 `fenced_writes` executes it exactly once. If its outcome stays unknown, because the store has no leader, the client gets
 504 Timeout, never success or failure.
 
-Called by the write pipeline and `reader`. `stored_object` defines keys and values.
+The same transaction can take unique values, such as the IP address of a Service, and write related objects, such as the
+usage of a ResourceQuota. If a condition fails, the transaction reads instead: first the object, then the unique values,
+the related objects and the guards. So one round trip also says what has changed, and gives a retry its new state.
+
+The write pipeline and `reader` call this module. `stored_object` defines keys and values.
 """
 
 import random
@@ -82,9 +86,10 @@ class Registry:
         settle_timeout_s: float = 8.0,
         compress: Callable[[bytes, bytes], Awaitable[bytes | None]] = _never_compress,
     ) -> None:
-        """`known_revision` returns a recent revision of the store, from which on the outcome of a write is searched.
+        """Creates the registry of one API server.
 
-        `compress` gets a key and a value that is too large for the store. It returns a smaller value, or None.
+        `known_revision` returns a recent revision of the store, at which the search for a lost write begins. `compress`
+        gets a key and a value that is too large for the store. It returns a smaller value, or None.
         """
         self._compress = compress
         self.store = store
@@ -117,7 +122,8 @@ class Registry:
         value = self._encode(document)
         write = ObjectWrite(key, revision=0, lease=lease, acquire=tuple(acquire), also_write=also_write, guards=guards)
         revision = await self._put(write, value)
-        return self._recent.record_write(StoredObject(key, value, revision, created=revision, version=1))
+        stored = StoredObject(key, value, revision, created=revision, version=1)
+        return self._recent.record_write(stored)
 
     async def update(
         self,
@@ -148,7 +154,8 @@ class Registry:
             guards=guards,
         )
         revision = await self._put(write, value)
-        return self._recent.record_write(StoredObject(old.key, value, revision, old.created, old.version + 1))
+        stored = StoredObject(old.key, value, revision, created=old.created, version=old.version + 1)
+        return self._recent.record_write(stored)
 
     async def delete(
         self,
@@ -165,7 +172,7 @@ class Registry:
         write = ObjectWrite(
             old.key, old.revision, release=tuple(release), also_delete=tuple(also_delete), guards=guards
         )
-        revision = await self._execute(write, None)
+        revision = await self._execute(write, value=None)
         self._recent.record_deletion(old.key, revision)
         return revision
 
@@ -180,9 +187,10 @@ class Registry:
             add_revision_guard(txn, key, 0)
             txn.success.add(request_put={"key": key, "value": self._encode(document)})
         try:
-            return bool((await self.store.txn(txn)).succeeded)
+            response = await self.store.txn(txn)
         except StoreError as error:
             raise to_status_error(error) from error
+        return bool(response.succeeded)
 
     async def get_recent(self, key: bytes) -> StoredObject | None:
         """Returns the newest or a recent state of an object.
@@ -200,7 +208,7 @@ class Registry:
             rpc.RangeRequest(key=start or prefix, range_end=prefix_end(prefix), limit=limit, revision=revision)
         )
         items = [stored_from_key_value(kv) for kv in response.kvs]
-        return ListPage(items, revision or response.header.revision, response.count - len(items))
+        return ListPage(items, revision=revision or response.header.revision, remaining=response.count - len(items))
 
     async def list_names(self, prefix: bytes) -> list[str]:
         """Returns the keys below `prefix`, without it."""
@@ -217,11 +225,13 @@ class Registry:
         return response.header.revision
 
     async def _put(self, write: ObjectWrite, value: bytes) -> int:
-        """As `_execute`, but tries again with a compressed value if the store refuses this one as too large."""
+        """Writes the object, and tries again with a compressed value if the store refuses it as too large."""
         try:
             return await self._execute(write, value)
         except StatusError as error:
-            compressed = await self._compress(write.key, value) if is_too_large(error) else None
+            if not is_too_large(error):
+                raise
+            compressed = await self._compress(write.key, value)
             if compressed is None:
                 raise
         return await self._execute(write, compressed)
@@ -233,7 +243,8 @@ class Registry:
         for related, related_value in zip(write.also_write, related_values, strict=True):
             txn.success.add(request_put={"key": related.key, "value": related_value})
         if write.has_many_claims and write.acquire:
-            txn.compare.append(await self._condition_that_all_are_free(write.acquire))
+            all_are_free = await self._condition_that_all_are_free(write.acquire)
+            txn.compare.append(all_are_free)
         response = await self._commit(txn)
         if not response.succeeded:
             self._cache_state_from_failed_txn((*write.also_write, *write.guards), response)
@@ -244,16 +255,29 @@ class Registry:
         self._cache_related_writes(write.also_write, related_values, revision)
         return revision
 
-    async def _condition_that_all_are_free(self, claims: Sequence[str]) -> rpc.Compare:
-        """Reads that unique values are free, and returns the condition that none in their range was taken since.
+    async def _commit(self, txn: rpc.TxnRequest) -> rpc.TxnResponse:
+        """Executes a transaction exactly once, and tells `write_outcome` whether it may have written something."""
+        note_write_sent()
+        try:
+            response = await self._writes.commit(txn)
+        except StoreError as error:
+            note_write_refused()
+            raise to_status_error(error) from error
+        if not response.succeeded:
+            note_write_refused()
+        return response
 
-        Raises UniqueValueTaken.
+    async def _condition_that_all_are_free(self, claims: Sequence[str]) -> rpc.Compare:
+        """Checks that unique values are free, and returns the condition that none in their range was taken since.
+
+        The store limits the conditions of a transaction, so many values have to share one. Raises UniqueValueTaken.
         """
         first = unique_value_key(min(claims))
         end = unique_value_key(max(claims)) + b"\0"
         response = await self._read_range(rpc.RangeRequest(key=first, range_end=end, keys_only=True))
         existing_keys = {kv.key for kv in response.kvs}
-        if taken := [claim for claim in claims if unique_value_key(claim) in existing_keys]:
+        taken = [claim for claim in claims if unique_value_key(claim) in existing_keys]
+        if taken:
             raise UniqueValueTaken(taken)
         next_revision = response.header.revision + 1
         return rpc.Compare(
@@ -293,17 +317,6 @@ class Registry:
         except StoreError as error:
             raise to_status_error(error) from error
 
-    async def _commit(self, txn: rpc.TxnRequest) -> rpc.TxnResponse:
-        note_write_sent()
-        try:
-            response = await self._writes.commit(txn)
-        except StoreError as error:
-            note_write_refused()
-            raise to_status_error(error) from error
-        if not response.succeeded:
-            note_write_refused()
-        return response
-
 
 def _current_object(response: rpc.TxnResponse) -> StoredObject | None:
     kvs = response.responses[0].response_range.kvs
@@ -319,8 +332,10 @@ def _failed_txn_error(write: ObjectWrite, response: rpc.TxnResponse) -> Exceptio
     current_revision = current.revision if current else 0
     is_unchanged = current_revision == write.revision
     is_create = write.revision == 0
-    if (is_unchanged or is_create) and (taken := _taken_unique_values(write, response)):
-        return UniqueValueTaken(taken)
+    if is_unchanged or is_create:
+        taken = _taken_unique_values(write, response)
+        if taken:
+            return UniqueValueTaken(taken)
     return RelatedObjectChanged() if is_unchanged else ObjectChangedSinceRead(current)
 
 

@@ -56,56 +56,59 @@ class GuaranteedUpdate:
         self._registry = registry
         self._write_queues = WriteQueues()
 
-    def registry_for_resource(self, resource: Resource) -> Registry | version_conversion.VersionConvertingRegistry:
-        """Returns the registry for objects of a kind, which converts custom objects to the version of `resource`."""
-        return version_conversion.registry_for_api_version(self._registry, resource)
-
     async def retry_on_conflict(
         self, call: WriteCall, attempt: Callable[[StoredObject], Awaitable[Response]]
     ) -> Response:
         """Runs `attempt` until it does not conflict, and returns its response.
 
-        Raises StatusError NotFound, or what it raises. Only the timeout of the request limits the number of attempts.
+        The writers of one object take turns, so that they do not make each other fail. Only the timeout of the request
+        limits the number of attempts. Raises StatusError NotFound, and the errors of `attempt`.
         """
         if call.is_dry_run:  # A dry run does not conflict with other writers.
-            return await self._run_attempts(call, attempt, None)
+            return await self._run_attempts(call, attempt, writer=None)
         async with self._write_queues.writer_for_key(_object_key(call)) as writer:
             return await self._run_attempts(call, attempt, writer)
 
     async def _run_attempts(
         self, call: WriteCall, attempt: Callable[[StoredObject], Awaitable[Response]], writer: QueuedWriter | None
     ) -> Response:
+        """Begins with the cached object, which saves a read, and continues with the newest one after a conflict.
+
+        `writer` is None for a dry run. No transaction would show that its object is outdated, so it reads the store.
+        """
         registry = self.registry_for_resource(call.resource)
-        key = _object_key(call)
         stored = await self._get_readable_recent_object(call) if writer else None
         is_newest = stored is None  # whether the object was read from the store during this request
-        stored = stored or _require_object(call, await registry.get(key))
+        if stored is None:
+            stored = await _read_newest(call, registry)
         while True:
             try:
                 return await attempt(stored)
-            except ObjectChangedSinceRead as superseded:
-                stored = _require_object(call, superseded.current)
+            except ObjectChangedSinceRead as conflict:
+                stored = _require_object(call, conflict.current)
             except AttemptAgain:
                 continue
             except _FailedAfterSending as failure:
                 raise failure.error from None  # The write may have succeeded, so only the client can decide to retry.
             except StatusError as error:
-                if is_newest or error.code > _INTERNAL_ERROR:
+                is_store_unavailable = error.code > _INTERNAL_ERROR
+                if is_newest or is_store_unavailable:
                     raise
                 # The error may be due to an outdated object, so it only counts for the newest one.
-                newest = _require_object(call, await registry.get(key))
+                newest = await _read_newest(call, registry)
                 if newest.revision == stored.revision:
                     raise
                 stored = newest
             is_newest = True
             if writer and writer.is_over:  # Its turn has timed out, so it queues again.
                 await writer.wait_for_turn()
-                stored = _require_object(call, await registry.get(key))
+                stored = await _read_newest(call, registry)
 
     async def _get_readable_recent_object(self, call: WriteCall) -> StoredObject | None:
         """Returns a recent state of the object, or None if it cannot be converted. Raises StatusError NotFound."""
         try:
-            return _require_object(call, await self.registry_for_resource(call.resource).get_recent(_object_key(call)))
+            recent = await self.registry_for_resource(call.resource).get_recent(_object_key(call))
+            return _require_object(call, recent)
         except StatusError as error:
             if error.code != _INTERNAL_ERROR:
                 raise
@@ -121,8 +124,10 @@ class GuaranteedUpdate:
             return stored.is_current
         unconverted = await self._registry.get(stored.key)
         if unconverted is None or unconverted.revision != stored.revision:
-            raise ObjectChangedSinceRead(await self.registry_for_resource(call.resource).get(stored.key))
-        return is_same_json(await custom.write(document), unconverted.document())
+            newest = await self.registry_for_resource(call.resource).get(stored.key)
+            raise ObjectChangedSinceRead(newest)
+        in_storage_version = await custom.write(document)
+        return is_same_json(in_storage_version, unconverted.document())
 
     async def respond_to_no_op_write(self, call: WriteCall, stored: StoredObject) -> Response:
         """Returns the object for a write that changes nothing, after checking that it is the newest.
@@ -150,6 +155,10 @@ class GuaranteedUpdate:
         add_revision_annotation(call.request.annotations, revision)
         return revision
 
+    def registry_for_resource(self, resource: Resource) -> Registry | version_conversion.VersionConvertingRegistry:
+        """Returns the registry for objects of a kind, which converts custom objects to the version of `resource`."""
+        return version_conversion.registry_for_api_version(self._registry, resource)
+
     async def _require_newest(self, call: WriteCall, stored: StoredObject) -> None:
         newest = await self.registry_for_resource(call.resource).get(_object_key(call))
         if newest is None or newest.revision != stored.revision:
@@ -160,7 +169,7 @@ class DocumentCopyPerAttempt(Generic[T]):
     """Creates a separate copy of a document for each attempt at a write. The first one is created in advance."""
 
     def __init__(self, make: Callable[[], T]) -> None:
-        """Calls `make` for the first copy. Raises what it raises."""
+        """Calls `make` for the first copy, so that its errors are raised before the first attempt."""
         self._make = make
         self._prepared: T | None = make()
 
@@ -173,6 +182,14 @@ class DocumentCopyPerAttempt(Generic[T]):
 
 def _object_key(call: WriteCall) -> bytes:
     return object_key(call.resource, call.request.namespace, call.request.name)
+
+
+async def _read_newest(
+    call: WriteCall, registry: Registry | version_conversion.VersionConvertingRegistry
+) -> StoredObject:
+    """Reads the object of a call from the store. Raises StatusError NotFound."""
+    stored = await registry.get(_object_key(call))
+    return _require_object(call, stored)
 
 
 def _require_object(call: WriteCall, stored: StoredObject | None) -> StoredObject:

@@ -1,7 +1,9 @@
 """Computes the new content of an object for a replacement, the four types of patches, or a binding. Pure.
 
-Called by `pipeline`. If the object has changed meanwhile, the change is computed again from its new state.
-managedFields are passed separately from the object.
+Each `make_…_change` parses a request once, and returns a `Change`: a function from the stored object to the new one.
+`pipeline` calls it, and calls it again with the newer state if another client has written the object meanwhile.
+
+The managedFields are passed beside the object, because the server computes them from the difference that a write makes.
 """
 
 from collections.abc import Callable
@@ -52,18 +54,18 @@ def object_to_create(call: WriteCall, view: SubresourceView, *, is_replacement: 
 
 
 def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
-    """Returns the change for a PUT. Both raise StatusError BadRequest, Invalid, UnsupportedMediaType."""
+    """Returns the change for a PUT.
+
+    This function and the change raise StatusError BadRequest, Invalid or UnsupportedMediaType.
+    """
     view_resource = view.resource or call.resource
-    sent: DocumentCopyPerAttempt[ChangedObject] | None  # None if only the stored object can make the body valid
-    try:
-        sent = DocumentCopyPerAttempt(partial(_decode_request_object, call, view))
-    except errors.StatusError as error:
-        if not decoding.depends_on_stored_object(error):
-            raise
-        sent = None  # Each attempt decodes it, with the stored object at hand.
+    copies = _decode_in_advance(call, view)
 
     def change(old: Document, entries: list[Entry]) -> ChangedObject:
-        changed = sent.take() if sent else _decode_request_object(call, view, _as_read(view, old, entries))
+        if copies:
+            changed = copies.take()
+        else:
+            changed = _decode_request_object(call, view, stored=_as_read(view, old, entries))
         if call.request.subresource:  # After `view.write`, the object has the stored resourceVersion.
             metadata.require_resource_version(view_resource, changed.document)
         return replace(changed, document=view.write(old, changed.document))
@@ -71,78 +73,71 @@ def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
     return change
 
 
-def _as_read(view: SubresourceView, old: Document, entries: list[Entry]) -> Document:
-    """Returns the stored object as the client gets it. The decoder lets a write keep its values."""
-    return view.read(old | {"metadata": old["metadata"] | {"managedFields": entries}})
-
-
-def _decode_request_object(call: WriteCall, view: SubresourceView, stored: Document | None = None) -> ChangedObject:
-    """Returns the object in the request, with its managedFields separately."""
-    request = call.request
-    view_resource = view.resource or call.resource
-    document, warnings = decoding.decode_body(
-        request.body, request.content_type, view_resource, call.field_validation, stored=stored
-    )
-    metadata.check_name_and_namespace(call.resource, document, namespace=request.namespace, name=request.name)
-    if warning := metadata.drop_repeated_owners(document):
-        warnings = [*warnings, warning]
-    sent_fields = document["metadata"].pop("managedFields", None)
-    if sent_fields is None and b"managedFields" in request.body:
-        sent = decoding.parse_body_unchecked(request.body, request.content_type, view_resource.kind)
-        sent_fields = [] if _clears_managed_fields(sent) else None
-    return ChangedObject(document, warnings, sent_fields)
-
-
-def _clears_managed_fields(sent: Document) -> bool:
-    """Whether an unchecked document has an empty list of managedFields. Decoding drops that, as any empty list."""
-    object_meta = sent.get("metadata")
-    return isinstance(object_meta, dict) and object_meta.get("managedFields") == []
-
-
 def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
-    """Returns the change for a PATCH that is not an apply. Both raise StatusError BadRequest, UnsupportedMediaType."""
-    request = call.request
-    view_resource = view.resource or call.resource
-    parsed_patch = patch.parse(request, call.resource)
-    refuse = patch.invalid_result_error_factory(parsed_patch)
-    # Keys in JSON may contain escapes, so this check is conservative.
-    mentions_managed_fields = b"managedFields" in request.body or b"\\u" in request.body
-    # A JSON patch can create nulls implicitly: an operation without a value, or a copy of a missing field.
-    has_nulls = b"null" in request.body or parsed_patch.kind == JSON_PATCH
+    """Returns the change for a JSON patch, a merge patch or a strategic merge patch.
 
-    def change(old: Document, entries: list[Entry]) -> ChangedObject:
-        patchable = view.copy_patchable_fields(old, parsed_patch.tree)
-        if mentions_managed_fields and entries and view.resource is not SCALES:
+    This function and the change raise StatusError BadRequest or UnsupportedMediaType.
+    """
+    return _PatchChange(call, view)
+
+
+class _PatchChange:
+    """The change for a patch: it patches a copy of the stored object, and checks the result like a request's body."""
+
+    def __init__(self, call: WriteCall, view: SubresourceView) -> None:
+        self._call = call
+        self._view = view
+        self._view_resource = view.resource or call.resource
+        self._patch = patch.parse(call.request, call.resource)
+        self._make_error = patch.invalid_result_error_factory(self._patch)
+        # Most patches have neither managedFields nor nulls, and a search of their text saves the work for both.
+        body = call.request.body
+        self._may_touch_managed_fields = b"managedFields" in body or b"\\u" in body  # A key may contain escapes.
+        # A JSON patch can create nulls implicitly: an operation without a value, or a copy of a missing field.
+        self._may_add_nulls = b"null" in body or self._patch.kind == JSON_PATCH
+
+    def __call__(self, old: Document, entries: list[Entry]) -> ChangedObject:
+        patched = self._patch_copy(old, entries)
+        clears_managed_fields = self._may_touch_managed_fields and _clears_managed_fields(patched)
+        checked, warnings = self._check_result(patched, stored=_as_read(self._view, old, entries))
+        managed_fields = checked["metadata"].pop("managedFields", [] if clears_managed_fields else None)
+        new = self._view.write(old, checked)
+        return ChangedObject(new, warnings, managed_fields)
+
+    def _patch_copy(self, old: Document, entries: list[Entry]) -> Document:
+        patchable = self._view.copy_patchable_fields(old, self._patch.tree)
+        if self._may_touch_managed_fields and entries and self._view.resource is not SCALES:
             patchable["metadata"]["managedFields"] = deep_copy(entries)
-        patched = patch.apply(patchable, parsed_patch, view_resource.model)
-        stored = _as_read(view, old, entries)
-        if parsed_patch.kind == JSON_PATCH:  # The result of a merge is no deeper than the object or the patch.
+        return patch.apply(patchable, self._patch, self._view_resource.model)
+
+    def _check_result(self, patched: Document, *, stored: Document) -> tuple[Document, list[str]]:
+        """Returns the patched object as its schema allows it, and the warnings for the client."""
+        call = self._call
+        request = call.request
+        if self._patch.kind == JSON_PATCH:  # The result of a merge is no deeper than the object or the patch.
             decoding.check_depth(patched, stored)
-        clears_managed_fields = mentions_managed_fields and _clears_managed_fields(patched)
-        may_have_nulls = has_nulls or None in patched.values()  # Events have null times.
+        may_have_nulls = self._may_add_nulls or None in patched.values()  # Events have null times.
         checked, warnings = decoding.check_document_in_place(
             patched,
-            view_resource,
+            self._view_resource,
             call.field_validation,
             has_nulls=may_have_nulls,
-            faults=parsed_patch.errors,
-            refuse=refuse,
+            faults=self._patch.errors,
+            refuse=self._make_error,
             stored=stored,
         )
         metadata.check_name_and_namespace(call.resource, checked, namespace=request.namespace, name=request.name)
-        if warning := metadata.drop_repeated_owners(checked, when=metadata.AFTER_ADMISSION):  # upstream's words
+        # For a patch, upstream's warning says that the owners were repeated after admission.
+        if warning := metadata.drop_repeated_owners(checked, when=metadata.AFTER_ADMISSION):
             warnings = [*warnings, warning]
-        managed_fields = checked["metadata"].pop("managedFields", [] if clears_managed_fields else None)
-        return ChangedObject(view.write(old, checked), warnings, managed_fields)
-
-    return change
+        return checked, warnings
 
 
 class ServerSideApplyChange:
     """The change for a server-side apply, which may also create the object."""
 
     def __init__(self, call: WriteCall, view: SubresourceView, now: str) -> None:
-        """Raises StatusError BadRequest."""
+        """Parses the applied configuration. Raises StatusError BadRequest."""
         self._call = call
         self._view = view
         self._now = now
@@ -159,9 +154,11 @@ class ServerSideApplyChange:
         request = call.request
         view_resource = view.resource or call.resource
         is_scale = view.resource is SCALES
+        live = old
         if old is None:
             self._reject_stale_uid()
-        live = old if old is None or is_scale else view.read(old)
+        elif not is_scale:  # A Scale is applied to the whole object, which records the owner of its replicas.
+            live = view.read(old)
         applied, managed_fields = ownership.run_server_side_apply(
             call.resource,
             call.requested_resource,
@@ -188,9 +185,9 @@ class ServerSideApplyChange:
 
 
 def make_binding_change(call: WriteCall, now: str) -> Change:
-    """Returns the change for a POST to pods/binding.
+    """Returns the change for a POST to pods/binding. Raises StatusError BadRequest.
 
-    Raises StatusError BadRequest; the change, Conflict if already bound.
+    The change raises StatusError Conflict if the pod already has a node.
     """
     try:
         pod_binding = msgspec.json.decode(call.request.body, type=PodBinding)
@@ -198,4 +195,49 @@ def make_binding_change(call: WriteCall, now: str) -> Change:
         raise errors.bad_request(f"the object provided is unrecognized (must be of type Binding): {error}") from None
     if pod_binding.metadata.name != call.request.name:
         raise errors.bad_request("name in URL does not match name in Binding object")
-    return lambda old, _: ChangedObject(bind_pod_to_node(old, pod_binding, now), [])
+
+    def change(old: Document, entries: list[Entry]) -> ChangedObject:
+        return ChangedObject(bind_pod_to_node(old, pod_binding, now), warnings=[])
+
+    return change
+
+
+def _decode_in_advance(call: WriteCall, view: SubresourceView) -> DocumentCopyPerAttempt[ChangedObject] | None:
+    """Decodes the body of a PUT, so that a bad one is refused before the store is read.
+
+    Returns None if only the stored object can make the body valid. Each attempt then has to decode it.
+    """
+    try:
+        return DocumentCopyPerAttempt(partial(_decode_request_object, call, view))
+    except errors.StatusError as error:
+        if not decoding.depends_on_stored_object(error):
+            raise
+        return None
+
+
+def _decode_request_object(call: WriteCall, view: SubresourceView, stored: Document | None = None) -> ChangedObject:
+    """Returns the object in the request, with its managedFields separately."""
+    request = call.request
+    view_resource = view.resource or call.resource
+    document, warnings = decoding.decode_body(
+        request.body, request.content_type, view_resource, call.field_validation, stored=stored
+    )
+    metadata.check_name_and_namespace(call.resource, document, namespace=request.namespace, name=request.name)
+    if warning := metadata.drop_repeated_owners(document):
+        warnings = [*warnings, warning]
+    sent_fields = document["metadata"].pop("managedFields", None)
+    if sent_fields is None and b"managedFields" in request.body:
+        sent = decoding.parse_body_unchecked(request.body, request.content_type, view_resource.kind)
+        sent_fields = [] if _clears_managed_fields(sent) else None
+    return ChangedObject(document, warnings, sent_fields)
+
+
+def _as_read(view: SubresourceView, old: Document, entries: list[Entry]) -> Document:
+    """Returns the stored object as the client gets it. The decoder lets a write keep its values."""
+    return view.read(old | {"metadata": old["metadata"] | {"managedFields": entries}})
+
+
+def _clears_managed_fields(sent: Document) -> bool:
+    """Whether an unchecked document has an empty list of managedFields. Decoding drops that, as any empty list."""
+    object_meta = sent.get("metadata")
+    return isinstance(object_meta, dict) and object_meta.get("managedFields") == []

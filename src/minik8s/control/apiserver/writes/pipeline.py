@@ -98,7 +98,8 @@ class WritePipeline:
 
     async def update(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a PUT of an object or subresource. For some kinds it creates a missing object."""
-        change = await _decode_request_body(call, partial(object_updates.make_replace_change, call, view))
+        parse = partial(object_updates.make_replace_change, call, view)
+        change = await _decode_request_body(call, parse)
         if call.request.subresource or not call.resource.allows_create_on_update:
             return await self._update_with_retries(call, view, change)
         decode = partial(object_updates.object_to_create, _as_create(call), view, is_replacement=True)
@@ -108,14 +109,15 @@ class WritePipeline:
         """Handles a PATCH of an object or subresource."""
         if options.is_apply(call.request):
             return await self._server_side_apply(call, view)
-        change = await _decode_request_body(call, partial(object_updates.make_patch_change, call, view))
+        parse = partial(object_updates.make_patch_change, call, view)
+        change = await _decode_request_body(call, parse)
         return await self._update_with_retries(call, view, change)
 
     async def bind(self, call: WriteCall) -> Response:
         """Handles a POST to pods/binding. Raises StatusError Conflict if the pod is already bound."""
         change = object_updates.make_binding_change(call, timestamp(self._clock))
         response = await self._update_with_retries(call, OBJECT, change)
-        return Response(_encode(success_status(code=201)), response.revision, 201, response.warnings)
+        return Response(_encode(success_status(code=201)), response.revision, code=201, warnings=response.warnings)
 
     async def admit_connect(self, call: WriteCall, options: Document) -> list[str]:
         """Runs admission for a request that is proxied to a pod, Service or node.
@@ -127,7 +129,7 @@ class WritePipeline:
     async def delete(self, call: WriteCall, *, is_admitted: bool = False) -> Response:
         """Handles a DELETE: removes the object, or sets its deletionTimestamp.
 
-        `is_admitted`: admission has already run.
+        With `is_admitted`, the caller has already run admission.
         """
         delete_options = call.delete_options
         assert delete_options
@@ -145,6 +147,8 @@ class WritePipeline:
 
         return await self._updates.retry_on_conflict(call, attempt)
 
+    # Creating an object: decode, admit, write.
+
     async def _create_object(
         self, call: WriteCall, view: SubresourceView, decode: Callable[[], ChangedObject], *, is_post: bool = False
     ) -> Response:
@@ -154,28 +158,31 @@ class WritePipeline:
         """
         resource = call.resource
         taken = TakenValues(self._registry)
+        decode_with_defaults = partial(self._decode_new_object, call, decode, is_post=is_post)
         name_attempts = 0
         while True:
-            new = await _decode_request_body(call, partial(self._decode_new_object, call, decode, is_post=is_post))
+            new = await _decode_request_body(call, decode_with_defaults)
             try:
                 return await self._attempt_create(call, view, new, taken)
             except UniqueValueTaken as collision:
+                # Admission has added values to the document, so only a new copy shows which ones the client chose.
                 requested_values = resource.claims(decode().document)
                 await taken.learn_from_collision(collision, resource, new.document, requested_values)
-            except ObjectChangedSinceRead:
+            except ObjectChangedSinceRead:  # Another object has the generated name.
                 name_attempts += 1
                 if name_attempts == _NAME_ATTEMPTS_MAX:
                     prefix = new.document["metadata"].get("generateName", "")
                     raise metadata.generate_name_exhausted_error(resource, prefix) from None
 
     def _decode_new_object(self, call: WriteCall, decode: Callable[[], ChangedObject], *, is_post: bool) -> _NewObject:
+        """Returns the object of a request with its defaults and managedFields, as admission expects it."""
         changed = decode()
         document = changed.document
         has_resource_version = is_post and bool(metadata.parse_resource_version(document))
         metadata.drop_system_fields(document)
         now = timestamp(self._clock)
         preparation.set_defaults(call, document, None, now)
-        self._update_managed_fields(call, None, [], document, changed, now)
+        self._update_managed_fields(call, changed, old=None, entries=[], now=now)
         return _NewObject(document, changed.warnings, has_resource_version)
 
     async def _attempt_create(
@@ -190,10 +197,9 @@ class WritePipeline:
             call, document, None, view, new.warnings, size_bytes=len(call.request.body), taken_values=taken.names
         )
         call.resource.default_stored(document)
+        write = partial(self._write_new_object, call, new, admitted)
         try:
-            response = await self._commit(
-                call, document, admitted, partial(self._write_new_object, call, new, admitted)
-            )
+            response = await self._commit(call, document, admitted, write)
         except ObjectChangedSinceRead as existing:
             if admitted.is_name_generated:
                 raise
@@ -203,8 +209,13 @@ class WritePipeline:
         return _response_in_view(response, view, admitted)
 
     async def _write_new_object(
-        self, call: WriteCall, new: _NewObject, admitted: AdmissionAttributes, charges: Sequence[RelatedObjectWrite]
+        self,
+        call: WriteCall,
+        new: _NewObject,
+        admitted: AdmissionAttributes,
+        quota_writes: Sequence[RelatedObjectWrite],
     ) -> Response:
+        """Stores an object, its unique values and the usage of its quotas in one transaction."""
         resource = call.resource
         document = new.document
         key = object_key(resource, call.request.namespace, document["metadata"]["name"])
@@ -222,11 +233,13 @@ class WritePipeline:
             document,
             lease=await self._leases.lease_for(resource),
             acquire=[claim.name for claim in claims],
-            also_write=[*charges, *self._ip_address_records(claims)],
+            also_write=[*quota_writes, *self._ip_address_records(claims)],
             guards=admitted.upon,
         )
         add_revision_annotation(call.request.annotations, stored.revision)
         return Response(stored.body, stored.revision, code=201)
+
+    # Changing or deleting an object: compute its new state from the stored one, admit, write.
 
     async def _server_side_apply(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a server-side apply, which creates a missing object."""
@@ -258,7 +271,8 @@ class WritePipeline:
     async def _update_with_retries(self, call: WriteCall, view: SubresourceView, change: Change) -> Response:
         """Computes the new object from the stored one, and replaces it."""
         taken = TakenValues(self._registry)
-        return await self._updates.retry_on_conflict(call, partial(self._attempt_change, call, view, change, taken))
+        attempt = partial(self._attempt_change, call, view, change, taken)
+        return await self._updates.retry_on_conflict(call, attempt)
 
     async def _attempt_change(
         self, call: WriteCall, view: SubresourceView, change: Change, taken: TakenValues, stored: StoredObject
@@ -269,7 +283,8 @@ class WritePipeline:
         """
         resource = call.resource
         size_bytes = max(len(call.request.body), len(stored.value))
-        update = await run_in_thread_if_large(resource, size_bytes, partial(self._compute_change, call, change, stored))
+        compute = partial(self._compute_change, call, change, stored)
+        update = await run_in_thread_if_large(resource, size_bytes, compute)
         admitted = await self._admission.admit(
             call, update.new, update.old, view, update.warnings, size_bytes=size_bytes, taken_values=taken.names
         )
@@ -281,6 +296,7 @@ class WritePipeline:
         return _response_in_view(response, view, admitted)
 
     def _compute_change(self, call: WriteCall, change: Change, stored: StoredObject) -> _UpdatedObject:
+        """Applies a change to the stored object. It does no I/O, so that it can run in a thread."""
         resource = call.resource
         old = stored.document()
         entries = old["metadata"].pop("managedFields", [])
@@ -291,16 +307,17 @@ class WritePipeline:
         requested_values = resource.claims(new)
         now = timestamp(self._clock)
         preparation.set_defaults(call, new, old, now)
-        self._update_managed_fields(call, old, entries, new, changed, now)
+        self._update_managed_fields(call, changed, old=old, entries=entries, now=now)
         return _UpdatedObject(old, new, requested_values, changed.warnings)
 
     async def _replace_if_changed(
         self, call: WriteCall, stored: StoredObject, old: Document, new: Document, admitted: AdmissionAttributes
     ) -> Response:
-        """Replaces `stored` by `new`; does not write if they are equal."""
+        """Replaces `stored` by `new`. An equal object is not written, because that would wake all its watchers."""
         if is_same_json(new, old) and await self._updates.is_stored_as(call, stored, new):
             return await self._updates.respond_to_no_op_write(call, stored)
-        return await self._commit(call, new, admitted, partial(self._write_update, call, stored, old, new))
+        write = partial(self._write_update, call, stored, old, new)
+        return await self._commit(call, new, admitted, write)
 
     async def _write_update(
         self,
@@ -308,8 +325,9 @@ class WritePipeline:
         stored: StoredObject,
         old: Document,
         new: Document,
-        charges: Sequence[RelatedObjectWrite],
+        quota_writes: Sequence[RelatedObjectWrite],
     ) -> Response:
+        """Stores a changed object, or removes a terminating one that has lost its last finalizer."""
         resource = call.resource
         if call.is_dry_run:
             dry_run_result = await version_conversion.round_trip_through_storage(resource, new)
@@ -318,20 +336,21 @@ class WritePipeline:
             revision = await self._updates.remove(call, stored)
             new["metadata"]["resourceVersion"] = str(revision)
             return Response(_encode(new), revision)
-        before = {claim.name: claim for claim in resource.claims(old)}
-        after = {claim.name: claim for claim in resource.claims(new)}
-        acquired = sorted(after.keys() - before.keys())
-        released = sorted(before.keys() - after.keys())
+        old_claims = {claim.name: claim for claim in resource.claims(old)}
+        new_claims = {claim.name: claim for claim in resource.claims(new)}
+        acquired = sorted(new_claims.keys() - old_claims.keys())
+        released = sorted(old_claims.keys() - new_claims.keys())
         lease = await self._leases.lease_for(resource)
         with sending_write():
+            ip_addresses = self._ip_address_records([new_claims[name] for name in acquired])
             written = await self._updates.registry_for_resource(resource).update(
                 stored,
                 new,
                 lease=lease,
                 acquire=acquired,
                 release=released,
-                also_write=[*charges, *self._ip_address_records([after[name] for name in acquired])],
-                also_delete=ip_address_keys_to_delete(before[name] for name in released),
+                also_write=[*quota_writes, *ip_addresses],
+                also_delete=ip_address_keys_to_delete(old_claims[name] for name in released),
             )
         add_revision_annotation(call.request.annotations, written.revision)
         return Response(written.body, written.revision)
@@ -339,6 +358,7 @@ class WritePipeline:
     async def _execute_deletion(
         self, call: WriteCall, stored: StoredObject, decision: deletion.DeletionDecision
     ) -> Response:
+        """Removes the object, or stores it as terminating while it waits for finalizers or a grace period."""
         if decision.is_gone:
             revision = stored.revision if call.is_dry_run else await self._updates.remove(call, stored)
             if call.resource.returns_deleted:
@@ -354,6 +374,8 @@ class WritePipeline:
         add_revision_annotation(call.request.annotations, terminating.revision)
         return Response(terminating.body, terminating.revision)
 
+    # The steps that creating and changing have in common.
+
     async def _commit(
         self,
         call: WriteCall,
@@ -361,14 +383,15 @@ class WritePipeline:
         admitted: AdmissionAttributes,
         write: Callable[[Sequence[RelatedObjectWrite]], Awaitable[Response]],
     ) -> Response:
-        """Calls `write` with the quotas' new usage, until the objects that it depends on stand still.
+        """Calls `write` with the new usage of the quotas.
 
-        Webhooks and policies do not run again.
+        If a quota, the namespace or the definition of the kind has changed meanwhile, it checks them and calls `write`
+        again. Webhooks and policies do not run again, because the object is the same.
         """
         while True:
             try:
-                async with self._admission.charge_quota(document, admitted) as charges:
-                    return await write(charges)
+                async with self._admission.charge_quota(document, admitted) as quota_writes:
+                    return await write(quota_writes)
             except RelatedObjectChanged:
                 await self._admission.renew_guards(admitted)
             except StatusError as error:
@@ -385,18 +408,16 @@ class WritePipeline:
         return ip_address_objects_to_create(claims, now=timestamp(self._clock), rng=self._rng)
 
     def _update_managed_fields(
-        self,
-        call: WriteCall,
-        old: Document | None,
-        entries: list[Entry],
-        new: Document,
-        changed: ChangedObject,
-        now: str,
+        self, call: WriteCall, changed: ChangedObject, *, old: Document | None, entries: list[Entry], now: str
     ) -> None:
-        """Updates the managedFields for this write, and puts them back into the object."""
+        """Records which client owns which field of the changed object.
+
+        `old` gets its `entries` back, because it is compared with the new object to find writes that change nothing.
+        """
+        new = changed.document
         if changed.is_applied:
             new_entries = changed.managed_fields
-        elif call.request.subresource == "binding":  # as upstream
+        elif call.request.subresource == "binding":  # As upstream, a scheduler does not own the field that it sets.
             new_entries = entries
         else:
             new_entries = ownership.entries_after_write(
@@ -417,7 +438,7 @@ class WritePipeline:
 
 
 async def _decode_request_body(call: WriteCall, read: Callable[[], T]) -> T:
-    """Decodes the body of a request with `read`."""
+    """Calls `read`, in a thread if the body is so large that it would hold up other requests."""
     return await run_in_thread_if_large(call.resource, len(call.request.body), read)
 
 

@@ -1,6 +1,10 @@
 """How the API server writes the subresources of built-in kinds, such as status, scale, resize and binding. Pure.
 
-Called by `pipeline` and `handler`.
+A subresource lets a client change one part of an object, with a permission of its own. For example, a kubelet may write
+`pods/status`, and whatever it sends as the spec is ignored. Each SubresourceView here copies such a part from the
+request into the stored object. A Binding is no part of a pod, so `bind_pod_to_node` applies it.
+
+`pipeline` and `handler` call this module.
 """
 
 from functools import partial
@@ -32,7 +36,7 @@ def status_view(resource: Resource) -> SubresourceView:
 
 
 def _write_status(old: Document, update: Document, kept: tuple[str, ...] = ()) -> Document:
-    """Returns the object with the given status and metadata. As upstream; the rest is shared with the old object."""
+    """Returns `old` with the status and metadata of `update`. All other parts are shared, and not copied."""
     new = old | {"metadata": _merge_metadata(old, update, kept)}
     _copy_field(new, update, "status")
     return new
@@ -50,13 +54,17 @@ def _write_finalizers(old: Document, update: Document) -> Document:
     """Returns a Namespace with the given spec.finalizers and metadata."""
     new = deep_copy(old)
     new["metadata"] = _merge_metadata(new, update)
-    new["metadata"]["labels"] = new["metadata"].get("labels", {}) | {NAME_LABEL: new["metadata"]["name"]}
-    new.setdefault("spec", {})["finalizers"] = update.get("spec", {}).get("finalizers") or []
+    _add_to_metadata(new, "labels", {NAME_LABEL: new["metadata"]["name"]})  # A client cannot remove this label.
+    spec = new.setdefault("spec", {})
+    spec["finalizers"] = update.get("spec", {}).get("finalizers") or []
     return new
 
 
 def _merge_metadata(old: Document, update: Document, kept: tuple[str, ...] = ()) -> Document:
-    """Returns the old metadata with the given changes, and the given resourceVersion and uid."""
+    """Returns the old metadata with the fields that clients may change, except for those in `kept`.
+
+    It also takes the uid and the resourceVersion that the client has sent, because they are its preconditions.
+    """
     metadata = dict(old["metadata"])
     for name in CLIENT_METADATA:
         if name not in kept:
@@ -67,7 +75,15 @@ def _merge_metadata(old: Document, update: Document, kept: tuple[str, ...] = ())
     return metadata
 
 
+def _add_to_metadata(document: Document, field: str, added: dict[str, str] | None) -> None:
+    """Adds labels or annotations to those that an object has."""
+    if added:
+        metadata = document["metadata"]
+        metadata[field] = metadata.get(field, {}) | added
+
+
 def _copy_field(new: Document, update: Document, name: str) -> None:
+    """Makes a field of `new` equal to that of `update`, or removes it if `update` lacks it."""
     new.pop(name, None)
     if name in update:
         new[name] = update[name]
@@ -111,12 +127,12 @@ def bind_pod_to_node(pod: Document, binding: PodBinding, now: str) -> Document:
     _check_pod_can_be_bound(pod, binding)
     new = deep_copy(pod)
     new["spec"]["nodeName"] = binding.target.name
-    for field, added in (("labels", binding.metadata.labels), ("annotations", binding.metadata.annotations)):
-        if added:
-            new["metadata"][field] = new["metadata"].get(field, {}) | added
+    _add_to_metadata(new, "labels", binding.metadata.labels)
+    _add_to_metadata(new, "annotations", binding.metadata.annotations)
     status = new.setdefault("status", {})
-    status.pop("nominatedNodeName", None)  # as upstream since 1.35: it has a node now
-    set_condition(status.setdefault("conditions", []), {"type": "PodScheduled", "status": "True"}, now)
+    status.pop("nominatedNodeName", None)  # As upstream, a nomination ends when the pod has a node.
+    conditions = status.setdefault("conditions", [])
+    set_condition(conditions, {"type": "PodScheduled", "status": "True"}, now)
     return new
 
 
@@ -128,22 +144,32 @@ def _check_target(target: BindingTarget) -> None:
     if not causes:
         return
     message = ", ".join(f"{cause.field}: {cause.message}" for cause in causes)
-    message = message.replace('""', '"<empty>"')
+    message = message.replace('""', '"<empty>"')  # Upstream spells the empty kind in this way.
     raise errors.StatusError("", message if len(causes) == 1 else f"[{message}]", code=500)
 
 
 def _check_pod_can_be_bound(pod: Document, binding: PodBinding) -> None:
-    name = pod["metadata"]["name"]
-    for title, expected, actual in (
-        ("UID", binding.metadata.uid, pod["metadata"].get("uid")),
-        ("ResourceVersion", binding.metadata.resourceVersion, pod["metadata"].get("resourceVersion")),
-    ):
-        if expected and expected != actual:
-            why = f"Precondition failed: {title} in precondition: {expected}, {title} in object meta: {actual}"
-            raise errors.conflict("pods/binding", "", name, why)
-    if "deletionTimestamp" in pod["metadata"]:
-        raise errors.conflict("pods/binding", "", name, f"pod {name} is being deleted, cannot be assigned to a host")
-    if pod.get("spec", {}).get("schedulingGates"):
-        raise errors.conflict("pods/binding", "", name, f"pod {name} has non-empty .spec.schedulingGates")
-    if bound := pod.get("spec", {}).get("nodeName"):
-        raise errors.conflict("pods/binding", "", name, f'pod {name} is already assigned to node "{bound}"')
+    """Raises StatusError Conflict unless this is the pod that the scheduler has seen, and it waits for a node."""
+    metadata = pod["metadata"]
+    spec = pod.get("spec", {})
+    name = metadata["name"]
+    _check_precondition(name, "UID", binding.metadata.uid, actual=metadata.get("uid"))
+    _check_precondition(
+        name, "ResourceVersion", binding.metadata.resourceVersion, actual=metadata.get("resourceVersion")
+    )
+    if "deletionTimestamp" in metadata:
+        raise _binding_conflict(name, f"pod {name} is being deleted, cannot be assigned to a host")
+    if spec.get("schedulingGates"):
+        raise _binding_conflict(name, f"pod {name} has non-empty .spec.schedulingGates")
+    if node_name := spec.get("nodeName"):
+        raise _binding_conflict(name, f'pod {name} is already assigned to node "{node_name}"')
+
+
+def _check_precondition(pod_name: str, field: str, expected: str | None, *, actual: str | None) -> None:
+    if expected and expected != actual:
+        message = f"Precondition failed: {field} in precondition: {expected}, {field} in object meta: {actual}"
+        raise _binding_conflict(pod_name, message)
+
+
+def _binding_conflict(pod_name: str, message: str) -> errors.StatusError:
+    return errors.conflict("pods/binding", "", pod_name, message)

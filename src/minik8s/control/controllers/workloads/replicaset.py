@@ -36,6 +36,8 @@ from minik8s.kit.time.clock import timestamp
 _PAUSE_PER_POD_S = 50e-6
 # The pause after a write of the status of a large ReplicaSet. Each one causes a write of its Deployment, too.
 _STATUS_PAUSE_S = 0.25
+# Each plan ranks all pods, so a very large ReplicaSet may delete a twentieth of them, even if that exceeds BURST.
+_DELETIONS_DIVISOR = 20
 
 
 class ReplicaSetPlan(msgspec.Struct, frozen=True):
@@ -73,15 +75,15 @@ def plan_replicaset(
     if surplus <= 0:
         return plan
 
-    # Each plan ranks all pods, so a very large ReplicaSet deletes more than BURST of them.
-    deletions_max = max(BURST, counts.replicas() // 20)
+    deletions_max = max(BURST, counts.replicas() // _DELETIONS_DIVISOR)
     deletions = min(surplus, deletions_max)
     active = [pod for pod in claimed.owned if pod_states.is_active(pod)]
     pending = [pod for pod in active if pod.metadata.uid in pending_deletions]
     others = [pod for pod in active if pod.metadata.uid not in pending_deletions]
     if desired_replicas(replicaset):  # As upstream, the order does not matter if all pods are deleted.
         others = pod_states.pods_to_delete(others, deletions, related=related, now_s=now_s)
-    return replace(plan, delete=[*pending, *others][:deletions])
+    in_deletion_order = [*pending, *others]
+    return replace(plan, delete=in_deletion_order[:deletions])
 
 
 def plan_from_counts(replicaset: ReplicaSet, counts: ReplicaCounts, *, now_s: float) -> ReplicaSetPlan:
@@ -143,6 +145,7 @@ class ReplicaSetController:
         return await self._sync_from_counts(key, replicaset, counts, writes)
 
     async def _sync_from_pods(self, key: str, replicaset: ReplicaSet, writes: Writes) -> float | None:
+        """Reconciles by looking at each pod, which is needed to delete, adopt or release some."""
         if pause_s := self._plan_pacing.pause_left_s(key):
             return pause_s
         pods = self._owners.controlled_or_adoptable(replicaset)
@@ -159,6 +162,7 @@ class ReplicaSetController:
     async def _sync_from_counts(
         self, key: str, replicaset: ReplicaSet, counts: ReplicaCounts, writes: Writes
     ) -> float | None:
+        """Reconciles without looking at any pod, which is enough to create pods and to write the status."""
         plan = plan_from_counts(replicaset, counts, now_s=self._context.clock.now_s())
         pause_s = self._status_pacing.pause_left_s(key)
         if pause_s and _only_reports_progress(replicaset, plan):
@@ -193,7 +197,7 @@ class ReplicaSetController:
         selector = selector_of(replicaset)
         for labels in counts.pods:
             if selector is None or not selector.matches(dict(labels)):
-                return True
+                return True  # The pods with these labels have to be released.
         return any(not is_terminating(orphan) for orphan in self._owners.matching_orphans(replicaset))
 
     def _related_pods(self, replicaset: ReplicaSet) -> Iterator[Pod]:
@@ -205,7 +209,9 @@ class ReplicaSetController:
     async def _write_status(
         self, replicaset: ReplicaSet, counts: Document, failure: Failure | None, writes: Writes
     ) -> None:
-        status: Document = counts | {"conditions": self._updated_conditions(replicaset, failure) or None}
+        """Writes the counts and the condition ReplicaFailure, unless the ReplicaSet has them already."""
+        conditions = self._updated_conditions(replicaset, failure)
+        status: Document = counts | {"conditions": conditions or None}  # In a merge patch, null removes the field.
         if not self.has_terminating_replicas:
             del status["terminatingReplicas"]
         old = replicaset.status
