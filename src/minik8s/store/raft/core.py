@@ -152,8 +152,7 @@ class RaftCore(PeerTrackingMixin):
             progress.awaited_index = max(progress.awaited_index, index)
 
     def propose_configuration(self, configuration: ClusterConfiguration, command: bytes) -> int:
-        """Propose a new configuration of the members, which applies at once. Returns its index. This member must be the
-        leader."""
+        """As leader, propose a new configuration of the members, which applies at once. Returns its index."""
         assert self.is_leader()
         assert self.config.name in configuration.voters
         self.append(command)
@@ -223,6 +222,7 @@ class RaftCore(PeerTrackingMixin):
             self._send(peer, PreVote(self.term(), round_number, last_index, self.journal.term_at(last_index)))
 
     def _on_pre_vote(self, peer: str, message: PreVote) -> None:
+        """Say that this member would vote for a peer, if it hears no leader and the log of the peer is up to date."""
         if message.term < self.term():
             # Without this response, a member with an old term could never win, even if its log is the most complete.
             self._send(peer, StaleTerm(self.term()))
@@ -287,8 +287,11 @@ class RaftCore(PeerTrackingMixin):
         return self._won_term == self.term() and self._is_candidate()
 
     def _on_election_won(self) -> None:
-        """PySyncObj counts a candidate's own vote at once. A sole voter that led before that vote is on disk would
-        lead the same term again after a crash."""
+        """Become the leader, as soon as this member's own vote is on disk.
+
+        PySyncObj counts that vote at once. A sole voter that led before it is on disk would lead the same term again
+        after a crash.
+        """
         self._won_term = self.term()
         if self.journal.durable_term < self.term():
             self._reset_election_deadline()
@@ -309,6 +312,7 @@ class RaftCore(PeerTrackingMixin):
         return self.is_leader() or self.elections.is_leader_fresh
 
     def _is_up_to_date(self, last_index: int, last_term: int) -> bool:
+        """Whether a candidate's log is at least as new as ours, so that no committed entry is lost (Raft §5.4.1)."""
         own_index = self.journal.last_index
         return (last_term, last_index) >= (self.journal.term_at(own_index), own_index)
 
@@ -385,8 +389,10 @@ class RaftCore(PeerTrackingMixin):
         self._apply_configuration()
 
     def _reply_to_append(self, peer: str, next_index: int | None, success: bool) -> None:
-        """Acknowledgements contain the term (S5). After a conflict, the leader continues a whole term earlier, not one
-        entry (S8)."""
+        """Acknowledge or reject entries, in a reply that contains the term (S5).
+
+        After a conflict, the leader continues a whole term earlier, and not one entry (S8).
+        """
         if next_index is None:
             next_index = self.journal.last_index + 1
         elif not success:
@@ -405,6 +411,7 @@ class RaftCore(PeerTrackingMixin):
         return not has_all and not self._replicator.has_deferred
 
     def _on_ack(self, peer: str, message: AppendEntriesReply) -> None:
+        """Record how much of the log a follower has, or go back to where it says that the logs may agree."""
         if message.term != self.term() or not self.is_leader():
             return
         node = self._pysyncobj_node(peer)
@@ -449,8 +456,11 @@ class RaftCore(PeerTrackingMixin):
         self._replicator.replicate(is_heartbeat=is_heartbeat)
 
     def _send_heartbeats(self) -> None:
-        """Replaces PySyncObj's method, which sends the whole rest of the log at once, unpickles large entries (S11),
-        and snapshots."""
+        """Send each follower a message, and set the time of the next heartbeat.
+
+        This replaces PySyncObj's method, which sends the whole rest of the log at once, unpickles large entries (S11),
+        and sends snapshots.
+        """
         now_s = self._clock.monotonic_s()
         due_s = self._heartbeat_due_s()
         is_periodic = due_s != _AT_ONCE

@@ -22,7 +22,9 @@ from minik8s.store.state.mvcc import Mvcc
 class Watcher:
     """One watch of a client's stream: its keys and options, and the next revision that it needs.
 
-    If `is_behind`, it has received everything before `next_revision`, else everything.
+    A watcher that `is_behind` (etcd says unsynced) has received everything before `next_revision`. Any other has
+    received everything so far. Its `next_revision` may be old, so that a write need not visit the watchers of other
+    keys.
     """
 
     id: int
@@ -39,13 +41,14 @@ class Watcher:
     encoded_id: bytes = field(init=False)
 
     def __post_init__(self) -> None:
-        self.encoded_id = protobuf_encoding.integer_field(2, self.id)
+        self.encoded_id = protobuf_encoding.integer_field(2, self.id)  # Field 2 of a WatchResponse is watch_id.
 
     def query(self) -> Hashable:
-        """Watchers with equal queries get the same events next."""
+        """Return a key that is equal for watchers which get the same events next, so that they can share the work."""
         return self.next_revision, self.key, self.end, self.puts, self.deletes, self.prev_kv, self.fragment
 
     def matches(self, record: KeyVersion) -> bool:
+        """Whether the watcher wants the event of a change. A record with the version 0 is a deletion."""
         is_wanted = self.puts if record.version else self.deletes
         return is_wanted and in_range(record.key, self.key, self.end)
 
@@ -86,6 +89,7 @@ class WatchHub:
             self._notify_waiting_streams(revision)
 
     def add_watcher(self, watcher: Watcher, stream: RevisionListener) -> None:
+        """Register a watcher. One that starts in the past is behind at once, and so reads the history first."""
         watchers = self._watchers.setdefault((watcher.key, watcher.end), {})
         watchers[watcher] = stream
         self._ranges.add(watcher.key, watcher.end)
@@ -113,15 +117,12 @@ class WatchHub:
         """Return the event of a change, which is encoded once for all streams."""
         return self.events.encoded_event(record, prev_kv=prev_kv)
 
-    def lease_renewed(self, lease: object) -> None:
-        """Does nothing: watchers do not depend on leases."""
-
-    def lease_ended(self, lease_id: int) -> None:
-        """Does nothing: the deletion of the lease's keys is a revision."""
-
     def state_restored(self, revision_before: int) -> None:
-        """Let every watcher continue at its position, never before it (etcd's issue 15271). If that was compacted, it
-        is cancelled."""
+        """Wake the watchers after a snapshot has replaced the state, because it may contain events for them.
+
+        Each continues at its position, never before it, which would repeat events (etcd's issue 15271). If that
+        position was compacted, the watcher is cancelled.
+        """
         current_revision = self.mvcc.revision
         for watchers in self._watchers.values():
             for watcher, stream in watchers.items():
@@ -134,7 +135,14 @@ class WatchHub:
         self.events.clear_caches()
         self._notify_waiting_streams(current_revision)
 
+    def lease_renewed(self, lease: object) -> None:
+        """Does nothing: watchers do not depend on leases."""
+
+    def lease_ended(self, lease_id: int) -> None:
+        """Does nothing: the deletion of the lease's keys is a revision."""
+
     def _mark_matching_unsynced(self, keys: list[bytes], revision: int, *, is_deletion: bool) -> None:
+        """Mark the watchers of these keys. Those that are behind already will find this revision in the history."""
         is_sorted = self.events.check_key_order(keys, revision)
         for key_range in self._ranges.containing_any(keys, is_sorted=is_sorted):
             for watcher, stream in self._watchers[key_range].items():

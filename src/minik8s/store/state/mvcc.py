@@ -1,5 +1,11 @@
 """The keys of the store with all versions since the last compaction (MVCC). In memory, the same on every member. Pure.
 
+    revision    2         3         4
+    key a       put "x"   put "y"   tombstone    A read at revision 3 gets "y", and one at 4 gets nothing.
+    key b                 put "z"                Revision 3 is a transaction that has written both keys.
+
+The versions are indexed twice: by key for reads (the rows), and by revision for watches (the columns).
+
 `state_machine` writes through `txn`; `range` and `watch` read. A version is stored as an encoded KeyValue, so that
 responses and events are created by joining bytes. A deletion is also a version, a tombstone. Its KeyValue has the
 fields of a DELETE event: key and mod_revision.
@@ -80,6 +86,7 @@ class Mvcc:
         )
         if old is None:
             self._live_keys.add(key)
+        # A KeyValue is field 2 of both a RangeResponse and an Event, so these bytes fit into either.
         framed = protobuf_encoding.message_field(2, key_value.SerializeToString())
         self._append_record(KeyVersion(key, created, revision, version, lease, framed))
 
@@ -241,7 +248,7 @@ class Mvcc:
         while self._unpurged_changes and room:
             records = list(islice(self._unpurged_changes[0], room))
             room -= len(records)
-            if room:
+            if room:  # This compaction has no changes left.
                 self._unpurged_changes.popleft()
             for record in records:
                 self._drop_compacted_versions(record.key, self.compact_revision)
@@ -255,8 +262,10 @@ class Mvcc:
     # The whole state: restores, hashes and snapshots.
 
     def skip_revisions(self, revisions: int) -> None:
-        """Increase the revision as if there had been more changes, all compacted. Clients with an earlier revision must
-        list again."""
+        """Increase the revision as if there had been more changes, all compacted.
+
+        Clients with an earlier revision must then list again, so none keeps a state that a restore has undone.
+        """
         assert not self._pending
         if self.revision > self.compact_revision:
             self.compact(self.revision)
@@ -270,10 +279,9 @@ class Mvcc:
             self._drop_compacted_versions(record.key, self.revision)  # Compaction keeps deletions at that revision.
 
     def hash_kv(self, revision: int = 0) -> tuple[int, int]:
-        """Return the CRC32 of all versions up to `revision`, and that revision. Members with the same history get the
-        same hash.
+        """Return the CRC32 of all versions up to `revision`, and that revision.
 
-        Hashes are comparable only at equal compact revisions. Raises the same errors as `range`.
+        Members with the same history and the same compact revision get the same hash. Raises the errors of `range`.
         """
         read_revision = self.resolve_revision(revision)
         finish(self.purge_steps())
@@ -293,8 +301,10 @@ class Mvcc:
 
     @classmethod
     def from_snapshot(cls, pin: MvccSnapshot, old: Iterable[KeyVersion]) -> "Mvcc":
-        """Create the state from the numbers and batches of a pin and its `old` versions. Raises ValueError if they do
-        not match."""
+        """Create the state from a snapshot, and from the `old` versions, which precede its first batch.
+
+        Raises ValueError if they do not match.
+        """
         return finish(cls.load_steps(pin, old))
 
     @classmethod

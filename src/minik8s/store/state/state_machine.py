@@ -46,8 +46,7 @@ class StateChangeObserver(Protocol):
         """A lease was revoked or has expired."""
 
     def state_restored(self, revision_before: int) -> None:
-        """A snapshot replaced the state. Before this, `lease_ended` was called for the leases that it does not
-        contain."""
+        """A snapshot has replaced the state. `lease_ended` was already called for the leases that it lacks."""
 
 
 class StoreStateMachine:
@@ -67,7 +66,7 @@ class StoreStateMachine:
         self.disarm_observers: list[Callable[[rpc_pb2.AlarmMember], None]] = []
         self.member_observers: list[Callable[[], None]] = []
         self.step_observers: list[Callable[[bool], None]] = []
-        """Are called between two steps of a command, with True after the first one."""
+        """These are called between two steps of a command. The argument says whether the first step has just ended."""
         self._handlers: dict[bytes, Callable[[bytes], bytes | Steps[bytes]]] = {
             commands.PUT: self._apply_put,
             commands.DELETE_RANGE: self._apply_delete_range,
@@ -93,7 +92,12 @@ class StoreStateMachine:
         return finish(self.apply_steps(command))
 
     def apply_steps(self, command: bytes) -> Steps[ApplyResult | EtcdError]:
-        """Do `apply` in steps. Run all of them, unless a snapshot replaces the state."""
+        """Apply a command in steps: unwrap it, execute it, and commit its changes as one revision.
+
+        A client may send a write with an id again after a lost response. So the outcome of such a write is recorded,
+        and a repetition only returns it. The caller must run all steps, unless a snapshot replaces the state.
+        """
+        # The first byte of a command is its kind, and the rest is its payload.
         # A command may be wrapped in the name of its user, and within that in the id of its write.
         user = ""
         if command[:1] == commands.AS_USER:
@@ -143,6 +147,7 @@ class StoreStateMachine:
         return _first_outcome(session) if session else None
 
     def _apply_as_user(self, user: str, kind: bytes, payload: bytes) -> Steps[bytes]:
+        """Check the user's permissions, and execute the command. The check can be long, so it has steps, too."""
         yield from key_permissions.check_command_steps(self.auth, self.space.leases, user, kind, payload)
         body = self._handlers[kind](payload)
         if isinstance(body, bytes):
@@ -209,6 +214,7 @@ class StoreStateMachine:
         return b""
 
     def _apply_lease_timer_restart(self, payload: bytes) -> Steps[bytes]:
+        """Restart all timers for a new leader, because clients could not renew their leases while there was none."""
         leases = self.space.leases
         for part in in_parts(list(leases)):
             for lease in part:
@@ -242,6 +248,7 @@ class StoreStateMachine:
         return b""
 
     def _apply_issue_token(self, payload: bytes) -> bytes:
+        """Announce a token on this member, so that a client can use it at any member."""
         token = commands.decode_issued_token(payload)
         for observer in self.token_observers:
             observer(token)
@@ -278,6 +285,7 @@ class StoreStateMachine:
         return b""
 
     def _apply_cluster_id(self, payload: bytes) -> bytes:
+        """Set the id of the cluster. If several are proposed, the first one in the log counts."""
         self.cluster_id = self.cluster_id or commands.decode_cluster_id(payload)
         return b""
 
@@ -333,6 +341,7 @@ class StoreStateMachine:
 
 
 def _first_outcome(session: WriteSession) -> ApplyResult | EtcdError:
+    """Return the recorded outcome of a write that its client has sent again."""
     if session.error:
         return EtcdError(session.error)
     if session.response is None:
