@@ -25,6 +25,7 @@ PAGES = (
     *sorted((ROOT / "docs").glob("*.md")),
     *sorted((ROOT / "docs/tutorials").glob("*.md")),
     *sorted(PACKAGE.rglob("*.md")),
+    ROOT / "tests/sim/DESIGN.md",
 )
 
 # Package → packages of ours it may import. `cli` alone may import everything.
