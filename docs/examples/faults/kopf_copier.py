@@ -6,7 +6,7 @@ from kubernetes import client
 
 
 def careless(api: client.CoreV1Api, namespace: str) -> None:
-    @kopf.on.create("configmaps", labels={"copy": "yes"}, backoff=0.1)
+    @kopf.on.create("configmaps", labels={"copy": "yes"}, annotations={"copied": kopf.ABSENT}, backoff=0.1)
     def copy(name, body, **_):
         meta = {"generateName": f"{name}-copy-", "labels": {COPIES: name}}  # Another one at each try.
         api.create_namespaced_config_map(namespace, {"metadata": meta, "data": dict(body["data"])}, _request_timeout=1)

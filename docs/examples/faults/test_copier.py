@@ -11,10 +11,11 @@ OF_WRITES = ("throttled", "error", "unavailable", "timeout", "slow", "cut", "cut
 FAULTS = (*OF_WRITES, "conflict", "watch-ended", "watch-expired", "watch-slow", "watch-repeated", "stale")
 
 PATIENCE_S = 3
+RETRY_PATIENCE_S = 20
 
 
-def mistakes(minik8s, namespace, operator, fault):
-    """What went wrong when the API had a fault once."""
+def mistakes(minik8s, namespace, operator, fault, awaited_copies=0):
+    """What went wrong when the API had a fault once. The operator runs until there are at least `awaited_copies`."""
     api = client.CoreV1Api(config.new_client_from_config(minik8s.kubeconfig))
 
     def make(name, labels, annotations=None, **data):
@@ -36,6 +37,9 @@ def mistakes(minik8s, namespace, operator, fault):
             minik8s.kubectl("patch", "configmap", "one", "-n", namespace, "-p", '{"data": {"is_new": "yes"}}')
         make("last", {"copy": "yes"}, is_new="no")
         while process.is_alive() and not any(copy.metadata.labels[copier.COPIES] == "last" for copy in copies()):
+            sleep(0.05)
+        deadline_s = monotonic() + RETRY_PATIENCE_S
+        while process.is_alive() and len(copies()) < awaited_copies and monotonic() < deadline_s:
             sleep(0.05)
         wanted = {"early": "no", "one": "yes" if fault == "watch-slow" else "no", "last": "no"}
         deadline_s = monotonic() + PATIENCE_S
@@ -64,4 +68,5 @@ def test_a_careless_one_shows_its_mistakes(minik8s, namespace, fault):
 
 @pytest.mark.parametrize("fault", ["timeout", "cut-answer"])
 def test_a_careless_handler_of_kopf_does_it_twice(minik8s, namespace, fault):
-    assert mistakes(minik8s, namespace, kopf_copier.careless, fault)
+    # The three copies look right until kopf retries its handler, so the test waits for a fourth.
+    assert mistakes(minik8s, namespace, kopf_copier.careless, fault, awaited_copies=4)
