@@ -183,8 +183,8 @@ class SimulatedChannel:
         failure = CallFailure(*rng.choice(_BREAKS))
         await asyncio.sleep(rng.random() * self._world.settings.latency_s)
         if fault == "denial":
-            sent.method = "denied"
-            if not response.done():
+            if not response.done():  # If the connection has broken meanwhile, the client never learns of the denial.
+                sent.method = "denied"
                 response.set_result(CallFailure("PERMISSION_DENIED", "the proxy denies access"))
             return
         if fault in ("lost request", "late request"):
