@@ -7,8 +7,10 @@ def put(key: str, value: str = "", **options) -> rpc.RequestOp:
     return rpc.RequestOp(request_put=rpc.PutRequest(key=key.encode(), value=value.encode(), **options))
 
 
-def delete(key: str, end: str = "") -> rpc.RequestOp:
-    return rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=key.encode(), range_end=end.encode()))
+def delete(key: str, end: str = "", **options) -> rpc.RequestOp:
+    return rpc.RequestOp(
+        request_delete_range=rpc.DeleteRangeRequest(key=key.encode(), range_end=end.encode(), **options)
+    )
 
 
 def get(key: str, **options) -> rpc.RequestOp:

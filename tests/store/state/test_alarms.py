@@ -6,6 +6,8 @@ from minik8s.store.errors import CORRUPT, NO_SPACE, EtcdError
 from minik8s.store.state import commands
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.store.state.machines import alarm, refusal, transaction
+from tests.store.state.operations import delete, nested, put
 
 PUT = commands.PUT + rpc.PutRequest(key=b"a").SerializeToString()
 DELETE = commands.DELETE_RANGE + rpc.DeleteRangeRequest(key=b"a").SerializeToString()
@@ -19,10 +21,6 @@ TXN_DELETE = (
     commands.TXN
     + rpc.TxnRequest(success=[rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=b"a"))]).SerializeToString()
 )
-
-
-def alarm(action: int, kind: int = rpc.NOSPACE, member: int = 7) -> bytes:
-    return commands.ALARM + rpc.AlarmRequest(action=action, memberID=member, alarm=kind).SerializeToString()
 
 
 def machine_with(kind: int) -> StoreStateMachine:
@@ -64,3 +62,17 @@ def test_an_alarm_stays_until_each_member_that_raised_it_is_disarmed():
     machine.apply(alarm(rpc.AlarmRequest.DEACTIVATE, member=8))
     assert not isinstance(machine.apply(PUT), EtcdError)
     assert rpc.AlarmResponse.FromString(machine.apply(alarm(rpc.AlarmRequest.DEACTIVATE)).body) == rpc.AlarmResponse()
+
+
+def test_transaction_adds_data_if_any_of_its_operations_is_a_put():
+    machine = machine_with(rpc.NOSPACE)
+    assert refusal(machine, transaction(delete("a"), put("b"))) == NO_SPACE
+    assert refusal(machine, transaction(nested([delete("a")]))) is None
+
+
+def test_corrupt_alarm_counts_beside_another_alarm_and_can_be_disarmed():
+    machine = machine_with(rpc.CORRUPT)
+    machine.apply(alarm(rpc.AlarmRequest.ACTIVATE, rpc.NOSPACE))
+    assert refusal(machine, DELETE) == CORRUPT
+    machine.apply(alarm(rpc.AlarmRequest.DEACTIVATE, rpc.CORRUPT))
+    assert refusal(machine, DELETE) is None

@@ -6,27 +6,10 @@ import pytest
 
 from minik8s.store.state import commands
 from minik8s.store.state.digest import METHOD, digest_steps
+from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
-
-
-def put(key: bytes, value: bytes = b"") -> bytes:
-    return commands.PUT + rpc.PutRequest(key=key, value=value).SerializeToString()
-
-
-def delete(key: bytes, end: bytes = b"") -> bytes:
-    return commands.DELETE_RANGE + rpc.DeleteRangeRequest(key=key, range_end=end).SerializeToString()
-
-
-def compact(revision: int) -> bytes:
-    return commands.COMPACT + rpc.CompactionRequest(revision=revision).SerializeToString()
-
-
-def machine_after(*log: bytes) -> StoreStateMachine:
-    machine = StoreStateMachine()
-    for command in log:
-        machine.apply(command)
-    return machine
+from tests.store.state.machines import compact, delete, machine_after, put
 
 
 def test_digest_ignores_snapshots_the_pace_of_compactions_and_later_commands():
@@ -64,3 +47,12 @@ def test_digest_of_method_1_never_changes():
 def test_many_or_large_keys_take_many_steps(keys, value_bytes):
     machine = machine_after(*(put(b"%d" % number, bytes(value_bytes)) for number in range(keys)))
     assert len(list(filter(None, digest_steps(machine)))) >= 5
+
+
+def test_digest_does_not_depend_on_where_its_steps_end():
+    log = [put(b"a", bytes(2 << 20)), put(b"b"), put(b"c"), compact(4)]
+    machine = machine_after(*log)
+    pin = machine.space.mvcc.snapshot()
+    reordered = StoreStateMachine()
+    reordered.space.mvcc = Mvcc.from_snapshot(pin, reversed(list(pin.older_versions())))
+    assert sum(digest_steps(reordered)) == sum(digest_steps(machine))

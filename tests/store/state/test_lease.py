@@ -7,10 +7,12 @@ import pytest
 from minik8s.store.consensus import SingleMemberConsensus
 from minik8s.store.errors import LEASE_EXISTS, LEASE_NOT_FOUND, LEASE_TTL_TOO_LARGE, EtcdError
 from minik8s.store.state import commands
+from minik8s.store.state.lease import CHECKPOINT_INTERVAL_S
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.factories import scenario
 from tests.store.leases import World
+from tests.store.state.machines import grant, machine_after, renew, summary
 
 
 @pytest.mark.parametrize(
@@ -125,3 +127,29 @@ async def test_only_the_first_of_two_simultaneous_grants_of_an_id_succeeds():
     assert isinstance(second, EtcdError)
     assert second.kind == LEASE_EXISTS
     assert await world.remaining_s(7) == first.TTL == 10
+
+
+@pytest.mark.parametrize(("ttl_s", "checkpoints", "intervals"), [(61, 0, 0), (61, 1, 0), (61, 3, 2), (60, 3, 0)])
+def test_long_lease_is_as_old_as_the_whole_intervals_since_its_grant_or_renewal(ttl_s, checkpoints, intervals):
+    first, *later = map(commands.lease_checkpoint_command, range(1 + checkpoints))
+    leases = machine_after(grant(7, ttl_s), first, renew(7), grant(8, ttl_s), *later).space.leases
+    assert [leases.checkpointed_age_s(lease) for lease in leases] == [intervals * CHECKPOINT_INTERVAL_S] * 2
+
+
+def test_leases_that_forget_their_checkpoints_are_as_if_there_had_been_none():
+    machine = machine_after(*map(commands.lease_checkpoint_command, range(3)), grant(7, 100))
+    machine.space.leases.forget_checkpoints()
+    assert summary(machine) == summary(machine_after(grant(7, 100)))
+
+
+@pytest.mark.parametrize(("lease_id", "ttl_s"), [(7, 30), (8, 0)])
+def test_renewal_returns_the_ttl_or_zero_for_an_unknown_lease(lease_id, ttl_s):
+    body = machine_after(grant(7, 30)).apply(renew(lease_id)).body
+    assert rpc.LeaseKeepAliveResponse.FromString(body) == rpc.LeaseKeepAliveResponse(ID=lease_id, TTL=ttl_s)
+
+
+@pytest.mark.parametrize("terms", [[], [3], [3, 2]])
+def test_expiry_by_the_newest_leader_after_the_last_renewal_ends_the_lease_and_may_be_repeated(terms):
+    expire = commands.expire_lease_command(commands.LeaseExpiration(max(terms, default=0), lease_id=7, renewals=1))
+    machine = machine_after(*map(commands.restart_lease_timers_command, terms), grant(7), renew(7), expire, expire)
+    assert list(machine.space.leases) == []

@@ -10,9 +10,11 @@ from minik8s.store.state import long_reads
 from minik8s.store.state.key_versions import FROM_KEY
 from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.range import execute_range
+from minik8s.store.steps import finish
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.factories import scenario
 from tests.store.serving import serving
+from tests.store.state.machines import delete, machine_after, put
 
 
 @pytest.fixture(autouse=True)
@@ -102,7 +104,42 @@ async def test_member_writes_during_a_long_read_which_does_not_see_it(read):
         assert not service.mvcc._pins
 
 
-@pytest.mark.parametrize(("limit", "is_long"), [(0, True), (3, False), (4, True)])
+@pytest.mark.parametrize(("limit", "is_long"), [(0, True), (1, False), (3, False), (4, True)])
 def test_small_page_of_a_large_range_is_read_at_once(limit, is_long):
     request = rpc.RangeRequest(key=b"0", range_end=FROM_KEY, limit=limit)
     assert long_reads.is_long(history(1)[0], request) == is_long
+
+
+def ten_keys_and_then(*log: bytes) -> Mvcc:
+    """The keys 0 to 9 exist at revision 11."""
+    return machine_after(*(put(b"%d" % number) for number in range(10)), *log).space.mvcc
+
+
+@pytest.mark.parametrize(("end", "is_long"), [(b"", False), (b"3", False), (b"4", True)])
+def test_only_a_range_with_many_present_keys_is_read_in_steps(end, is_long):
+    mvcc = ten_keys_and_then(put(b"0 is deleted"), delete(b"0 is deleted"))
+    request = rpc.RangeRequest(key=b"0", range_end=end)
+    assert long_reads.may_be_long(mvcc, b"0", end) is long_reads.is_long(mvcc, request) is is_long
+    assert bool(list(long_reads.range_steps(mvcc, request, b""))) is is_long
+    assert bool(list(long_reads.records_steps(mvcc, b"0", end))) is is_long
+
+
+@pytest.mark.parametrize(("deleted", "is_long"), [((b"0", b"7"), True), ((b"3", b"a"), False)])
+def test_past_page_is_long_only_if_many_deleted_keys_come_before_it(deleted, is_long):
+    request = rpc.RangeRequest(key=b"0", range_end=b"a", limit=1, revision=12)
+    assert long_reads.is_long(ten_keys_and_then(delete(*deleted), put(b"z")), request) is is_long
+
+
+def test_only_the_first_page_of_a_list_at_a_past_revision_is_long():
+    mvcc = ten_keys_and_then(delete(b"0", b"a"))
+    first, second = (rpc.RangeRequest(key=key, range_end=b"a", limit=2, revision=11) for key in (b"0", b"2"))
+    assert long_reads.is_long(mvcc, second)
+    finish(long_reads.range_steps(mvcc, first, b""))
+    assert not long_reads.is_long(mvcc, second)
+
+
+def test_few_large_values_are_read_and_hashed_in_steps():
+    mvcc = machine_after(put(b"a", bytes(3 << 20)), put(b"b", bytes(3 << 20))).space.mvcc
+    assert list(long_reads.range_steps(mvcc, rpc.RangeRequest(key=b"a"), b""))
+    assert len(list(long_reads.hash_steps(mvcc, 3))) > 1
+    assert (finish(long_reads.hash_steps(mvcc, 3)), 3) == mvcc.hash_kv()

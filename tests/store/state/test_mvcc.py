@@ -1,6 +1,7 @@
 """Keys, revisions, history and compaction."""
 
 import random
+import zlib
 
 import pytest
 
@@ -124,6 +125,8 @@ def test_compaction_rejects_already_compacted_and_future_revisions(revision, err
 
 def test_compaction_at_zero_is_allowed_once():
     mvcc = written(("a", "1"))
+    with pytest.raises(EtcdError):
+        mvcc.compact(-1)
     mvcc.compact(0)
     assert values(mvcc, 1) == {}
     with pytest.raises(EtcdError):
@@ -259,3 +262,60 @@ def test_deleting_few_or_most_keys_writes_the_tombstones_that_protobuf_encodes(c
     tombstones = [kv_pb2.Event(kv={"key": key, "mod_revision": 3}).SerializeToString() for key in keys[:count]]
     assert [record.framed for record in mvcc.changes_at(3)] == tombstones
     assert [record.key for record in mvcc.range(b"0", b"a")[0]] == keys[count:]
+
+
+def test_hidden_changes_are_not_read_or_counted_in_a_new_or_a_restored_state():
+    pin = written(("a", "1")).snapshot()
+    for mvcc, count in [(Mvcc(), 0), (Mvcc.from_snapshot(pin, []), 1)]:
+        mvcc.put(b"b", b"1", 0)
+        mvcc.hides_pending = True
+        assert (mvcc.key_count, mvcc.get(b"b"), mvcc.get(b"a", 1)) == (count, None, None)
+
+
+def test_changes_since_a_revision_end_with_the_pending_ones_unless_those_are_hidden():
+    mvcc = written(("a", "1"), ("b", "1"))
+    mvcc.hides_pending = True
+    assert mvcc.changes_since(1) == [mvcc.changes_at(2), mvcc.changes_at(3), []]
+    mvcc.put(b"c", b"1", 0)
+    assert mvcc.changes_since(2) is None
+    mvcc.hides_pending = False
+    assert mvcc.changes_since(2) == [mvcc.changes_at(3), [mvcc.get(b"c")]]
+
+
+def test_estimate_of_the_index_grows_with_the_keys_and_returns_to_zero_without_them():
+    assert 0 < written(("a", "1")).index_bytes < written(("longer", "1")).index_bytes
+    mvcc = written(("a", "1"), ("a", None))
+    mvcc.skip_revisions(1)
+    assert mvcc.index_bytes == 0
+
+
+def test_version_count_and_revision_bump_finish_a_large_compaction():
+    counted, bumped = Mvcc(), Mvcc()
+    for mvcc in (counted, bumped):
+        for _ in range(2):
+            for number in range(2500):
+                mvcc.put(b"%d" % number, b"", 0)
+            mvcc.commit()
+        mvcc.compact(3)
+    assert counted.version_count == 2500
+    assert bumped.size_bytes > counted.size_bytes
+    bumped.put(b"0", b"", 0)
+    bumped.commit()
+    bumped.skip_revisions(1)
+    assert not bumped.purge_compacted()
+
+
+def test_hash_is_the_crc32_of_the_versions_in_the_order_of_their_keys():
+    mvcc = written(("b", "1"), ("a", "1"))
+    assert mvcc.hash_kv() == (zlib.crc32(mvcc.get(b"a").framed + mvcc.get(b"b").framed), 3)
+
+
+def test_snapshot_with_a_version_in_the_wrong_place_is_rejected():
+    mvcc = written(("a", "1"), ("b", "1"))
+    mvcc.compact(3)
+    pin, old, new = mvcc.snapshot(), mvcc.get(b"a"), mvcc.get(b"b")
+    for older_versions in ([old, old], [new]):
+        with pytest.raises(ValueError, match="among the old ones"):
+            Mvcc.from_snapshot(pin, older_versions)
+    with pytest.raises(ValueError, match="revision 2 in the batch of 3"):
+        Mvcc.from_snapshot(pin._replace(batches=[(old,)]), [])

@@ -8,6 +8,7 @@ from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.range import execute_range
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.store.serving import local_store
+from tests.store.state.machines import machine_after, put
 
 
 def test_paginated_range_at_a_fixed_revision_ignores_concurrent_writes():
@@ -86,3 +87,24 @@ def test_one_key_is_read_as_a_range_of_only_that_key(options):
         one_key = rpc.RangeRequest(key=b"a", revision=revision, **options)
         as_range = rpc.RangeRequest(key=b"a", range_end=b"b", revision=revision, **options)
         assert execute_range(mvcc, one_key) == execute_range(mvcc, as_range)
+
+
+@pytest.mark.parametrize(
+    ("bound", "expected"),
+    [
+        ({"min_create_revision": 3}, b"bc"),
+        ({"max_create_revision": 3}, b"ab"),
+        ({"min_mod_revision": 4}, b"ac"),
+        ({"max_mod_revision": 4}, b"bc"),
+    ],
+)
+def test_revision_filter_includes_its_bound(bound, expected):
+    mvcc = machine_after(put(b"a"), put(b"b"), put(b"c"), put(b"a")).space.mvcc
+    response = rpc.RangeResponse.FromString(execute_range(mvcc, rpc.RangeRequest(key=b"a", range_end=b"z", **bound)))
+    assert b"".join(kv.key for kv in response.kvs) == expected
+
+
+def test_keys_only_leaves_out_only_the_value():
+    body = execute_range(machine_after(put(b"a", b"1")).space.mvcc, rpc.RangeRequest(key=b"a", keys_only=True))
+    expected = {"key": b"a", "create_revision": 2, "mod_revision": 2, "version": 1}
+    assert rpc.RangeResponse.FromString(body) == rpc.RangeResponse(kvs=[expected], count=1)

@@ -1,6 +1,7 @@
 """The state through a snapshot: the same answers after as before, whatever happens meanwhile."""
 
 import contextlib
+import gc
 import random
 
 import msgspec
@@ -11,22 +12,25 @@ from hypothesis import strategies as st
 from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.store.services.watch import Watcher, WatchHub
 from minik8s.store.state import commands
-from minik8s.store.state.snapshot import SnapshotUnreadable
+from minik8s.store.state.snapshot import SnapshotUnreadable, encode_state
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
-from tests.store.state.machines import put, restored, summary
-
-
-def delete(key):
-    return commands.DELETE_RANGE + rpc_pb2.DeleteRangeRequest(key=key).SerializeToString()
-
-
-def compact(revision):
-    return commands.COMPACT + rpc_pb2.CompactionRequest(revision=revision).SerializeToString()
-
-
-def grant(lease_id):
-    return commands.LEASE_GRANT + rpc_pb2.LeaseGrantRequest(ID=lease_id, TTL=60).SerializeToString()
+from tests.store.state.machines import (
+    ADD_USERS,
+    ENABLE_AUTH,
+    alarm,
+    auth,
+    compact,
+    delete,
+    grant,
+    machine_after,
+    open_session,
+    publish,
+    put,
+    renew,
+    restored,
+    summary,
+)
 
 
 def put_and_delete_at_once(key):
@@ -168,3 +172,69 @@ def test_damaged_snapshot_is_restored_or_rejected_leaving_the_state_unchanged(da
 def test_snapshot_in_a_newer_format_is_rejected_with_the_format_version():
     with pytest.raises(DataFormatTooNewError, match="the store's state has format 4"):
         restored([msgspec.msgpack.encode([4, "what a later release has here"])])
+
+
+@pytest.mark.parametrize(
+    ("log", "number"),
+    [
+        ([commands.restart_lease_timers_command(4), grant(7), renew(7), put(b"a", lease=7), alarm("ACTIVATE")], 1),
+        ([auth("RoleAdd", name="team")], 2),
+        ([*ADD_USERS, ENABLE_AUTH], 2),
+        ([grant(7), commands.lease_checkpoint_command(0), grant(8)], 2),
+        ([open_session(2), commands.session_tick_command(0), open_session(1)], 3),
+    ],
+    ids=["leases and alarms", "role", "users", "checkpoints", "sessions"],
+)
+def test_snapshot_has_the_oldest_format_that_holds_the_whole_state(log, number):
+    machine = machine_after(*log)
+    assert msgspec.msgpack.decode(next(machine.snapshot()))[0] == number
+    after = restored(machine.snapshot())
+    assert summary(after) == summary(machine)
+    assert (after.auth.records, after.auth.is_enabled) == (machine.auth.records, machine.auth.is_enabled)
+    assert (after.sessions.head, after.sessions.pin()) == (machine.sessions.head, machine.sessions.pin())
+
+
+def test_sessions_can_be_left_out_of_a_snapshot():
+    chunks = encode_state(machine_after(open_session(1), put(b"a")), with_sessions=False)
+    assert list(chunks) == list(machine_after(put(b"a")).snapshot())
+
+
+def test_snapshot_takes_its_keys_from_the_given_pin():
+    machine = machine_after(put(b"a"))
+    assert list(encode_state(StoreStateMachine(), machine.space.mvcc.snapshot())) == list(machine.snapshot())
+
+
+@pytest.mark.parametrize("kind", ["revisions", "old versions", "responses"])
+def test_large_items_are_spread_over_chunks(kind):
+    machine, value = StoreStateMachine(), bytes(100_000)
+    for number in range(12):
+        if kind == "responses":
+            machine.apply(open_session(number, bytes_max=1 << 30))
+            machine.sessions.record(commands.WriteId(number, 1, 0), 1, value, None)
+        else:
+            machine.apply(put(b"%d" % number, value))
+    if kind == "old versions":
+        machine.apply(compact(machine.space.mvcc.revision))
+    assert len(value) < max(map(len, machine.snapshot())) < 6 * len(value)
+
+
+def test_empty_truncated_or_garbled_snapshot_is_rejected_with_the_reason():
+    head, revisions = machine_after(publish(name="member"), put(b"a")).snapshot()
+    member = rpc_pb2.Member(name="member").SerializeToString()
+    streams = {
+        "is empty": [],
+        "is inconsistent": [head],
+        "snapshot cannot be read": [head, revisions[:-1]],
+        "member that cannot be read": [head.replace(member, b"\xff" * len(member)), revisions],
+    }
+    for reason, stream in streams.items():
+        with pytest.raises(SnapshotUnreadable, match=reason):
+            restored(stream)
+
+
+@pytest.mark.parametrize("is_enabled", [True, False])
+def test_restore_leaves_the_garbage_collector_as_it_was(is_enabled, request):
+    request.addfinalizer(gc.enable if gc.isenabled() else gc.disable)
+    (gc.enable if is_enabled else gc.disable)()
+    restored(StoreStateMachine().snapshot())
+    assert gc.isenabled() is is_enabled

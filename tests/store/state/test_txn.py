@@ -39,6 +39,11 @@ def run(space: Keyspace, request: rpc.TxnRequest) -> rpc.TxnResponse:
         (compare("a", rpc.Compare.VALUE, value=b"1"), True),
         (compare("a", rpc.Compare.VALUE, rpc.Compare.LESS, value=b"2"), True),
         (compare("a", rpc.Compare.LEASE, lease=0), True),
+        (compare("a", rpc.Compare.MOD, rpc.Compare.GREATER, mod_revision=2), False),
+        (compare("a", rpc.Compare.MOD, result=99), True),
+        (compare("a", target=99), True),
+        (compare("x", rpc.Compare.CREATE), True),
+        (compare("x", rpc.Compare.LEASE), True),
         (compare("x", rpc.Compare.VERSION), True),
         (compare("x", rpc.Compare.MOD, mod_revision=0), True),
         (compare("x", rpc.Compare.VALUE, rpc.Compare.NOT_EQUAL, value=b"1"), False),
@@ -124,6 +129,7 @@ def test_key_is_attached_only_to_its_last_lease():
         (rpc.TxnRequest(success=[get("a", serializable=True)]), True, True),
         (rpc.TxnRequest(success=[get("a")]), True, False),
         (rpc.TxnRequest(success=[nested([get("a")], [put("b")])]), False, False),
+        (rpc.TxnRequest(success=[put("a")]), False, False),
         (rpc.TxnRequest(failure=[delete("a")]), False, False),
     ],
 )
@@ -131,3 +137,53 @@ def test_transaction_is_read_only_if_no_branch_can_write(request_, read_only, se
     assert txn.is_read_only(request_) is read_only
     if read_only:
         assert txn.is_serializable(request_) is serializable
+
+
+def test_one_false_comparison_fails_the_transaction():
+    conditions = [compare("a", rpc.Compare.VERSION, version=version) for version in (1, 2, 1)]
+    assert not run(space_with(a="1"), rpc.TxnRequest(compare=conditions)).succeeded
+
+
+@pytest.mark.parametrize("prev_kv", [True, False])
+def test_each_operation_has_a_response_with_the_previous_value_only_on_request(prev_kv):
+    space = space_with(a="1", b="2")
+    old_a, old_b = (space.mvcc.get(key).key_value() for key in (b"a", b"b"))
+    operations = [put("a", prev_kv=prev_kv), put("new", prev_kv=prev_kv), delete("b", prev_kv=prev_kv), nested()]
+    header = {"revision": 4}
+    assert run(space, rpc.TxnRequest(success=operations)) == rpc.TxnResponse(
+        succeeded=True,
+        responses=[
+            {"response_put": {"header": header, "prev_kv": old_a if prev_kv else None}},
+            {"response_put": {"header": header}},
+            {"response_delete_range": {"header": header, "deleted": 1, "prev_kvs": [old_b] if prev_kv else []}},
+            {"response_txn": {"header": {}, "succeeded": True}},
+        ],
+    )
+
+
+def test_operation_without_a_request_does_nothing():
+    space = space_with()
+    assert run(space, rpc.TxnRequest(success=[rpc.RequestOp()])).succeeded
+    assert space.mvcc.revision == 1
+
+
+@pytest.mark.parametrize(("lease", "error"), [(7, LEASE_NOT_FOUND), (0, KEY_NOT_FOUND)])
+def test_single_put_checks_its_lease_and_then_its_key(lease, error):
+    with pytest.raises(EtcdError) as caught:
+        txn.put(space_with(), rpc.PutRequest(key=b"a", ignore_value=True, lease=lease))
+    assert caught.value.kind == error
+
+
+@pytest.mark.parametrize("operation", [put("a"), delete("a")], ids=["put", "deletion"])
+def test_deletion_or_put_without_a_lease_detaches_the_key(operation):
+    space = space_with()
+    lease = space.leases.grant(1, 60)
+    run(space, rpc.TxnRequest(success=[put("a", lease=1), put("b", lease=1)]))
+    run(space, rpc.TxnRequest(success=[operation]))
+    assert lease.keys == {b"b"}
+
+
+def test_puts_that_keep_their_value_are_found_in_all_branches():
+    inner = nested([put("b", ignore_value=True)], [put("c", ignore_value=True), get("x")])
+    request = rpc.TxnRequest(success=[put("a", ignore_value=True), put("y")], failure=[inner])
+    assert txn.kept_value_keys(request) == [b"a", b"b", b"c"]
