@@ -12,7 +12,7 @@ from minik8s.store.raft.messages import PreVote, RequestVote
 from tests.clocks import HandClock
 from tests.factories import scenario
 from tests.store.raft.cores import HandCluster
-from tests.store.raft.members import QUICK, Members, configs
+from tests.store.raft.members import QUICK, Members, configs, in_virtual_time
 from tests.waiting import until
 
 
@@ -90,3 +90,41 @@ def test_added_member_remembers_where_it_joined_and_votes_for_no_candidate_from_
         cluster.cores["F"].step("G", RequestVote(2, last_index, 1))
         cluster.sync("F")
         assert len(cluster.waiting("F", "G")) == votes
+
+
+@pytest.mark.parametrize(
+    ("facts", "may_need_auth", "kinds"),
+    [
+        (LifeFacts(), False, [CallKind.STATUS]),
+        (LifeFacts(has_state=True), True, [CallKind.STATUS]),
+        (LifeFacts(has_state=True), False, [CallKind.STATUS, CallKind.LOCAL_READ]),
+        (LifeFacts(has_state=True, is_current=True), True, list(CallKind)),
+    ],
+)
+def test_member_answers_the_calls_that_its_state_is_good_enough_for(facts, may_need_auth, kinds):
+    life = MemberLife("a", facts=facts, may_need_auth=lambda: may_need_auth)
+    assert list(filter(life.answers, CallKind)) == kinds
+
+
+@pytest.mark.parametrize(("fact", "state", "waited_s"), [("is_joining", "joining", 5), ("is_removed", "removed", 0)])
+@in_virtual_time
+async def test_call_waits_for_its_refusal_only_if_the_member_may_still_serve(fact, state, waited_s):
+    life = MemberLife("a", wait_s=5)
+    life.update(**{fact: True})
+    life.set_problem("disk", "the disk is full")
+    with pytest.raises(MemberUnavailable, match=f"this member is {state}: the disk is full"):
+        await life.admit(CallKind.CURRENT)
+    assert asyncio.get_running_loop().time() == waited_s
+
+
+@in_virtual_time
+async def test_listeners_and_waiters_hear_only_of_a_new_state():
+    life, states = MemberLife("a"), []
+    life.listeners.append(lambda: states.append(life.state))
+    change = asyncio.ensure_future(life.wait_for_change())
+    life.update(is_current=True)
+    await asyncio.sleep(1)
+    assert not change.done()
+    life.update(has_state=True)
+    await change
+    assert states == [LifeState.SERVING]

@@ -3,6 +3,7 @@
 import contextlib
 
 import msgspec
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -28,3 +29,18 @@ def test_messages_keep_the_tags_by_which_members_of_other_releases_know_them():
     """
     for tag, name in enumerate(released.split(), start=1):
         assert getattr(messages, name).__struct_config__.tag == tag, name
+
+
+@pytest.mark.parametrize("kind", [messages.ConfirmLeadership, messages.LeadershipConfirmed])
+def test_only_probes_and_their_responses_count_missed_heartbeats(kind):
+    probe = messages.ConfirmLeadership.probe(1, 3)
+    assert (kind(1, probe.round).missed_heartbeats, kind(1, 3).missed_heartbeats) == (3, 0)
+
+
+def test_name_that_is_not_utf_8_is_a_decode_error():
+    hello = messages.encode(messages.PeerHandshake(3, "", "?", "a"))
+    batch = messages.encode_batch(messages.CommandBatch("?", 1, 1, []))
+    for decode, data in ((messages.decode_message, hello), (messages.decode_batch, batch)):
+        assert decode(data)
+        with pytest.raises(msgspec.DecodeError):
+            decode(data.replace(b"?", b"\xff"))

@@ -4,7 +4,6 @@ import asyncio
 import os
 import random
 import types
-from pathlib import Path
 
 import msgspec
 import pytest
@@ -24,11 +23,13 @@ from minik8s.store.raft.snapshots import (
     SnapshotDirectory,
     SnapshotFrameEncoder,
     SnapshotHeader,
+    make_header,
     read_header,
     read_payloads,
 )
 from tests.store.raft.bytes import PATH, SNAPSHOT, damaged
 from tests.store.raft.members import QUICK, Ledger, Members, configs
+from tests.store.raft.storages import encode_snapshot, open_files, record_syncs
 from tests.waiting import until
 
 SMALL = {"snapshot_entries": 40, "keep_entries": 5, "segment_bytes": 2000, "install_chunk_bytes": 500}
@@ -41,11 +42,6 @@ def run(scenario):
 
 def files(config, kind):
     return sorted((config.data_dir / kind).glob("*.wal" if kind == "wal" else "*.snap"))
-
-
-def open_files(directory):
-    paths = map(os.path.realpath, Path("/proc/self/fd").iterdir())
-    return [path for path in paths if path.startswith(f"{directory}/")]
 
 
 async def write(node, first, count):
@@ -337,3 +333,55 @@ def test_follower_that_is_sent_a_snapshot_is_not_current(tmp_path):
 def test_header_with_a_number_that_no_release_writes_is_refused(header):
     with pytest.raises(LogCorrupt, match="the snapshot's header says"):
         read_header(PATH, msgspec.msgpack.encode(header))
+
+
+@pytest.mark.parametrize(("origin", "fields"), [("", [1, 3, None, 1]), ("backup", [1, 3, None, 2, "backup"])])
+def test_header_is_written_in_the_oldest_format_that_can_hold_it(origin, fields):
+    header = make_header(1, 3, None, origin)
+    [payload] = read_payloads(PATH, iter([encode_snapshot(header)]))
+    assert (msgspec.msgpack.decode(payload), read_header(PATH, payload)) == (fields, header)
+
+
+@pytest.mark.parametrize("pieces", [[SNAPSHOT + b"x"], [SNAPSHOT, b"x"]])
+def test_data_after_the_end_is_reported_with_its_offset(pieces):
+    with pytest.raises(LogCorrupt, match=f"byte {len(SNAPSHOT)}: there is data after"):
+        list(read_payloads(PATH, iter(pieces)))
+
+
+@pytest.mark.parametrize(("index", "why"), [(7, "name does not match"), ("x", "cannot be read"), (0, "entry 0")])
+def test_newest_snapshot_must_have_the_index_of_its_name(tmp_path, index, why):
+    (tmp_path / f"{7:016x}.snap").write_bytes(encode_snapshot(HEADER))
+    (tmp_path / f"{8:016x}.snap").write_bytes(encode_snapshot(SnapshotHeader(index, 3, None)))
+    with pytest.raises(LogCorrupt, match=f"byte 0: .*{why}"):
+        SnapshotDirectory(tmp_path).open()
+
+
+def test_new_snapshot_is_durable_before_the_old_one_is_deleted(tmp_path, monkeypatch):
+    syncs = record_syncs(monkeypatch)
+    directory = tmp_path / "member/snap"
+    old, new = snapshot_file(directory), directory / f"{8:016x}.snap"
+    assert ("member", ["snap"]) in syncs
+    syncs.clear()
+    (directory / "own.tmp").write_bytes(b"an earlier attempt")
+    draft = SnapshotDirectory(directory).new_draft("own")
+    draft.write(b"state")
+    draft.make_current(SnapshotHeader(8, 3, None))
+    assert syncs == [("own.tmp", b"state"), ("snap", [old.name, new.name]), ("snap", [new.name])]
+    assert [path.stat().st_mode & 0o777 for path in (directory, new)] == [0o700, 0o600]
+    assert not open_files(tmp_path)
+
+
+def test_snapshot_can_be_written_again_at_the_same_index(tmp_path):
+    snapshot_file(tmp_path)
+    snapshot_file(tmp_path, [b"again"])
+    assert read(tmp_path) == (HEADER, [b"again"])
+
+
+def test_large_draft_is_synced_every_few_megabytes(tmp_path, monkeypatch):
+    syncs = []
+    monkeypatch.setattr(os, "fdatasync", syncs.append)
+    draft = SnapshotDirectory(tmp_path).new_draft("own")
+    for _ in range(9):
+        draft.write(bytes(1 << 20))
+    draft.close()
+    assert 1 <= len(syncs) <= 4
