@@ -4,13 +4,24 @@ import random
 from collections import defaultdict
 from pathlib import Path
 
+from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress, encode_entry
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.core import make_core
 from minik8s.store.raft.durability_gate import DurabilityGate
 from minik8s.store.raft.election import ElectionState
 from minik8s.store.raft.journal import Journal
+from minik8s.store.raft.life import MemberLife
 from minik8s.store.raft.messages import decode_message, encode
 from tests.clocks import HandClock
+
+
+def config_of(name: str = "L", names: str = "LFG", **knobs) -> RaftConfig:
+    peers = {member: (member, 1) for member in names}
+    return RaftConfig(name, Path("none"), peers, peers[name], **knobs)
+
+
+def configuration_of(voters: str, learners: str = "") -> ClusterConfiguration:
+    return ClusterConfiguration({name: MemberAddress(name, 1, name in learners) for name in voters + learners})
 
 
 class HandCluster:
@@ -23,9 +34,10 @@ class HandCluster:
         self.applied = defaultdict(list)
         self.needy = defaultdict(set)
         self.journals, self.gates, self.cores = {}, {}, {}
-        peers = {name: (name, 1) for name in names}
+        self.lives = {name: MemberLife(name) for name in names}
+        self.congested = set()
         for place, name in enumerate(names):
-            config = RaftConfig(name, Path("none"), peers, peers[name], **knobs)
+            config = config_of(name, names, **knobs)
             journal = self.journals[name] = Journal(None, config.initial_configuration)
             gate = self.gates[name] = DurabilityGate(
                 journal, lambda peer, message, name=name: self._send(name, peer, message)
@@ -37,8 +49,9 @@ class HandCluster:
                 self.clock,
                 send=gate.send,
                 apply=lambda index, term, command, name=name: self.applied[name].append(command),
-                is_writable=lambda peer: True,
+                is_writable=lambda peer: peer not in self.congested,
                 needs_snapshot=lambda peer, name=name: self.needy[name].add(peer),
+                life=self.lives[name],
             )
             self.sync(name)
         for name in names:
@@ -81,9 +94,9 @@ class HandCluster:
         self.settle(name, voter)
         assert self.cores[name].is_leader()
 
-    def settle(self, leader: str, *followers: str) -> None:
+    def settle(self, leader: str, *followers: str, rounds: int = 20) -> None:
         """Replicate and commit all there is."""
-        for _ in range(20):
+        for _ in range(rounds):
             self.clock.at_s += 0.2
             self.tick(leader)
             for follower in followers:
@@ -93,3 +106,30 @@ class HandCluster:
 
     def waiting(self, sender: str, receiver: str) -> list:
         return [decode_message(data) for data in self.queues[sender, receiver]]
+
+    def take(self, sender: str, receiver: str) -> list:
+        """Remove and return what the sender has sent on a link by the time that its disk has everything."""
+        self.sync(sender)
+        messages = self.waiting(sender, receiver)
+        self.queues[sender, receiver].clear()
+        return messages
+
+    def propose_members(self, configuration: ClusterConfiguration) -> None:
+        self.cores["L"].propose_configuration(configuration, encode_entry(configuration))
+
+
+def led_cluster(voters: str = "LFG", learners: str = "", **knobs) -> HandCluster:
+    """L leads term 1, and all have just answered its heartbeat. The last entry is 2, or 3 if there are learners."""
+    names = voters + learners
+    cluster = HandCluster(names, **knobs)
+    cluster.clock.at_s += 10
+    cluster.tick("L")
+    for follower in names[1:] * 3:
+        cluster.deliver("L", follower)
+        cluster.deliver(follower, "L")
+    cluster.settle(*names, rounds=3)
+    if learners:
+        cluster.propose_members(configuration_of(voters, learners))
+        cluster.settle(*names, rounds=3)
+    assert (cluster.cores["L"].is_leader(), cluster.cores["L"].term()) == (True, 1)
+    return cluster

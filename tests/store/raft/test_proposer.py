@@ -1,15 +1,15 @@
 """What callers are told, and that nothing is ever proposed twice."""
 
-import asyncio
 from pathlib import Path
 
 import pytest
 
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.errors import NoLeader, NotStarted, ProposalTimeout, TooManyProposals
+from minik8s.store.raft.errors import CommandTooLarge, NoLeader, NotStarted, ProposalTimeout, TooManyProposals
 from minik8s.store.raft.messages import CommandBatch, ProposalRefused, ProposeBatch, decode_batch
 from minik8s.store.raft.proposer import Proposer
 from tests.clocks import HandClock
+from tests.factories import scenario
 
 
 class Desk:
@@ -35,88 +35,76 @@ class Desk:
         self.proposer.on_batch_applied(decode_batch(entry), results)
 
 
-def test_proposals_wait_for_a_leader_and_are_forwarded_as_one_batch():
-    async def scenario():
-        desk = Desk()
-        outcomes = [desk.proposer.queue_command(command) for command in (b"x", b"y")]
-        desk.pump(leader=None)
-        assert not desk.sent
-        desk.pump()
-        [(peer, message)] = desk.sent
-        assert (peer, message.term) == ("b", 1)
-        assert decode_batch(message.command) == CommandBatch("a", 7, 1, [b"x", b"y"])
-        desk.apply(message.command, "first", "second")
-        assert [await outcome for outcome in outcomes] == ["first", "second"]
-        assert not desk.proposer.has_work
-
-    asyncio.run(scenario())
+@scenario
+async def test_proposals_wait_for_a_leader_and_are_forwarded_as_one_batch():
+    desk = Desk()
+    outcomes = [desk.proposer.queue_command(command) for command in (b"x", b"y")]
+    desk.pump(leader=None)
+    assert not desk.sent
+    desk.pump()
+    [(peer, message)] = desk.sent
+    assert (peer, message.term) == ("b", 1)
+    assert decode_batch(message.command) == CommandBatch("a", 7, 1, [b"x", b"y"])
+    desk.apply(message.command, "first", "second")
+    assert [await outcome for outcome in outcomes] == ["first", "second"]
+    assert not desk.proposer.has_work
 
 
-def test_leader_appends_local_proposals_without_forwarding_them():
-    async def scenario():
-        desk = Desk()
-        desk.proposer.queue_command(b"x")
-        desk.pump(leader="a")
-        assert len(desk.logged) == 1
-        assert not desk.sent
-
-    asyncio.run(scenario())
+@scenario
+async def test_leader_appends_local_proposals_without_forwarding_them():
+    desk = Desk()
+    desk.proposer.queue_command(b"x")
+    desk.pump(leader="a")
+    assert len(desk.logged) == 1
+    assert not desk.sent
 
 
-def test_proposals_of_an_earlier_process_of_this_member_are_ignored():
-    async def scenario():
-        desk = Desk()
-        outcome = desk.proposer.queue_command(b"x")
-        desk.pump()
-        desk.proposer.on_batch_applied(CommandBatch("a", 8, 1, [b"x"]), ["wrong"])
-        desk.proposer.on_batch_applied(CommandBatch("b", 7, 1, [b"x"]), ["wrong"])
-        assert not outcome.done()
-
-    asyncio.run(scenario())
+@scenario
+async def test_proposals_of_an_earlier_process_of_this_member_are_ignored():
+    desk = Desk()
+    outcome = desk.proposer.queue_command(b"x")
+    desk.pump()
+    desk.proposer.on_batch_applied(CommandBatch("a", 8, 1, [b"x"]), ["wrong"])
+    desk.proposer.on_batch_applied(CommandBatch("b", 7, 1, [b"x"]), ["wrong"])
+    assert not outcome.done()
 
 
 @pytest.mark.parametrize("how", ["refused", "passed by a later term"])
-def test_batch_is_proposed_again_after_a_refusal_or_an_ended_term(how):
-    async def scenario():
-        desk = Desk()
-        outcome = desk.proposer.queue_command(b"x")
-        desk.pump()
-        if how == "refused":
-            desk.proposer.on_refused(ProposalRefused(7, 1))
-        else:
-            desk.proposer.requeue_older_term_batches(2)
-        desk.pump(term=2, leader="c")
-        assert [(peer, message.sequence) for peer, message in desk.sent] == [("b", 1), ("c", 2)]
-        desk.apply(desk.sent[1][1].command, "done")
-        assert await outcome == "done"
-
-    asyncio.run(scenario())
+@scenario
+async def test_batch_is_proposed_again_after_a_refusal_or_an_ended_term(how):
+    desk = Desk()
+    outcome = desk.proposer.queue_command(b"x")
+    desk.pump()
+    if how == "refused":
+        desk.proposer.on_refused(ProposalRefused(7, 1))
+    else:
+        desk.proposer.requeue_older_term_batches(2)
+    desk.pump(term=2, leader="c")
+    assert [(peer, message.sequence) for peer, message in desk.sent] == [("b", 1), ("c", 2)]
+    desk.apply(desk.sent[1][1].command, "done")
+    assert await outcome == "done"
 
 
-def test_a_batch_is_not_proposed_again_while_its_term_may_still_commit_it():
-    async def scenario():
-        desk = Desk()
-        desk.proposer.queue_command(b"x")
-        desk.pump()
-        desk.proposer.requeue_older_term_batches(1)
-        desk.proposer.on_refused(ProposalRefused(8, 1))
-        desk.pump(term=2, leader="c")
-        desk.pump(term=2, leader="b", connection=2)
-        assert len(desk.sent) == 1
-
-    asyncio.run(scenario())
+@scenario
+async def test_a_batch_is_not_proposed_again_while_its_term_may_still_commit_it():
+    desk = Desk()
+    desk.proposer.queue_command(b"x")
+    desk.pump()
+    desk.proposer.requeue_older_term_batches(1)
+    desk.proposer.on_refused(ProposalRefused(8, 1))
+    desk.pump(term=2, leader="c")
+    desk.pump(term=2, leader="b", connection=2)
+    assert len(desk.sent) == 1
 
 
-def test_batch_is_resent_to_the_same_leader_in_the_same_term_after_a_broken_connection():
-    async def scenario():
-        desk = Desk()
-        desk.proposer.queue_command(b"x")
-        desk.pump()
-        desk.pump(connection=2)
-        desk.pump(connection=2)
-        assert desk.sent == [desk.sent[0]] * 2
-
-    asyncio.run(scenario())
+@scenario
+async def test_batch_is_resent_to_the_same_leader_in_the_same_term_after_a_broken_connection():
+    desk = Desk()
+    desk.proposer.queue_command(b"x")
+    desk.pump()
+    desk.pump(connection=2)
+    desk.pump(connection=2)
+    assert desk.sent == [desk.sent[0]] * 2
 
 
 def test_leader_deduplicates_forwarded_batches_and_rejects_stale_term_batches():
@@ -133,85 +121,169 @@ def test_leader_deduplicates_forwarded_batches_and_rejects_stale_term_batches():
     assert desk.logged == [b"one", b"new life"]
 
 
-def test_at_most_two_batches_are_in_flight_and_batch_size_is_limited():
-    async def scenario():
-        desk = Desk(max_batch_bytes=100)
-        for _ in range(10):
-            desk.proposer.queue_command(b"x" * 60)
+@scenario
+async def test_at_most_two_batches_are_in_flight_and_batch_size_is_limited():
+    desk = Desk(max_batch_bytes=100)
+    for _ in range(10):
+        desk.proposer.queue_command(b"x" * 60)
+    desk.pump()
+    assert [len(decode_batch(message.command).commands) for _, message in desk.sent] == [2, 2]
+
+
+@scenario
+async def test_proposer_under_load_delays_a_batch_briefly_to_collect_more_commands():
+    desk = Desk(max_batch_bytes=64)
+    for _ in range(64):
+        desk.proposer.queue_command(b"x")
+    desk.pump()
+    desk.proposer.queue_command(b"y")
+    until_s = desk.pump()
+    assert 0 < until_s - desk.clock.at_s <= desk.proposer.config.linger_max_s + 1e-9
+    assert len(desk.sent) == 1
+    assert desk.proposer.is_batching
+    desk.clock.at_s = (desk.clock.at_s + until_s) / 2
+    assert desk.pump() == until_s
+    desk.clock.at_s = until_s
+    desk.pump()
+    assert len(desk.sent) == 2
+    desk.apply(desk.sent[0][1].command, *"done")
+    assert not desk.proposer.is_batching
+
+
+@scenario
+async def test_expired_proposal_fails_with_timeout_if_sent_and_no_leader_if_unsent():
+    desk = Desk()
+    sent = desk.proposer.queue_command(b"x")
+    desk.pump()
+    waiting = desk.proposer.queue_command(b"y")
+    desk.clock.at_s += 8
+    desk.proposer.fail_timed_out()
+    with pytest.raises(ProposalTimeout):
+        await sent
+    with pytest.raises(NoLeader):
+        await waiting
+    assert not desk.proposer.has_work
+
+
+@scenario
+async def test_stopping_fails_all_waiting_callers():
+    desk = Desk()
+    sent = desk.proposer.queue_command(b"x")
+    desk.pump()
+    waiting = desk.proposer.queue_command(b"y")
+    desk.proposer.close()
+    with pytest.raises(ProposalTimeout):
+        await sent
+    with pytest.raises(NotStarted):
+        await waiting
+    with pytest.raises(NotStarted):
+        desk.proposer.queue_command(b"z")
+
+
+@scenario
+async def test_command_of_a_cancelled_caller_is_not_proposed():
+    desk = Desk()
+    desk.proposer.queue_command(b"x").cancel()
+    desk.proposer.queue_command(b"y")
+    desk.pump()
+    assert decode_batch(desk.sent[0][1].command).commands == [b"y"]
+
+
+@scenario
+async def test_waiting_commands_may_fill_their_limit_of_bytes_and_no_more():
+    desk = Desk(max_pending_bytes=10)
+    for command in (b"four", b"and 6."):
+        desk.proposer.queue_command(command)
+    with pytest.raises(TooManyProposals):
+        desk.proposer.queue_command(b"x")
+
+
+@scenario
+async def test_command_may_have_the_largest_size_and_no_more():
+    desk = Desk(max_command_bytes=4)
+    desk.proposer.queue_command(b"four")
+    with pytest.raises(CommandTooLarge):
+        desk.proposer.queue_command(b"five!")
+
+
+@pytest.mark.parametrize("limit", ["max_pending_commands", "max_pending_bytes"])
+@pytest.mark.parametrize("end", ["applied", "cancelled", "timed out"])
+@scenario
+async def test_command_that_has_ended_makes_room_for_exactly_one_more(limit, end):
+    desk = Desk(propose_timeout_s=2, **{limit: 2})
+    first = desk.proposer.queue_command(b"x")
+    if end == "cancelled":
+        first.cancel()
+    elif end == "applied":
         desk.pump()
-        assert [len(decode_batch(message.command).commands) for _, message in desk.sent] == [2, 2]
-
-    asyncio.run(scenario())
-
-
-def test_proposer_under_load_delays_a_batch_briefly_to_collect_more_commands():
-    async def scenario():
-        desk = Desk(max_batch_bytes=64)
-        for _ in range(64):
-            desk.proposer.queue_command(b"x")
-        desk.pump()
-        desk.proposer.queue_command(b"y")
-        until_s = desk.pump()
-        assert 0 < until_s - desk.clock.at_s <= desk.proposer.config.linger_max_s + 1e-9
-        assert len(desk.sent) == 1
-        desk.clock.at_s = until_s
-        desk.pump()
-        assert len(desk.sent) == 2
-
-    asyncio.run(scenario())
-
-
-def test_expired_proposal_fails_with_timeout_if_sent_and_no_leader_if_unsent():
-    async def scenario():
-        desk = Desk()
-        sent = desk.proposer.queue_command(b"x")
-        desk.pump()
-        waiting = desk.proposer.queue_command(b"y")
-        desk.clock.at_s += 8
+    desk.clock.at_s += 1
+    second = desk.proposer.queue_command(b"y")
+    desk.pump()
+    if end == "applied":
+        desk.apply(desk.sent[0][1].command, "done")
+    elif end == "timed out":
+        desk.clock.at_s += 1
         desk.proposer.fail_timed_out()
-        with pytest.raises(ProposalTimeout):
-            await sent
-        with pytest.raises(NoLeader):
-            await waiting
-        assert not desk.proposer.has_work
-
-    asyncio.run(scenario())
-
-
-def test_stopping_fails_all_waiting_callers():
-    async def scenario():
-        desk = Desk()
-        sent = desk.proposer.queue_command(b"x")
-        desk.pump()
-        waiting = desk.proposer.queue_command(b"y")
-        desk.proposer.close()
-        with pytest.raises(ProposalTimeout):
-            await sent
-        with pytest.raises(NotStarted):
-            await waiting
-        with pytest.raises(NotStarted):
-            desk.proposer.queue_command(b"z")
-
-    asyncio.run(scenario())
+        desk.proposer.fail_timed_out()
+        assert isinstance(first.exception(), ProposalTimeout)
+    desk.proposer.queue_command(b"z")
+    with pytest.raises(TooManyProposals):
+        desk.proposer.queue_command(b"z")
+    entry = desk.sent[-1][1].command
+    desk.apply(entry, *decode_batch(entry).commands)
+    assert second.result() == b"y"
 
 
-def test_command_of_a_cancelled_caller_is_not_proposed():
-    async def scenario():
-        desk = Desk()
-        desk.proposer.queue_command(b"x").cancel()
-        desk.proposer.queue_command(b"y")
-        desk.pump()
-        assert decode_batch(desk.sent[0][1].command).commands == [b"y"]
+@pytest.mark.parametrize(("leader", "error"), [(None, NoLeader), ("b", ProposalTimeout)])
+@scenario
+async def test_command_waits_until_its_deadline(leader, error):
+    desk = Desk(propose_timeout_s=2)
+    outcome = desk.proposer.queue_command(b"x")
+    desk.pump(leader=leader)
+    for is_over in (False, True):
+        desk.clock.at_s += 1
+        desk.proposer.fail_timed_out()
+        assert (outcome.done(), desk.proposer.has_work) == (is_over, not is_over)
+    assert isinstance(outcome.exception(), error)
 
-    asyncio.run(scenario())
+
+@pytest.mark.parametrize("leader", [None, "b"])
+@scenario
+async def test_cancelled_command_leaves_no_work_and_no_empty_batch(leader):
+    desk = Desk()
+    desk.proposer.queue_command(b"x").cancel()
+    desk.pump(leader=leader)
+    desk.proposer.fail_timed_out()
+    assert (desk.sent, desk.proposer.has_work) == ([], False)
 
 
-def test_waiting_commands_may_fill_their_limit_of_bytes_and_no_more():
-    async def scenario():
-        desk = Desk(max_pending_bytes=10)
-        for command in (b"four", b"and 6."):
-            desk.proposer.queue_command(command)
-        with pytest.raises(TooManyProposals):
+@scenario
+async def test_snapshot_leaves_the_outcome_of_a_sent_command_unknown_whatever_arrives_later():
+    desk = Desk()
+    outcome = desk.proposer.queue_command(b"x")
+    desk.pump()
+    desk.proposer.on_entries_skipped()
+    desk.proposer.on_refused(ProposalRefused(7, 1))
+    desk.apply(desk.sent[0][1].command, "late")
+    assert isinstance(outcome.exception(), ProposalTimeout)
+    assert not desk.proposer.has_work
+
+
+@scenario
+async def test_few_commands_are_sent_at_once_until_two_batches_are_in_flight():
+    desk = Desk()
+    for sent, is_batching in [(1, False), (2, True), (2, True)]:
+        desk.proposer.queue_command(b"x")
+        assert (desk.pump(), len(desk.sent), desk.proposer.is_batching) == (None, sent, is_batching)
+
+
+@scenario
+async def test_batch_after_a_large_one_grows_only_while_that_is_in_flight():
+    desk = Desk(linger_above=8)
+    for count in (4, 1):
+        for _ in range(count):
             desk.proposer.queue_command(b"x")
-
-    asyncio.run(scenario())
+        desk.pump()
+    assert len(desk.sent) == 1
+    desk.apply(desk.sent[0][1].command, *"done")
+    assert (desk.pump(), len(desk.sent), desk.proposer.is_batching) == (None, 2, False)
