@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from minik8s.store.raft.cluster_configuration import decode_entry, encode_entry
+from minik8s.store.raft.errors import MemberExists
 from tests.store.raft.cores import config_of, configuration_of
 
 
@@ -21,3 +22,9 @@ def test_entry_with_a_name_that_is_no_utf_8_is_a_decode_error():
 
 def test_member_that_joins_begins_as_the_only_learner():
     assert config_of("L", "LFG", joins=True).initial_configuration == configuration_of("FG", "L")
+
+
+@pytest.mark.parametrize(("name", "address"), [("L", ("X", 1)), ("X", ("L", 1))])
+def test_new_member_needs_a_name_and_an_address_of_its_own(name, address):
+    with pytest.raises(MemberExists):
+        configuration_of("L").with_member(name, address, learner=True)

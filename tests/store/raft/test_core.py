@@ -4,8 +4,9 @@ import pytest
 
 from minik8s.store.raft.cluster_configuration import encode_entry
 from minik8s.store.raft.journal import CommittedEntryOverwritten
-from minik8s.store.raft.messages import AppendEntries, AppendEntriesReply, StaleTerm, encode
-from tests.store.raft.cores import HandCluster
+from minik8s.store.raft.messages import AppendEntries, AppendEntriesReply, StaleTerm, TimeoutNow, encode
+from minik8s.store.raft.snapshots import SnapshotHeader
+from tests.store.raft.cores import HandCluster, configuration_of, led_cluster
 
 
 def test_follower_acknowledges_entries_only_after_fsync():
@@ -192,3 +193,114 @@ def test_new_member_has_joined_when_it_has_what_was_committed_at_its_first_conta
         assert core.is_joining()
         core.step("L", AppendEntries(1, 0, committed, previous, core.journal.term_at(previous), [(1, b"\0x")]))
     assert not core.is_joining()
+
+
+@pytest.mark.parametrize(("prev_index", "next_index"), [(9, 6), (5, 3)], ids=["gap", "conflict"])
+def test_rejection_names_the_end_of_the_log_or_the_start_of_the_conflicting_term(prev_index, next_index):
+    cluster = HandCluster()
+    cluster.cores["F"].step("L", AppendEntries(2, 0, 1, 1, 0, [(1, b"a"), (2, b"b"), (2, b"c"), (2, b"d")]))
+    cluster.cores["F"].step("G", AppendEntries(3, 7, 1, prev_index, 3, []))
+    assert cluster.take("F", "G") == [AppendEntriesReply(3, 7, next_index, False)]
+
+
+def test_follower_continues_after_a_snapshot_and_skips_the_entries_that_it_covers():
+    cluster = led_cluster()
+    core = cluster.cores["F"]
+    core.journal.install_snapshot(SnapshotHeader(5, 1, configuration_of("LFN")))
+    core.on_snapshot_installed(5)
+    assert (core.commit_index(), core.applied_index(), set(core.peer_addresses())) == (5, 5, {"L", "N"})
+    core.step("L", AppendEntries(1, 7, 6, 3, 1, [(1, b"4"), (1, b"5"), (1, b"6")]))
+    core.acknowledge("L", 5)
+    core.tick()
+    assert cluster.take("F", "L") == [AppendEntriesReply(1, 7, 7, True), AppendEntriesReply(1, 7, 6, True)]
+    assert cluster.applied["F"][1:] == [b"6"]
+
+
+def test_follower_takes_no_entries_while_its_disk_is_behind():
+    cluster = led_cluster(max_unwritten_bytes=1000)
+    core = cluster.cores["F"]
+    core.step("L", AppendEntries(1, 0, 2, 2, 1, [(1, bytes(1001))]))
+    for last_index in (3, 4):
+        core.step("L", AppendEntries(1, 0, 2, 3, 1, [(1, b"x")]))
+        assert cluster.take("F", "L")[-1] == AppendEntriesReply(1, 0, last_index + 1, True)
+
+
+def test_leader_whose_disk_is_behind_hands_over_to_the_voter_with_the_longest_log():
+    cluster = led_cluster("LFG", "N", max_unwritten_bytes=1000)
+    core = cluster.cores["L"]
+    for followers in ("GN", "N"):
+        core.append(b"x")
+        cluster.settle("L", *followers, rounds=1)
+    cluster.queues.clear()
+    core.append(bytes(1001))
+    core.tick()
+    append, request = cluster.take("L", "G")
+    assert (append.entries, request) == ([(1, bytes(1001))], TimeoutNow(1))
+    assert (core.is_leader(), core.leader()) == (False, None)
+
+
+def test_leader_that_learns_of_a_later_term_waits_before_it_stands_again():
+    cluster = led_cluster()
+    core = cluster.cores["L"]
+    cluster.clock.at_s += 10
+    core.step("F", StaleTerm(1))
+    assert core.leader() == "L"
+    core.step("F", StaleTerm(2))
+    assert core.leader() is None
+    assert core.next_wake_s() > cluster.clock.at_s
+
+
+def test_follower_needs_a_tick_only_after_news_from_the_leader():
+    cluster = led_cluster()
+    for commit_index, entries, needs_tick in [(2, [], False), (2, [(1, b"x")], True), (3, [], True), (3, [], False)]:
+        message = AppendEntries(1, 0, commit_index, cluster.journals["F"].last_index, 1, entries)
+        assert cluster.cores["F"].on_append("L", message) == needs_tick
+        cluster.sync("F")
+
+
+def test_leader_needs_a_tick_after_an_acknowledgement_only_to_commit_or_to_send_more():
+    cluster = led_cluster()
+    core = cluster.cores["L"]
+    ack = AppendEntriesReply(1, core.progress["F"].epoch, 4, True)
+    core.append(b"x")
+    cluster.tick("L")
+    assert core.on_ack("F", ack)
+    cluster.tick("L")
+    assert not core.on_ack("G", ack)
+    core.on_connected("G")
+    assert core.on_ack("G", ack)
+    core.append(b"y")
+    assert core.on_ack("F", ack)
+
+
+@pytest.mark.parametrize(("voters", "acks"), [("LF", "F"), ("LFG", "G"), ("LFGH", "FG"), ("LFGHI", "FI")])
+def test_entry_is_committed_as_soon_as_a_majority_of_the_voters_has_it(voters, acks):
+    cluster = led_cluster(voters, "N")
+    core = cluster.cores["L"]
+    core.append(b"x")
+    for peer in ["N", "stranger", *acks]:
+        assert core.commit_index() == 3
+        core.on_ack(peer, AppendEntriesReply(1, 0, 5, True))
+        cluster.tick("L")
+    assert (core.commit_index(), core.quorum()) == (4, len(acks) + 1)
+
+
+def test_heartbeat_commits_no_entry_that_is_on_a_minority_of_disks():
+    cluster = led_cluster()
+    core = cluster.cores["L"]
+    core.append(b"x")
+    for peer, commit_index in [("F", 2), ("G", 3)]:
+        core.step(peer, AppendEntriesReply(1, 0, 4, True))
+        cluster.clock.at_s += 0.2
+        core.tick()
+        assert [core.commit_index(), core.applied_index(), core.journal.getRaftCommitIndex()] == [commit_index] * 3
+
+
+@pytest.mark.parametrize(("joins", "has_log", "join_index"), [(True, False, 7), (True, True, 0), (False, False, 0)])
+def test_only_a_joining_member_without_a_log_records_the_first_commit_index_that_it_hears(joins, has_log, join_index):
+    core = HandCluster(joins=joins).cores["F"]
+    if has_log:
+        core.journal.add(b"x", 2, 1)
+    for commit_index in (7, 8):
+        core.step("L", AppendEntries(1, 0, commit_index, 9, 1, []))
+    assert core.journal.join_index == join_index

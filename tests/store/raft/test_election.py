@@ -4,8 +4,17 @@ from itertools import permutations
 
 import pytest
 
-from minik8s.store.raft.messages import ConfirmLeadership, PreVote, PreVoteReply, RequestVote, VoteGranted
-from tests.store.raft.cores import HandCluster
+from minik8s.store.raft.messages import (
+    AppendEntries,
+    ConfirmLeadership,
+    PreVote,
+    PreVoteReply,
+    RequestVote,
+    StaleTerm,
+    TimeoutNow,
+    VoteGranted,
+)
+from tests.store.raft.cores import HandCluster, led_cluster
 
 
 def kinds(messages):
@@ -158,3 +167,128 @@ def test_follower_does_not_wait_for_its_timeout_when_the_connection_to_the_leade
     timeout_at_s = follower.next_wake_s()
     follower.on_disconnected("L")
     assert follower.next_wake_s() < timeout_at_s
+
+
+def time_out(cluster, name):
+    cluster.clock.at_s += 10
+    cluster.tick(name)
+
+
+@pytest.mark.parametrize("message", [PreVote(0, 1, 9, 9), RequestVote(0, 9, 9), AppendEntries(0, 0, 1, 1, 0, [])])
+def test_member_of_an_earlier_term_is_only_told_the_current_one(message):
+    cluster = led_cluster()
+    cluster.clock.at_s += 10
+    cluster.cores["F"].step("G", message)
+    assert cluster.take("F", "G") == [StaleTerm(1)]
+    assert not cluster.cores["F"].elections.is_leader_fresh
+
+
+@pytest.mark.parametrize(("index", "term", "is_granted"), [(2, 1, True), (1, 1, False), (9, 0, False), (1, 2, True)])
+def test_pre_vote_is_granted_only_to_a_log_that_is_at_least_as_new(index, term, is_granted):
+    cluster = led_cluster()
+    cluster.clock.at_s += 10
+    cluster.cores["F"].step("G", PreVote(2, 7, index, term))
+    assert cluster.take("F", "G") == [PreVoteReply(2, 7)] * is_granted
+
+
+@pytest.mark.parametrize(("rival", "last_index", "gives_way"), [("F", 2, False), ("F", 3, True), ("L", 2, True)])
+def test_member_gives_way_to_a_longer_log_or_a_later_name_and_otherwise_asks_a_hopeless_rival_again(
+    rival, last_index, gives_way
+):
+    cluster = led_cluster("LFGH")
+    time_out(cluster, "G")
+    [request] = cluster.take("G", "H")
+    cluster.cores["G"].step(rival, PreVote(1, 7, last_index, 1))
+    cluster.cores["G"].step("H", PreVote(1, 7, 1, 0))
+    assert cluster.take("G", "H") == ([] if gives_way else [request])
+
+
+@pytest.mark.parametrize(
+    ("news", "stands"), [(StaleTerm(1), True), (StaleTerm(2), False), (AppendEntries(1, 0, 2, 2, 1, []), False)]
+)
+def test_pre_votes_start_no_election_after_a_later_term_or_the_return_of_the_leader(news, stands):
+    cluster = led_cluster()
+    core = cluster.cores["F"]
+    time_out(cluster, "F")
+    assert core.leader() is None
+    [request] = cluster.take("F", "G")
+    core.step("L", news)
+    core.step("G", PreVoteReply(1, request.round))
+    assert cluster.take("F", "G") == [RequestVote(2, 2, 1, is_transfer=False)] * stands
+
+
+def test_learner_neither_stands_nor_is_asked_nor_counts():
+    cluster = led_cluster("LFG", "N")
+    core = cluster.cores["F"]
+    cluster.cores["N"].step("L", TimeoutNow(1))
+    time_out(cluster, "N")
+    time_out(cluster, "F")
+    cluster.deliver("F", "G")
+    cluster.deliver("G", "F")
+    core.step("N", VoteGranted(2))
+    assert (core.term(), core.is_leader()) == (2, False)
+    assert cluster.take("N", "F") == cluster.take("F", "N") == []
+
+
+def test_vote_of_an_earlier_term_does_not_let_a_repeated_vote_count_again():
+    cluster = led_cluster("LFGHI")
+    core = cluster.cores["F"]
+    core.step("L", TimeoutNow(1))
+    cluster.sync("F")
+    for term in (2, 1, 2):
+        core.step("G", VoteGranted(term))
+    assert not core.is_leader()
+
+
+@pytest.mark.parametrize(
+    ("sender", "term", "damage", "stands"),
+    [("L", 1, "", True), ("G", 1, "", False), ("L", 0, "", False), ("L", 1, "its hash differs", False)],
+)
+def test_healthy_voter_takes_over_at_the_request_of_its_leader_although_all_hear_that(sender, term, damage, stands):
+    cluster = led_cluster()
+    cluster.lives["F"].update(damage=damage)
+    cluster.cores["F"].step(sender, TimeoutNow(term))
+    cluster.sync("F")
+    assert cluster.waiting("F", "G") == [RequestVote(2, 2, 1, is_transfer=True)] * stands
+    cluster.deliver("F", "G")
+    cluster.deliver("G", "F")
+    assert cluster.cores["F"].is_leader() == stands
+
+
+def test_follower_that_has_refused_a_pre_vote_stands_as_soon_as_it_stops_trusting_the_leader():
+    cluster = led_cluster()
+    core = cluster.cores["F"]
+    core.step("G", PreVote(1, 1, 2, 1))
+    assert core.next_wake_s() == core.elections.fresh_until_s
+    cluster.clock.at_s = core.next_wake_s()
+    cluster.tick("F")
+    assert kinds(cluster.take("F", "G")) == ["PreVote"]
+
+
+def test_follower_whose_timer_is_late_waits_briefly_for_the_leader():
+    cluster = led_cluster()
+    core = cluster.cores["F"]
+    cluster.clock.at_s = core.next_wake_s() + 0.1
+    cluster.tick("F")
+    assert (core.leader(), cluster.take("F", "G")) == ("L", [])
+    assert 0 < core.next_wake_s() - cluster.clock.at_s < core.config.heartbeat_s
+
+
+def test_election_timer_starts_anew_with_the_connection_that_completes_a_majority():
+    cluster = HandCluster("LFGHI")
+    core = cluster.cores["L"]
+    for peer in "GHI":
+        core.on_disconnected(peer)
+    time_out(cluster, "L")
+    assert cluster.take("L", "F") == []
+    for peer, starts_anew in [("F", False), ("G", True), ("H", False)]:
+        cluster.clock.at_s += 10
+        core.on_connected(peer)
+        assert (core.next_wake_s() > cluster.clock.at_s) == starts_anew
+
+
+@pytest.mark.parametrize(("lost", "leader"), [("L", None), ("G", "L")])
+def test_follower_gives_up_its_leader_only_with_the_connection_to_it(lost, leader):
+    core = led_cluster().cores["F"]
+    core.on_disconnected(lost)
+    assert (core.leader(), core.elections.is_leader_fresh) == (leader, bool(leader))

@@ -1,6 +1,7 @@
 """Which messages a leader sends at once, and which ones a busy leader sends in rounds."""
 
-from tests.store.raft.cores import HandCluster
+from minik8s.store.raft.replication_pacing import ReplicationPacing
+from tests.store.raft.cores import HandCluster, config_of
 
 
 def led(*, is_busy: bool) -> HandCluster:
@@ -47,10 +48,12 @@ def test_busy_leader_commits_with_one_follower_and_updates_the_other_next_round(
     index = write(cluster)
     assert applied(cluster) == [index, index - 1, index - 1]
     assert [cluster.journals[name].last_index for name in "FG"] == [index, index - 1]
+    assert not cluster.cores["L"].may_announce_commit_later()
     assert cluster.cores["L"].next_wake_s() <= cluster.clock.at_s + 0.005
     cluster.clock.at_s = cluster.cores["L"].next_wake_s()
     exchange(cluster, "FG")
     assert applied(cluster) == [index] * 3
+    assert cluster.cores["L"].next_wake_s() > cluster.clock.at_s + 0.01
 
 
 def test_busy_leader_replicates_at_once_to_a_follower_with_a_waiting_client():
@@ -70,3 +73,16 @@ def test_busy_leader_switches_to_another_follower_when_the_preferred_one_stalls(
         exchange(cluster, "G")
     index = write(cluster, "G")
     assert cluster.cores["L"].commit_index() == index
+
+
+def test_busy_leader_prefers_the_most_complete_logs_and_keeps_its_choice_at_a_tie():
+    pacing = ReplicationPacing(config_of())
+    for match_index, prompt in [(4, ["G"]), (5, ["G"]), (6, ["F"])]:
+        pacing.begin_round(0, {"F": match_index, "G": 5}, quorum=2)
+        assert pacing.prompt == prompt
+
+
+def test_heartbeat_of_a_busy_leader_reaches_all_followers_between_two_rounds():
+    cluster = led(is_busy=True)
+    cluster.cores["L"].replicate(is_heartbeat=True)
+    assert [len(cluster.take("L", name)) for name in "FG"] == [1, 1]

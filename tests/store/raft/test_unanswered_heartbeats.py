@@ -2,8 +2,9 @@
 
 import pytest
 
+from minik8s.store.raft.messages import ConfirmLeadership, LeadershipConfirmed
 from minik8s.store.raft.unanswered_heartbeats import UnansweredHeartbeats
-from tests.store.raft.cores import config_of
+from tests.store.raft.cores import config_of, led_cluster
 
 
 def test_follower_that_responds_only_to_old_questions_is_late():
@@ -34,3 +35,36 @@ def test_response_does_not_count_for_the_next_series():
     assert series.count == 0
     series.count = 1
     assert series.punctual_followers({"F"}) == set()
+
+
+def heartbeat(cluster):
+    """Let L send its next heartbeat. Return the numbers of the probes with it, and the time until the following one."""
+    core = cluster.cores["L"]
+    cluster.clock.at_s = core.next_wake_s() + 1e-6
+    cluster.tick("L")
+    probes = [message for message in cluster.take("L", "F") if isinstance(message, ConfirmLeadership)]
+    return [probe.missed_heartbeats for probe in probes], round(core.next_wake_s() - cluster.clock.at_s, 3)
+
+
+def test_leader_probes_at_twice_the_rate_of_heartbeats_until_a_majority_responds_in_its_term():
+    cluster = led_cluster(heartbeat_s=0.1)
+    assert [heartbeat(cluster) for _ in range(3)] == [([], 0.1), ([1], 0.05), ([2], 0.05)]
+    for peer, term, expected in [("F", 0, ([3], 0.05)), ("stranger", 1, ([4], 0.05)), ("F", 1, ([], 0.1))]:
+        cluster.cores["L"].step(peer, LeadershipConfirmed(term, -2))
+        assert heartbeat(cluster) == expected
+
+
+def test_new_connection_ends_a_series_of_probes():
+    cluster = led_cluster(heartbeat_s=0.1)
+    for _ in range(3):
+        heartbeat(cluster)
+    cluster.cores["L"].on_connected("F")
+    cluster.tick("L")
+    assert heartbeat(cluster) == ([1], 0.05)
+
+
+def test_follower_answers_a_probe_only_in_its_own_term():
+    cluster = led_cluster()
+    for term in (0, 1, 2):
+        cluster.cores["F"].step("L", ConfirmLeadership.probe(term, 3))
+    assert cluster.take("F", "L") == [LeadershipConfirmed(1, -3)]
