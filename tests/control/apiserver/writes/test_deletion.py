@@ -1,6 +1,7 @@
 """What deleting does to an object: finalizers, grace, propagation, preconditions."""
 
 import copy
+import dataclasses
 
 import pytest
 
@@ -9,6 +10,7 @@ from minik8s.control.apiserver import resources
 from minik8s.control.apiserver.request.delete_options import DeleteOptions, Preconditions
 from minik8s.control.apiserver.resources import CONFIGMAPS, DEPLOYMENTS, NAMESPACES, PODS
 from minik8s.control.apiserver.writes import deletion
+from tests.control.apiserver.resources.kinds import KINDS
 
 NOW_S = 1_800_000_000.0  # 2027-01-15T08:00:00Z
 
@@ -150,6 +152,7 @@ def test_deletion_decision_does_not_modify_the_object():
 
 def test_delete_with_a_mismatched_uid_or_resource_version_precondition_is_a_conflict():
     deletion.check_preconditions(PODS, document(), DeleteOptions(preconditions=Preconditions("u1", "7")))
+    deletion.check_preconditions(PODS, document(), DeleteOptions(preconditions=Preconditions("u1")))
     with pytest.raises(StatusError, match=r"the UID in the precondition \(x\) does not match the UID in record \(u1\)"):
         deletion.check_preconditions(PODS, document(), DeleteOptions(preconditions=Preconditions("x")))
     with pytest.raises(StatusError, match=r"the ResourceVersion in the precondition \(1\)") as caught:
@@ -179,6 +182,7 @@ def test_job_deletion_that_orphans_pods_gives_a_warning():
     jobs = next(each for each in resources.ALL if each.kind == "Job")
     assert "child pods are preserved by default" in deletion.delete_option_warnings(jobs, DeleteOptions())[0]
     assert deletion.delete_option_warnings(jobs, DeleteOptions(propagationPolicy="Orphan")) == []
+    assert deletion.delete_option_warnings(jobs, DeleteOptions(orphanDependents=True)) == []
 
 
 @pytest.mark.parametrize(
@@ -198,3 +202,48 @@ def test_only_a_grace_period_in_the_request_shortens_that_of_a_terminating_pod(r
     metadata = verdict.document["metadata"]
     assert (metadata["deletionGracePeriodSeconds"], metadata["deletionTimestamp"]) == expected
     assert not verdict.is_gone
+
+
+def test_a_kind_prepares_the_deletion_of_an_object_once():
+    kind = dataclasses.replace(CONFIGMAPS, prepare_delete=lambda new: new["metadata"]["finalizers"].append("x/y"))
+    marked = document(finalizers=[])
+    for _ in range(2):
+        marked = deletion.decide_deletion(kind, marked, DeleteOptions(), NOW_S).document
+        assert marked["metadata"]["finalizers"] == ["x/y"]
+
+
+def terminating(*, until_s, grace_s):
+    """A running pod whose grace period ends `until_s` seconds from now."""
+    return pod_to_delete(deletionTimestamp=f"2027-01-15T08:00:{until_s:02}Z", deletionGracePeriodSeconds=grace_s)
+
+
+@pytest.mark.parametrize(
+    ("given", "requested_s", "expected", "generation"),
+    [
+        (pod_to_delete(), 0, terminating(until_s=0, grace_s=0), 2),
+        (pod_to_delete(), 5, terminating(until_s=5, grace_s=5), 2),
+        (terminating(until_s=20, grace_s=30), 0, terminating(until_s=0, grace_s=0), 1),
+        (terminating(until_s=20, grace_s=30), 10, terminating(until_s=0, grace_s=10), 1),
+        (terminating(until_s=0, grace_s=0), -1, terminating(until_s=0, grace_s=0), 1),
+        (pod_to_delete(deletionTimestamp="t"), None, pod_to_delete(deletionTimestamp="t"), 1),
+    ],
+)
+def test_a_deleted_pod_shows_its_grace_period_even_if_it_is_removed_at_once(given, requested_s, expected, generation):
+    verdict = deletion.decide_deletion(PODS, given, DeleteOptions(gracePeriodSeconds=requested_s), NOW_S)
+    assert verdict.document["metadata"] == expected["metadata"] | {"generation": generation}
+    has_grace = bool(expected["metadata"].get("deletionGracePeriodSeconds"))
+    assert (verdict.is_changed, verdict.is_gone) == (has_grace, not has_grace)
+
+
+@pytest.mark.parametrize(("grace_s", "finalizers"), [(0, ["orphan"]), (1, None)])
+def test_a_propagation_policy_is_ignored_during_a_grace_period(grace_s, finalizers):
+    given = terminating(until_s=0, grace_s=grace_s)
+    verdict = deletion.decide_deletion(PODS, given, DeleteOptions(propagationPolicy="Orphan"), NOW_S)
+    assert verdict.document["metadata"].get("finalizers") == finalizers
+
+
+@pytest.mark.parametrize(("policy", "finalizers"), [(None, ["foregroundDeletion"]), ("Orphan", ["orphan", "x/y"])])
+def test_a_job_keeps_the_finalizers_of_an_earlier_policy_unless_another_one_is_requested(policy, finalizers):
+    given = document(finalizers=finalizers, deletionTimestamp="2027-01-15T07:00:00Z")
+    verdict = deletion.decide_deletion(KINDS["Job"], given, DeleteOptions(propagationPolicy=policy), NOW_S)
+    assert verdict == deletion.DeletionDecision(given)

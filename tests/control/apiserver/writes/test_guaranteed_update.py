@@ -3,16 +3,28 @@
 import asyncio
 import contextlib
 
+import msgspec
 import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import APPLY_PATCH, JSON_PATCH, STRATEGIC_MERGE_PATCH
+from minik8s.control.apiserver.resources import CONFIGMAPS
+from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead
 from minik8s.control.apiserver.storage.store import StoreError
+from minik8s.control.apiserver.storage.stored_object import StoredObject
 from minik8s.control.apiserver.writes import write_queue
+from minik8s.control.apiserver.writes.guaranteed_update import (
+    AttemptAgain,
+    DocumentCopyPerAttempt,
+    GuaranteedUpdate,
+    sending_write,
+)
 from tests.control.apiserver.faultystores import LOST_AFTER, CountingStore, CuttableStore, FaultyStore
 from tests.control.apiserver.harness import local_api, local_core, local_store, scenario
+from tests.control.apiserver.writes.bare_pipeline import custom_kind, with_pipeline, write_call
 from tests.control.apiserver.writes.client import DEPLOYMENT, Client, refused
 from tests.sim.control.servers import named, server_pair
+from tests.sim.control.steered import in_virtual_time, settle
 from tests.sim.store.virtual_loop import run
 
 
@@ -292,3 +304,105 @@ def test_an_earlier_deletion_is_not_taken_for_one_whose_request_was_lost():
             assert (await pair.call("get", f"{maps}/a", server=1)).code == 404
 
     run(main())
+
+
+def at_revision(revision):
+    return StoredObject(b"", b"", revision, created=1, version=1)
+
+
+class LaggingRegistry:
+    """Its cache has the object at revision 1, or fails with `cache_error`. The store has it at `newest`."""
+
+    def __init__(self, newest, cache_error=None):
+        self.newest = newest
+        self.cache_error = cache_error
+
+    async def get_recent(self, key):
+        if self.cache_error:
+            raise self.cache_error
+        return at_revision(1)
+
+    async def get(self, key):
+        return at_revision(self.newest)
+
+
+def failure(code):
+    return StatusError("", "failed", code=code)
+
+
+CONFLICT = ObjectChangedSinceRead(at_revision(2))
+
+
+@pytest.mark.parametrize(
+    ("registry", "failures", "is_sent", "revisions", "code"),
+    [
+        pytest.param(LaggingRegistry(1), [failure(422)], False, [1], 422, id="current"),
+        pytest.param(LaggingRegistry(3), [failure(500)], False, [1, 3], 200, id="outdated"),
+        pytest.param(LaggingRegistry(3), [failure(503)], False, [1], 503, id="no store"),
+        pytest.param(LaggingRegistry(3), [failure(500)], True, [1], 500, id="perhaps written"),
+        pytest.param(LaggingRegistry(3), [failure(413)], True, [1, 3], 200, id="not written"),
+        pytest.param(LaggingRegistry(3), [CONFLICT, failure(422)], False, [1, 2], 422, id="after a conflict"),
+        pytest.param(LaggingRegistry(3), [AttemptAgain(), failure(422)], False, [1, 1, 3], 200, id="still outdated"),
+        pytest.param(LaggingRegistry(3, failure(500)), [], False, [3], 200, id="unreadable in the cache"),
+        pytest.param(LaggingRegistry(3, failure(503)), [], False, [], 503, id="not read"),
+    ],
+)
+@in_virtual_time
+async def test_an_attempt_is_repeated_only_if_an_outdated_object_may_have_failed_it(
+    registry, failures, is_sent, revisions, code
+):
+    seen = []
+
+    async def attempt(stored):
+        seen.append(stored.revision)
+        if len(seen) > len(failures):
+            return 200
+        with sending_write() if is_sent else contextlib.nullcontext():
+            raise failures[len(seen) - 1]
+
+    outcome = GuaranteedUpdate(registry).retry_on_conflict(write_call("patch", CONFIGMAPS), attempt)
+    assert (await outcome if code == 200 else (await refused(outcome)).code) == code
+    assert seen == revisions
+
+
+@pytest.mark.parametrize("query", [{}, {"dryRun": "All"}])
+@pytest.mark.parametrize("kind", [CONFIGMAPS, custom_kind()], ids=["built-in", "custom"])
+@with_pipeline
+async def test_a_patch_that_changes_nothing_notices_a_concurrent_change_or_deletion(writes, kind, query):
+    await writes.store_unchecked(kind, named("a"))
+    writes.plugin.mutations = [lambda _: writes.patch(kind, {"data": {"k": "v"}})]
+    assert await writes.patch(kind, {}, query=query) == await writes.stored(kind)
+    writes.plugin.mutations = [lambda _: writes.delete(kind)]
+    assert (await refused(writes.patch(kind, {}, query=query))).code == 404
+
+
+@pytest.mark.parametrize("is_current", [False, True])
+@pytest.mark.parametrize("kind", [CONFIGMAPS, custom_kind()], ids=["built-in", "custom"])
+@with_pipeline
+async def test_an_unchanged_object_has_to_be_written_if_its_encryption_key_is_outdated(writes, kind, is_current):
+    stored = msgspec.structs.replace(await writes.store_unchecked(kind, named("a")), is_current=is_current)
+    updates = GuaranteedUpdate(writes.registry)
+    assert await updates.is_stored_as(write_call("patch", kind), stored, stored.document()) is is_current
+
+
+@with_pipeline
+async def test_a_slow_write_is_not_starved_by_quick_ones(writes):
+    await writes.create(CONFIGMAPS, named("a"))
+
+    async def attempt(stored):
+        await settle(3)
+        await writes.registry.update(stored, stored.document())
+
+    updates, call = GuaranteedUpdate(writes.registry), write_call("patch", CONFIGMAPS)
+    slow = asyncio.ensure_future(updates.retry_on_conflict(call, attempt))
+    for _ in range(10):
+        await settle(2)
+        await updates.retry_on_conflict(call, lambda stored: writes.registry.update(stored, stored.document()))
+    assert slow.done()
+    await slow
+
+
+def test_an_attempt_does_not_see_what_an_earlier_one_did_to_its_document():
+    copies = DocumentCopyPerAttempt(dict)
+    copies.take()["changed"] = True
+    assert copies.take() == {}

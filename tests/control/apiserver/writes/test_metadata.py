@@ -1,8 +1,17 @@
 """What the server writes into metadata, and what clients cannot."""
 
+import copy
+import random
+
+import pytest
+
 from minik8s.api.request import JSON, JSON_PATCH, MERGE_PATCH
+from minik8s.control.apiserver.resources import CONFIGMAPS, NAMESPACES
+from minik8s.control.apiserver.writes import metadata
 from tests.control.apiserver.extensions.samples import call
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
+from tests.control.apiserver.resources.kinds import KINDS
+from tests.control.apiserver.writes.bare_pipeline import OWNER, custom_kind, with_metadata
 from tests.control.apiserver.writes.client import DEPLOYMENT, Client, refused
 
 
@@ -92,3 +101,77 @@ async def test_owner_that_a_patch_repeats_is_dropped_with_a_warning():
         patched = await client.patch("configmaps", "a", patch, JSON_PATCH)
         assert patched["metadata"]["ownerReferences"] == [owner]
         assert "duplicate UID(s) observed: 7" in client.response.warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("kind", "sent", "expected"),
+    [
+        (CONFIGMAPS, {}, {"namespace": "default"}),
+        (NAMESPACES, {"namespace": "other"}, {}),
+        (NAMESPACES, {"resourceVersion": "0"}, {}),
+        (NAMESPACES, {"resourceVersion": ""}, {}),
+        *[(NAMESPACES, {"resourceVersion": text}, {"resourceVersion": text}) for text in ("1", "v", "\u0660")],
+    ],
+)
+def test_an_object_gets_the_namespace_of_its_url_and_loses_an_unset_resource_version(kind, sent, expected):
+    document = with_metadata(**sent)
+    metadata.check_name_and_namespace(kind, document, namespace="default", name="a")
+    assert document == with_metadata(**expected)
+
+
+def test_a_new_object_keeps_its_name_despite_a_prefix_and_loses_the_fields_of_the_server():
+    document = with_metadata(generateName="b-", generation=7, resourceVersion="7", deletionTimestamp="t")
+    metadata.set_creation_metadata(CONFIGMAPS, document, now="now", rng=random.Random(1))
+    assert document["metadata"].pop("uid")
+    assert document == with_metadata(generateName="b-", creationTimestamp="now")
+
+
+@pytest.mark.parametrize("sent", [{}, {"uid": "u", "deletionTimestamp": "later", "generation": 7}])
+def test_an_update_of_a_terminating_object_keeps_the_fields_of_the_server(sent):
+    old = with_metadata(uid="u", resourceVersion="7", deletionTimestamp="t")
+    new = with_metadata(**sent)
+    metadata.keep_immutable_metadata(CONFIGMAPS, new, old)
+    assert new == old
+
+
+@pytest.mark.parametrize("owners", [[], [OWNER], [OWNER, OWNER | {"uid": "other"}]])
+def test_different_owners_are_kept_without_a_warning(owners):
+    document = with_metadata(ownerReferences=list(owners))
+    assert (metadata.drop_repeated_owners(document), document) == ("", with_metadata(ownerReferences=owners))
+
+
+@pytest.mark.parametrize("is_custom", [False, True])
+@pytest.mark.parametrize(
+    ("before", "change", "after"), [(3, {"spec": 2}, 4), (3, {"status": 2}, 3), (None, {"spec": 2}, None)]
+)
+def test_only_a_generation_that_exists_is_incremented_and_not_for_the_status(is_custom, before, change, after):
+    old = {"metadata": {"generation": before} if before else {}, "spec": 1}
+    new = copy.deepcopy(old) | change
+    metadata.bump_generation(new, old, is_custom=is_custom)
+    assert new["metadata"].get("generation") == after
+
+
+@pytest.mark.parametrize(
+    ("kind", "fields", "old", "refused_field"),
+    [
+        (CONFIGMAPS, {"finalizers": ["plain"]}, None, "finalizers[0]"),
+        (custom_kind(), {"finalizers": ["plain"]}, None, None),
+        (KINDS["APIService"], {"finalizers": ["plain"]}, with_metadata(), None),
+        (CONFIGMAPS, {"name": "A"}, None, "name"),
+        (CONFIGMAPS, {"name": "A"}, with_metadata(name="A"), None),
+        (CONFIGMAPS, {"generateName": "a-"}, None, None),
+        *[(CONFIGMAPS, {"generateName": prefix}, None, "generateName") for prefix in ("-", "a_", "_a-")],
+        (CONFIGMAPS, {"finalizers": ["a/b"]}, with_metadata(deletionTimestamp="t"), "finalizers"),
+        (CONFIGMAPS, {"finalizers": ["a/b"]}, with_metadata(deletionTimestamp="t", finalizers=["a/b", "a/c"]), None),
+    ],
+)
+def test_names_and_finalizers_are_validated_by_the_kind_and_the_state_of_the_object(kind, fields, old, refused_field):
+    causes = metadata.metadata_errors(kind, with_metadata(**fields), old)
+    assert [cause.field for cause in causes] == ([f"metadata.{refused_field}"] if refused_field else [])
+
+
+def test_the_first_of_each_repeated_owner_is_kept():
+    other = OWNER | {"uid": "other"}
+    document = with_metadata(ownerReferences=[OWNER, other, OWNER])
+    metadata.drop_repeated_owners(document)
+    assert document == with_metadata(ownerReferences=[OWNER, other])

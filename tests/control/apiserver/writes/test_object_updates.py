@@ -1,10 +1,20 @@
 """What replacements, patches and bindings make of an object."""
 
+import dataclasses
+import json
+
 import pytest
 
+from minik8s.api.encoding.limits import DEPTH_MAX
 from minik8s.api.request import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
+from minik8s.control.apiserver.request.subresource_views import OBJECT
+from minik8s.control.apiserver.resources import ALL, CONFIGMAPS, DEPLOYMENTS, PODS
+from minik8s.control.apiserver.version_conversion import view_in_version
 from tests.control.apiserver.harness import local_api, scenario
+from tests.control.apiserver.resources.kinds import KINDS
+from tests.control.apiserver.writes.bare_pipeline import OWNER, custom_kind, with_metadata, with_pipeline, write_call
 from tests.control.apiserver.writes.client import DEPLOYMENT, POD, Client, refused
+from tests.sim.control.servers import named
 
 
 @scenario
@@ -199,3 +209,108 @@ async def test_faults_of_a_json_patch_are_reported_in_the_order_of_its_operation
         await client.patch("configmaps", "a", body, "application/json-patch+json")
         expected = ('json patch unknown field "[0].odd"', 'json patch duplicate field "[1].path"')
         assert client.response.warnings == expected
+
+
+def managers(document):
+    return [entry["manager"] for entry in document["metadata"].get("managedFields", [])]
+
+
+RENAME_MANAGER = b'[{"op": "replace", "path": "/metadata/managedFields/0/manager", "value": "other"}]'
+
+
+@pytest.mark.parametrize("body", [RENAME_MANAGER, RENAME_MANAGER.replace(b"F", b"\\u0046")], ids=["plain", "escaped"])
+@with_pipeline
+async def test_a_patch_can_edit_managed_fields(writes, body):
+    await writes.create(CONFIGMAPS, named("a", data={"k": "v"}))
+    assert managers(await writes.patch(CONFIGMAPS, body, JSON_PATCH)) == ["other"]
+
+
+@pytest.mark.parametrize("verb", ["update", "patch"])
+@pytest.mark.parametrize(("sent", "expected"), [([], []), ([{}], []), (None, ["test"])])
+@with_pipeline
+async def test_empty_managed_fields_clear_the_managers_and_null_keeps_them(writes, verb, sent, expected):
+    document = named("a", data={"k": "v"})
+    await writes.create(CONFIGMAPS, document)
+    assert managers(await getattr(writes, verb)(CONFIGMAPS, document | with_metadata(managedFields=sent))) == expected
+
+
+@with_pipeline
+async def test_a_null_in_a_list_of_a_merge_patch_is_not_stored(writes):
+    await writes.create(CONFIGMAPS, named("a"))
+    patched = await writes.patch(CONFIGMAPS, with_metadata(ownerReferences=[OWNER | {"controller": None}]))
+    assert patched["metadata"]["ownerReferences"] == [OWNER]
+
+
+@with_pipeline
+async def test_a_put_of_the_status_needs_a_resource_version_if_its_kind_does_but_one_of_the_scale_does_not(writes):
+    kind = dataclasses.replace(DEPLOYMENTS, needs_revision=True)
+    created = await writes.create(kind, DEPLOYMENT)
+    error = await refused(writes.update(kind, DEPLOYMENT, sub="status"))
+    assert [cause.field for cause in error.causes] == ["metadata.resourceVersion"]
+    await writes.update(kind, created, sub="status")
+    assert (await writes.update(kind, named("a", spec={"replicas": 2}), sub="scale"))["spec"] == {"replicas": 2}
+
+
+@with_pipeline
+async def test_an_applied_scale_takes_the_replicas_from_their_manager_only_by_force(writes):
+    created = await writes.apply(DEPLOYMENTS, DEPLOYMENT)
+    scale = {"apiVersion": "autoscaling/v1", "kind": "Scale", "spec": {"replicas": 3}}
+    query = {"fieldManager": "scaler"}
+    assert (await refused(writes.apply(DEPLOYMENTS, scale, sub="scale", query=query))).code == 409
+    applied = await writes.apply(DEPLOYMENTS, scale, sub="scale", query=query | {"force": "true"})
+    assert applied | scale == applied
+    stored = await writes.stored(DEPLOYMENTS)
+    assert stored["spec"] == created["spec"] | {"replicas": 3}
+    operations = {entry["manager"]: entry["operation"] for entry in stored["metadata"]["managedFields"]}
+    assert operations == {"test": "Apply", "scaler": "Apply"}
+
+
+@pytest.mark.parametrize("verb", ["update", "patch", "apply"])
+@with_pipeline
+async def test_a_write_with_another_name_than_its_url_is_a_bad_request(writes, verb):
+    await writes.create(CONFIGMAPS, named("a"))
+    assert (await refused(getattr(writes, verb)(CONFIGMAPS, named("b")))).code == 400
+
+
+@with_pipeline
+async def test_a_malformed_put_is_a_bad_request_even_if_the_object_is_missing(writes):
+    assert (await refused(writes.update(CONFIGMAPS, b"{"))).code == 400
+
+
+def nested(depth):
+    return json.loads('{"a":' * depth + "1" + "}" * depth)
+
+
+@with_pipeline
+async def test_a_put_may_keep_the_depth_of_a_stored_object_but_a_json_patch_cannot_add_to_it(writes):
+    kind = custom_kind()
+    stored = await writes.store_unchecked(kind, named("a", spec=nested(DEPTH_MAX + 1)))
+    assert (await writes.update(kind, stored.document() | {"size": 1}))["size"] == 1
+    error = await refused(writes.patch(kind, [{"op": "copy", "from": "/spec", "path": "/spec/b"}], JSON_PATCH))
+    assert error.message.endswith(f"an object may have {DEPTH_MAX} levels")
+
+
+@pytest.mark.parametrize("body", [b"[]", named("b", target={"name": "n1"})])
+@with_pipeline
+async def test_the_pipeline_refuses_a_binding_that_is_malformed_or_for_another_pod(writes, body):
+    assert (await refused(writes.pipeline.bind(write_call("create", PODS, body, sub="binding")))).code == 400
+
+
+@with_pipeline
+async def test_an_apply_in_another_version_is_merged_with_the_object_in_that_version(writes):
+    stored = KINDS["HorizontalPodAutoscaler"]
+    v1 = next(each for each in ALL if (each.kind, each.version) == (stored.kind, "v1"))
+    spec = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "a"}, "maxReplicas": 3}
+    spec |= {"targetCPUUtilizationPercentage": 50}
+    for manager, fields in (("first", spec), ("second", {"minReplicas": 2})):
+        config = named("a", apiVersion=v1.api_version, kind=v1.kind, spec=fields)
+        query = {"fieldManager": manager}
+        call = write_call("patch", stored, config, content_type=APPLY_PATCH, query=query, asked=v1)
+        response = await writes.pipeline.patch(call, view_in_version(v1, OBJECT))
+    assert json.loads(response.body)["spec"] == spec | {"minReplicas": 2}
+
+
+@with_pipeline
+async def test_a_patch_that_makes_the_metadata_a_string_is_invalid(writes):
+    await writes.create(CONFIGMAPS, named("a"))
+    assert (await refused(writes.patch(CONFIGMAPS, {"metadata": "managedFields"}))).code == 422

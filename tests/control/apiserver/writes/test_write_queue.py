@@ -5,6 +5,7 @@ import asyncio
 from minik8s.control.apiserver.writes import write_queue
 from minik8s.control.apiserver.writes.write_queue import WriteQueues
 from tests.control.apiserver.harness import scenario
+from tests.sim.control.steered import in_virtual_time, settle
 
 
 async def _write(queue, key, name, log, until=None):
@@ -62,3 +63,19 @@ async def test_queue_is_removed_when_an_object_has_no_writers():
     async with queue.writer_for_key(b"a"):
         assert queue._locks
     assert not queue._locks
+
+
+@in_virtual_time
+async def test_a_writer_that_has_lost_its_turn_does_not_end_that_of_the_next_one():
+    queue, log = WriteQueues(), []
+    ready = asyncio.Event()
+    slow = asyncio.ensure_future(_write(queue, b"a", "slow", log, ready))
+    await asyncio.sleep(0)
+    async with queue.writer_for_key(b"a"):
+        last = asyncio.ensure_future(_write(queue, b"a", "last", log))
+        ready.set()
+        await slow
+        await settle(0.01)
+        assert log == ["slow", "slow ends"]
+    await settle(0.01)
+    assert last.done()
