@@ -51,3 +51,12 @@ def ended(name: str = "c", attempt: int = 0, code: int = 0, at_s: float = 90.0, 
 def view(*containers: ContainerView, sandboxes: tuple[SandboxView, ...] | None = None) -> PodView:
     """Newest first, as the runtime's view is."""
     return PodView("u1", "default", "web", (sandbox(),) if sandboxes is None else sandboxes, containers)
+
+
+def rules(action: str = "Restart", operator: str = "In", *codes: int) -> list[dict[str, object]]:
+    return [{"action": action, "exitCodes": {"operator": operator, "values": list(codes)}}]
+
+
+def reported(name: str = "c", **fields: Any) -> dict[str, Any]:
+    """The status of a container in the API."""
+    return {"name": name, "image": "i", "imageID": "sha", "ready": False, "restartCount": 0} | fields

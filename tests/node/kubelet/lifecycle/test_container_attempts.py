@@ -15,7 +15,7 @@ from minik8s.node.kubelet.lifecycle.plan import (
     StartContainer,
 )
 from tests.clocks import HandClock
-from tests.node.kubelet.factories import ended
+from tests.node.kubelet.factories import created, ended, view
 
 
 def attempts() -> ContainerStartHistory:
@@ -26,7 +26,7 @@ def test_container_counts_as_being_replaced_only_for_the_first_start_attempt():
     found, old = attempts(), ended("c")
     found.record_kills([KillContainer(old.id, "c", "", successor="always"), KillContainer("other", "d", "")])
     assert found.replaced == {old.id}
-    plan = PodActionPlan(PodLifecycleStage.RUNNING, (StartContainer("c", 1, old),))
+    plan = PodActionPlan(PodLifecycleStage.RUNNING, (StartContainer("new", 0), StartContainer("c", 1, old)))
     assert [found.plan_replaces_killed_container(plan), found.plan_replaces_killed_container(plan)] == [True, False]
 
 
@@ -66,7 +66,7 @@ def test_create_container_config_error_does_not_increase_the_backoff():
     )
 
 
-@pytest.mark.parametrize(("runs_s", "delays_s"), [(8, [0, 0, 10, 20]), (30, [0, 0, 0, 0, 40])])
+@pytest.mark.parametrize(("runs_s", "delays_s"), [(8, [0, 0, 10, 20]), (10, [0, 0, 0, 20]), (30, [0, 0, 0, 0, 40])])
 def test_restart_backoff_after_liveness_failures_matches_upstream(runs_s, delays_s):
     clock = HandClock(100.0)
     found = ContainerStartHistory(CrashLoopPolicy(), clock)
@@ -78,3 +78,24 @@ def test_restart_backoff_after_liveness_failures_matches_upstream(runs_s, delays
         facts = PodSyncInputs(clock.at_s, crash_loops=found.crash_loops, replaced=found.replaced)
         assert next_container_start_at_s("c", old, facts) == clock.at_s
         found.record_start(StartContainer("c", attempt + 1, old))
+
+
+def test_first_start_of_a_container_begins_no_back_off():
+    found = attempts()
+    found.record_start(StartContainer("c", 0))
+    assert found.crash_loops == {}
+
+
+def test_back_off_of_a_sandbox_grows_to_two_minutes_and_two_seconds_as_upstream():
+    found = attempts()
+    for _ in range(12):
+        found.record_failure(RunSandbox(0), LaunchError("FailedMount", "no"))
+    assert found.crash_loops[""].delay_s == 122
+
+
+@pytest.mark.parametrize(("removed_id", "expected"), [("c1", {"c": ended(attempt=1)}), ("c0", {}), ("d0", {})])
+def test_removed_container_is_remembered_only_if_it_was_the_newest_attempt_and_has_run(removed_id, expected):
+    found = attempts()
+    found.failed_hooks |= {removed_id: "failed", "other": "failed"}
+    found.record_removal(removed_id, view(ended(attempt=1), ended(), created("d")))
+    assert (found.removed, found.failed_hooks) == (expected, {"other": "failed"})

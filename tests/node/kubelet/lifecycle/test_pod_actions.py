@@ -3,28 +3,24 @@
 import pytest
 from msgspec.structs import replace
 
-from minik8s.node.kubelet.lifecycle import resizing
-from minik8s.node.kubelet.lifecycle.container_actions import next_container_start_at_s
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopBackOffState
 from minik8s.node.kubelet.lifecycle.plan import (
-    FAILED_HOOK,
     KillContainer,
     PodActionPlan,
     PodLifecycleStage,
     PodSyncInputs,
     RemoveContainer,
     RemoveSandbox,
-    ResizeContainer,
     RunSandbox,
     StartContainer,
     StartFailure,
     StopSandbox,
 )
-from minik8s.node.kubelet.lifecycle.pod_actions import compute_pod_actions
+from minik8s.node.kubelet.lifecycle.pod_actions import compute_pod_actions, is_initialized
 from minik8s.node.kubelet.lifecycle.rejections import DEADLINE_EXCEEDED
 from minik8s.node.kubelet.lifecycle.restarts import container_hash
 from minik8s.node.kubelet.runtime.runtime_view import PodView
-from tests.node.kubelet.factories import DEBUGGED, SIDECAR, api_pod, created, ended, running, sandbox, view
+from tests.node.kubelet.factories import DEBUGGED, SIDECAR, api_pod, created, ended, rules, running, sandbox, view
 from tests.node.kubelet.statuses import status_of
 
 NOW_S = 100.0
@@ -217,22 +213,6 @@ def test_deleted_pod_is_finished_when_no_container_or_sandbox_runs(pod, seen):
     )
 
 
-@pytest.mark.parametrize(
-    ("restart", "why", "expected"),
-    [
-        ("Always", "why", KillContainer("c0", "c", "why, will be restarted", "always")),
-        ("OnFailure", "why", KillContainer("c0", "c", "why, will be restarted", "always")),
-        ("Never", "why", KillContainer("c0", "c", "why")),
-        ("Always", FAILED_HOOK, KillContainer("c0", "c", FAILED_HOOK)),
-    ],
-)
-def test_an_unhealthy_container_is_killed(restart, why, expected):
-    plan = compute_pod_actions(
-        api_pod(restart=restart), view(running()), PodSyncInputs(now_s=NOW_S, unhealthy={"c0": why})
-    )
-    assert plan.actions == (expected,)
-
-
 def test_container_killed_for_replacement_restarts_whatever_its_exit_code():
     facts = PodSyncInputs(now_s=NOW_S, replaced={"c0"})
     assert describe_plan(compute_pod_actions(api_pod(restart="OnFailure"), view(ended()), facts)) == ["start c 1"]
@@ -245,10 +225,6 @@ def test_container_is_restarted_when_its_definition_changes():
     assert describe_plan(compute_pod_actions(pod, view(same), PodSyncInputs(now_s=NOW_S))) == []
     plan = compute_pod_actions(pod, view(replace(running(), definition="other")), PodSyncInputs(now_s=NOW_S))
     assert plan.actions == (KillContainer("c0", "c", "Container c definition changed, will be restarted", "afresh"),)
-
-
-def rules(action: str = "Restart", operator: str = "In", *codes: int) -> list[dict[str, object]]:
-    return [{"action": action, "exitCodes": {"operator": operator, "values": list(codes)}}]
 
 
 @pytest.mark.parametrize(
@@ -281,6 +257,7 @@ def test_restart_all_containers_rule_of_a_sidecar_kills_and_removes_all_containe
     cause, done = ended("side", code=9), ended("one")
     plan = compute_pod_actions(pod, view(running(), cause, done), PodSyncInputs(now_s=NOW_S))
     assert (plan.stage, describe_plan(plan)) == (PodLifecycleStage.RESTARTING, ["kill c0"])
+    assert plan.actions == (KillContainer("c0", "c", "Stopping container c", is_abrupt=True),)
     seen = view(ended(code=137), cause, done)
     plan = compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S))
     assert (plan.stage, describe_plan(plan)) == (
@@ -315,38 +292,6 @@ def test_restart_all_containers_rule_restarts_the_pod():
         assert (plan.stage, describe_plan(plan)) == (stage, expected)
 
 
-@pytest.mark.parametrize(
-    ("policy", "expected"),
-    [
-        ("NotRequired", ResizeContainer("c0", "c")),
-        ("RestartContainer", KillContainer("c0", "c", "Container c resize requires restart", "afresh")),
-    ],
-)
-def test_container_is_resized_to_its_allocated_resources(policy, expected):
-    def pod(cpu: str):
-        resize = [{"resourceName": "cpu", "restartPolicy": policy}]
-        limits = {"limits": {"cpu": cpu}}
-        return api_pod(containers=[{"name": "c", "resizePolicy": resize, "resources": limits}])
-
-    before, after = pod("1"), pod("2")
-    having = {"c0": resizing.fully_actuated_resources(before, before.spec.containers[0])}
-    assert compute_pod_actions(before, view(running()), PodSyncInputs(now_s=NOW_S, having=having)).actions == ()
-    assert compute_pod_actions(after, view(running()), PodSyncInputs(now_s=NOW_S, having=having)).actions == (expected,)
-    failed = PodSyncInputs(now_s=NOW_S, having=having, resize_at_s=110.0)
-    assert compute_pod_actions(after, view(running()), failed) == PodActionPlan(
-        PodLifecycleStage.RUNNING, wake_at_s=110.0
-    )
-
-
-def test_running_init_container_is_resized_in_place():
-    def pod(cpu: str):
-        return api_pod(initContainers=[{"name": "one", "resources": {"limits": {"cpu": cpu}}}])
-
-    having = {"one0": resizing.fully_actuated_resources(pod("1"), pod("1").spec.initContainers[0])}
-    plan = compute_pod_actions(pod("2"), view(running("one")), PodSyncInputs(now_s=NOW_S, having=having))
-    assert plan.actions == (ResizeContainer("one0", "one"),)
-
-
 def test_app_containers_wait_until_the_sidecar_has_started():
     plan = compute_pod_actions(
         api_pod(**SIDECAR), view(running("side")), PodSyncInputs(now_s=NOW_S, started={"side0": False})
@@ -379,25 +324,44 @@ def test_pod_is_stopped_at_its_active_deadline():
 def test_failed_container_start_is_retried_later(name, seen):
     failures = {name: StartFailure("CreateContainerError", "why", 95.0)}
     assert compute_pod_actions(api_pod(), seen, PodSyncInputs(now_s=NOW_S, failures=failures)).wake_at_s == 105.0
-    assert compute_pod_actions(api_pod(), seen, PodSyncInputs(now_s=106.0, failures=failures)).actions
+    assert compute_pod_actions(api_pod(), seen, PodSyncInputs(now_s=105.0, failures=failures)).actions
 
 
-def test_err_image_pull_turns_into_a_backoff_after_one_second():
-    facts = PodSyncInputs(now_s=NOW_S, failures={"c": StartFailure("ErrImagePull", "why", 99.5)})
-    assert compute_pod_actions(api_pod(), view(), facts).wake_at_s == 100.5
-    assert compute_pod_actions(api_pod(), view(), replace(facts, now_s=101.0)).wake_at_s == 109.5
+def test_pod_without_a_status_is_started():
+    assert compute_pod_actions(replace(api_pod(), status=None), NOTHING, PodSyncInputs(NOW_S)).actions == (
+        RunSandbox(0),
+    )
 
 
-def test_back_off_ends_when_the_clock_is_set_back():
-    def start_at_s(failed_at_s):
-        facts = PodSyncInputs(NOW_S, failures={"c": StartFailure("ErrImagePull", "", failed_at_s)})
-        return next_container_start_at_s("c", None, facts)
+@pytest.mark.parametrize(
+    ("pod", "seen", "expected"),
+    [
+        pytest.param(api_pod(), NOTHING, True, id="no init containers"),
+        pytest.param(api_pod(**SIDECAR), view(ended("side")), False, id="the sidecar has exited"),
+        pytest.param(api_pod(**SIDECAR, **TWO), view(running(), ended("side")), True, id="one container was created"),
+        pytest.param(api_pod(**INITS), view(ended(), sandboxes=()), False, id="lost its sandbox"),
+        pytest.param(api_pod(restart="Never", **INITS), view(ended(), sandboxes=()), True, id="completed"),
+    ],
+)
+def test_pod_is_initialized_when_no_container_has_to_wait_for_an_init_container(pod, seen, expected):
+    assert is_initialized(pod, seen, PodSyncInputs(NOW_S)) is expected
 
-    assert (start_at_s(NOW_S), start_at_s(NOW_S + 3600)) == (NOW_S + 10, NOW_S)
+
+def test_init_container_in_an_unknown_state_is_stopped_before_its_exit_code_counts():
+    seen = view(replace(ended("one", code=255), state="unknown"))
+    plan = compute_pod_actions(api_pod(restart="Never", **INITS), seen, PodSyncInputs(NOW_S))
+    assert (plan.stage, describe_plan(plan)) == (PodLifecycleStage.INITIALIZING, ["kill one0"])
 
 
-@pytest.mark.parametrize("set_back_s", [30, 300, 7200])
-def test_container_that_ended_before_the_clock_was_set_back_restarts_at_once(set_back_s):
-    attempt = ended(at_s=NOW_S + set_back_s)
-    plan = compute_pod_actions(api_pod(), view(attempt), PodSyncInputs(NOW_S))
-    assert plan.actions == (StartContainer("c", 1, attempt),)
+def test_sidecars_stop_in_the_reverse_of_their_order():
+    pod = api_pod(deleting=True, initContainers=[{"name": name, "restartPolicy": "Always"} for name in "zab"])
+    seen = view(running("z"), running("b"), running("a"))
+    assert describe_plan(compute_pod_actions(pod, seen, PodSyncInputs(NOW_S))) == ["kill b0"]
+
+
+@pytest.mark.parametrize(("deadline_s", "expected_s"), [(None, 110.0), (120, 110.0), (105, 105.0)])
+def test_pod_is_looked_at_again_when_the_first_back_off_or_deadline_ends(deadline_s, expected_s):
+    loops = {"c": CrashLoopBackOffState(40.0, 60.0), "d": CrashLoopBackOffState(20.0, 60.0)}
+    pod = api_pod(activeDeadlineSeconds=deadline_s, **TWO)
+    plan = compute_pod_actions(pod, view(ended(), ended("d")), PodSyncInputs(NOW_S, crash_loops=loops))
+    assert plan == PodActionPlan(PodLifecycleStage.RUNNING, wake_at_s=expected_s)

@@ -2,11 +2,12 @@
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
-from minik8s.api.core_v1 import Pod
+from minik8s.api.core_v1 import Pod, ResourceRequirements
 from minik8s.api.meta_v1 import document_of
 from minik8s.node.kubelet.lifecycle import resizing
-from tests.node.kubelet.factories import api_pod
+from tests.node.kubelet.factories import api_pod, reported
 
 
 def pod_with_cpu(cpu: str, *, status: dict[str, object] | None = None, resources: object = None) -> Pod:
@@ -53,3 +54,52 @@ def test_status_shows_the_actual_container_resources():
     assert resizing.container_status_resources(granted, None) == document_of(granted)
     assert resizing.container_status_resources(None, has) == {}
     assert msgspec.to_builtins(granted)["limits"]["cpu"] == "2"
+
+
+@pytest.mark.parametrize(("observed", "generation", "cpu"), [(1, 2, "1"), (2, 2, "2"), (None, 2, "2"), (1, None, "2")])
+def test_resize_that_no_kubelet_has_observed_is_not_granted_yet(observed, generation, cpu):
+    statuses = [reported("side", allocatedResources={"cpu": "1"}, resources={})]
+    pod = api_pod(
+        initContainers=[{"name": "side", "restartPolicy": "Always", "resources": {"requests": {"cpu": "2"}}}],
+        status={"observedGeneration": observed, "initContainerStatuses": statuses},
+    )
+    pod = replace(pod, metadata=replace(pod.metadata, generation=generation))
+    granted = resizing.with_granted_resources(pod, resizing.granted_resources_from_status(pod))
+    assert granted.spec.initContainers[0].resources.requests == {"cpu": cpu}
+
+
+@pytest.mark.parametrize("status", [reported(), reported("unknown", resources={})])
+def test_status_without_resources_or_of_an_unknown_container_does_not_change_the_grant(status):
+    conditions = [{"type": "PodResizeInProgress", "status": "True"}]
+    pod = pod_with_cpu("2", status={"conditions": conditions, "containerStatuses": [status]})
+    assert resizing.granted_resources_from_status(pod) == {"": None, "c": pod.spec.containers[0].resources}
+
+
+def test_deferred_resizes_are_ordered_by_priority_then_guaranteed_class_then_age():
+    amounts = {"cpu": "1", "memory": "1Gi"}
+    guaranteed = api_pod(containers=[{"name": "c", "resources": {"requests": amounts, "limits": amounts}}])
+    expected = [
+        resizing.DeferredResize(api_pod(priority=1), since_s=4),
+        resizing.DeferredResize(guaranteed, since_s=3),
+        resizing.DeferredResize(api_pod(), since_s=1),
+        resizing.DeferredResize(api_pod(), since_s=2),
+    ]
+    backwards = expected[::-1]
+    assert sorted(backwards, key=lambda resize: resize.sort_key) == expected
+
+
+@pytest.mark.parametrize(
+    ("cpu", "memory", "expected"), [(1, 1, ""), (2, 1, "update"), (1, 2, "restart"), (2, 2, "restart")]
+)
+def test_resize_restarts_a_container_if_any_changed_resource_requires_it(cpu, memory, expected):
+    policy = [{"resourceName": "memory", "restartPolicy": "RestartContainer"}]
+    container = api_pod(containers=[{"name": "c", "resizePolicy": policy}]).spec.containers[0]
+    has = resizing.ActuatedResources(None, {"cpu": (1, 1), "memory": (1, 1)})
+    granted = resizing.ActuatedResources(None, {"cpu": (1, cpu), "memory": (1, memory)})
+    assert resizing.required_resize_action(container, has, granted) == expected
+
+
+@pytest.mark.parametrize("actual", [None, ResourceRequirements()])
+def test_status_shows_the_granted_resources_where_the_container_has_none(actual):
+    granted = pod_with_cpu("2").spec.containers[0].resources
+    assert resizing.container_status_resources(granted, resizing.ActuatedResources(actual, {})) == document_of(granted)
