@@ -9,6 +9,7 @@ from minik8s.api.apps_v1 import ControllerRevision, DaemonSet, Deployment, Repli
 from minik8s.api.batch_v1 import CronJob, Job
 from minik8s.api.core_v1 import Node, Pod, Service
 from minik8s.api.discovery_v1 import EndpointSlice
+from minik8s.kit.data.json_tree import apply_merge_patch
 from tests.factories import make_deployment, make_node, make_pod
 
 NOW_S = 1_700_000_000.0
@@ -162,3 +163,13 @@ def node(name: str = "n1", ready: str = "True", *, taints: Any = (), **spec: Any
 
 def mine(count, **fields):
     return [pod(f"p{number}", owner="web", **fields) for number in range(count)]
+
+
+def changed(obj: Any, **patch: Any) -> Any:
+    """A copy of an object after a merge patch."""
+    return msgspec.convert(apply_merge_patch(msgspec.to_builtins(obj), patch), type(obj))
+
+
+def container_status(name: str = "c", *, restarts: int = 0, **terminated: Any) -> dict[str, Any]:
+    status = {"name": name, "image": "i", "imageID": "", "ready": False, "restartCount": restarts}
+    return status | ({"state": {"terminated": {"exitCode": 0} | terminated}} if terminated else {})

@@ -18,3 +18,12 @@ def conditions(decided):
 
 def running(count, **fields):
     return [job_pod(f"p{number}", **fields) for number in range(count)]
+
+
+INDEXED = {"completionMode": "Indexed", "completions": 3, "parallelism": 3}
+
+
+def on_exit_code(action, **requirement):
+    """The part of a spec that applies an action to pods that fail with the exit code 1."""
+    rule = {"action": action, "onExitCodes": {"operator": "In", "values": [1]} | requirement}
+    return {"podFailurePolicy": {"rules": [rule]}}

@@ -6,7 +6,7 @@ import pytest
 from minik8s.api.core_v1 import Taint
 from minik8s.control.controllers.workloads.daemonset import plan_daemonset
 from tests.control.controllers.daemons import daemon, decide, names, nodes
-from tests.control.controllers.factories import NOW_S, at, daemonset, node
+from tests.control.controllers.factories import NOW_S, at, changed, daemonset, node
 
 
 def test_missing_daemon_pod_is_created_and_the_newer_duplicate_is_deleted():
@@ -96,3 +96,38 @@ def test_pod_is_up_to_date_by_its_hash_or_its_template_generation(revision, gene
     if generation:
         running.metadata.labels["pod-template-generation"] = generation
     assert names(plan_daemonset(agent, nodes(1), [running], revision="new", now_s=NOW_S).delete) == deleted
+
+
+@pytest.mark.parametrize(
+    ("spec", "pods", "create", "delete"),
+    [
+        (
+            {"surge": 1},
+            [daemon("a", "n0"), daemon("b", "n0"), daemon("c", "n1", **OLD), daemon("d", "n1", **OLD)],
+            ["n1"],
+            ["b", "d"],
+        ),
+        ({"surge": 1}, [daemon("a", "n0", **OLD), daemon("b", "n1", ready=False, **OLD)], ["n1", "n0"], []),
+        ({"surge": 1}, [daemon("a", "n0", ready=False, **OLD), daemon("b", "n0", ready=False)], ["n1"], ["a"]),
+        ({"surge": 1}, [daemon("a", "n0", deletionTimestamp=at(0), **OLD), daemon("b", "n0")], ["n1"], []),
+        (
+            {"surge": 2},
+            [daemon("a", "n0", **OLD), daemon("b", "n0", ready=False), daemon("c", "n1", **OLD)],
+            ["n1"],
+            [],
+        ),
+        ({"unavailable": 2}, [daemon("a", "n0", **OLD)], ["n1"], ["a"]),
+        ({"unavailable": 2}, [daemon("a", "n0", ready=False, **OLD), daemon("b", "n1", **OLD)], [], ["a", "b"]),
+        ({"unavailable": 0}, [daemon("a", "n0", **OLD), daemon("b", "n1", **OLD)], [], ["a"]),
+    ],
+)
+def test_rolling_update_uses_all_of_its_budget_and_none_for_useless_pods(spec, pods, create, delete):
+    decided = decide(nodes(2), pods, **spec)
+    assert (decided.create, names(decided.delete)) == (create, delete)
+
+
+@pytest.mark.parametrize(("strategy", "delete"), [(None, ["a"]), ({"type": "OnDelete", "rollingUpdate": None}, [])])
+def test_strategy_needs_no_rolling_update_settings(strategy, delete):
+    agent = changed(daemonset(), spec={"updateStrategy": strategy})
+    pods = [daemon("a", "n0", **OLD), daemon("b", "n1", **OLD)]
+    assert names(plan_daemonset(agent, nodes(2), pods, revision="new", now_s=NOW_S).delete) == delete

@@ -5,12 +5,14 @@ import pytest
 from minik8s.api.batch_v1 import JOBS
 from minik8s.api.core_v1 import PODS
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
-from minik8s.control.controllers.workloads.job import JobController
+from minik8s.control.controllers.workloads import job_pods
+from minik8s.control.controllers.workloads.job import JobController, plan_job
 from minik8s.control.controllers.workloads.ttl_after_finished import TtlAfterFinishedController
 from tests.control.apiserver.harness import local_api, scenario
-from tests.control.controllers.factories import job_pod, pod
-from tests.control.controllers.jobs import decide, running
+from tests.control.controllers.factories import NOW_S, at, changed, job, job_pod, owned_by, pod
+from tests.control.controllers.jobs import INDEXED, decide, names, on_exit_code, running
 from tests.control.controllers.running import controllers
+from tests.control.controllers.single_steps import SteppedCluster
 from tests.control.controllers.steered_objects import HERE, workload
 from tests.sim.control.steered import in_virtual_time, settle, steered_controllers
 from tests.waiting import until
@@ -127,3 +129,132 @@ async def test_a_pod_that_is_taken_from_its_job_loses_the_finalizer():
         await client.patch(PODS, name, {"metadata": {"ownerReferences": None, "labels": None}}, **HERE)
         await settle()
         assert not (await client.get(PODS, name, **HERE)).metadata.finalizers
+
+
+GOING = {"deletionTimestamp": at(0)}
+WAITS_FOR_THE_END = {"podReplacementPolicy": "Failed"}
+
+
+@pytest.mark.parametrize(
+    ("spec", "pods", "create", "delete"),
+    [
+        ({}, [], "012", ""),
+        ({"parallelism": None}, [], "0", ""),
+        ({}, [job_pod("a", "Succeeded", index=0), job_pod("b", index=2)], "1", ""),
+        ({}, [job_pod("a", "Pending", index=0), job_pod("b", index=0)], "", "a"),
+        ({}, [job_pod("a"), job_pod("b", index=3), job_pod("c", index=2)], "", "ab"),
+        (
+            {"parallelism": 1},
+            [job_pod("a", "Pending"), job_pod("b", index=0), job_pod("c", "Pending", index=1)],
+            "",
+            "ac",
+        ),
+        ({}, [job_pod("a", index=0, deletionTimestamp=at(-60))], "012", ""),
+        (WAITS_FOR_THE_END | {"parallelism": 2}, [job_pod("a", index=0, **GOING)], "1", ""),
+        (on_exit_code("Count"), [job_pod("a", index=0, **GOING)], "12", ""),
+        (WAITS_FOR_THE_END | {"parallelism": 0}, [job_pod("a", index=0, **GOING)], "", ""),
+        ({"deleted": True}, [], "", ""),
+    ],
+)
+def test_each_pending_index_gets_exactly_one_pod(spec, pods, create, delete):
+    decided = decide(pods, **INDEXED | spec)
+    assert (decided.create, names(decided.delete), decided.again_s) == (list(create), list(delete), None)
+
+
+def test_each_index_has_a_backoff_of_its_own():
+    pods = [
+        job_pod("a", "Failed", index=0, ended_s=-4, annotations={job_pods.FAILURES: "1"}),
+        job_pod("b", "Failed", index=1, ended_s=-1, annotations={job_pods.FAILURES: "2"}),
+    ]
+    decided = decide(pods, backoffLimitPerIndex=5, **INDEXED)
+    assert (decided.create, decided.again_s) == (["2"], 16)
+
+
+@pytest.mark.parametrize(
+    ("spec", "pods", "again_s"),
+    [
+        ({}, [job_pod("evicted", **GOING)], 10),
+        ({}, [job_pod("surplus", finalizers=None, **GOING)], None),
+        ({}, [job_pod("a", "Failed", ended_s=-4), job_pod("surplus", finalizers=None, **GOING)], 6),
+        ({}, [job_pod("a", "Failed", ended_s=-4), job_pod("successor")], None),
+        ({"backoffLimit": 20}, running(12, phase="Failed", ended_s=0), 600),
+        ({"activeDeadlineSeconds": 3}, [job_pod("a", "Failed", ended_s=-4)], 3),
+        (
+            {"completions": 3},
+            [job_pod("a", "Succeeded"), job_pod("b", "Failed", ended_s=-4), job_pod("c", "Succeeded", ended_s=-4)],
+            None,
+        ),
+    ],
+)
+def test_job_wakes_up_at_the_end_of_its_backoff_or_at_its_deadline(spec, pods, again_s):
+    assert decide(pods, **spec).again_s == again_s
+
+
+@pytest.mark.parametrize("name", ["p0", "p1"])
+def test_scale_down_repeats_a_deletion_of_unknown_outcome(name):
+    assert names(plan_job(job(), running(2), pending_deletions={name}, now_s=NOW_S).delete) == [name]
+
+
+STATUS = "status jobs sum"
+COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}]}
+
+
+@pytest.mark.parametrize(
+    ("owner", "pods", "refused", "writes"),
+    [
+        (job(managedBy="example.com/queue"), [], "", []),
+        (job(), [], "create pods", ["create pods sum-*", STATUS, "raise Forbidden"]),
+        (job(), [job_pod("a", "Succeeded")], "", [STATUS, "patch pods a"]),
+        (job(), [job_pod("a", "Succeeded")], "status jobs", [STATUS, "raise Forbidden"]),
+        (job(), [job_pod("a", "Succeeded")], "patch pods", [STATUS, "patch pods a", "raise Forbidden"]),
+        (
+            job(suspend=True),
+            [job_pod("a")],
+            "delete pods",
+            ["patch pods a", "delete pods a", STATUS, "raise Forbidden"],
+        ),
+        (job(activeDeadlineSeconds=0), [job_pod("a")], "", ["delete pods a", STATUS]),
+        (job(), [pod("orphan", labels={"app": "sum"})], "", ["patch pods orphan"]),
+        (job(deleted=True), [job_pod("a")], "", ["patch pods a"]),
+        (job(deleted=True), [job_pod("a", finalizers=None)], "", [STATUS]),
+        (job(status=COMPLETE), [], "", []),
+        (job(status=COMPLETE), [job_pod("a")], "delete pods", ["patch pods a", "delete pods a", "raise Forbidden"]),
+        (changed(job(), metadata={"uid": "next"}), [job_pod("a")], "", ["patch pods a", "create pods sum-*", STATUS]),
+    ],
+)
+def test_controller_writes_pods_status_and_finalizers_in_an_order_that_loses_no_result(owner, pods, refused, writes):
+    cluster = SteppedCluster(JobController, owner, *pods)
+    cluster.refused[refused] = "Forbidden"
+    assert cluster.reconcile() == writes
+
+
+def test_suspension_is_reported_once():
+    cluster = SteppedCluster(JobController, job(suspend=True))
+    assert (cluster.reconcile(), cluster.events) == ([STATUS], ["Normal Suspended: Job suspended"])
+    assert (cluster.reconcile(), cluster.events) == ([], [])
+
+
+def test_successor_of_a_failed_pod_carries_the_failure_count_of_its_index():
+    owner = job(completionMode="Indexed", backoffLimitPerIndex=1)
+    cluster = SteppedCluster(JobController, owner, job_pod("a", "Failed", index=0))
+    assert cluster.reconcile() == ["create pods sum-0-*", STATUS]
+    assert cluster.all(PODS)[-1].metadata.annotations[job_pods.FAILURES] == "1"
+    assert cluster.reconcile() == [STATUS, "patch pods a"]
+
+
+def test_pods_keep_their_finalizer_if_only_the_cache_lacks_their_job():
+    earlier = changed(job_pod("b"), metadata={"ownerReferences": owned_by("earlier", "Job", "sum")})
+    cluster = SteppedCluster(JobController, job_pod("a"), earlier)
+    cluster.add(job())
+    assert cluster.reconcile("d/sum", is_stale=True) == []
+
+
+def test_only_an_orphan_with_the_finalizer_is_queued_and_released():
+    cluster = SteppedCluster(JobController, job())
+    cluster.add(job_pod("owned"), pod("plain"), pod("a", finalizers=[job_pods.FINALIZER]))
+    (key,) = cluster.update_caches() - {"d/sum"}
+    assert cluster.reconcile(key) == ["patch pods a"]
+    cluster.add(job_pod("a"))
+    assert cluster.reconcile(key) == []
+    cluster.remove(PODS, "a")
+    assert cluster.reconcile(key) == []

@@ -3,8 +3,8 @@
 import msgspec
 import pytest
 
-from tests.control.controllers.factories import at, job_pod
-from tests.control.controllers.jobs import conditions, decide, names, running
+from tests.control.controllers.factories import at, changed, job_pod
+from tests.control.controllers.jobs import INDEXED, conditions, decide, names, running
 
 
 def restarted(count):
@@ -66,3 +66,46 @@ def test_pods_that_a_failed_job_stops_do_not_fail_their_indexes():
     stopped = job_pod("b", index=1, deletionTimestamp=at(-1))
     decided = decide([stopped], status=status, completionMode="Indexed", completions=2, backoffLimitPerIndex=0)
     assert (decided.status["failedIndexes"], names(decided.counted)) == ("0", ["b"])
+
+
+@pytest.mark.parametrize(
+    ("rule", "succeeded", "is_met"),
+    [
+        ({"succeededCount": 1}, "", False),
+        ({"succeededCount": 2}, "0", False),
+        ({"succeededCount": 2}, "0,2", True),
+        ({"succeededIndexes": "0,2"}, "0,1", False),
+        ({"succeededIndexes": "0,2"}, "0,2", True),
+        ({"succeededIndexes": "0,2", "succeededCount": 1}, "1", False),
+        ({"succeededIndexes": "0,2", "succeededCount": 1}, "2", True),
+        ({"succeededIndexes": "7"}, "0", False),
+    ],
+)
+def test_success_policy_ends_the_job_once_a_rule_is_met(rule, succeeded, is_met):
+    decided = decide(status={"completedIndexes": succeeded}, successPolicy={"rules": [rule]}, **INDEXED)
+    assert conditions(decided) == (
+        [("SuccessCriteriaMet", "SuccessPolicy"), ("Complete", "SuccessPolicy")] if is_met else []
+    )
+
+
+@pytest.mark.parametrize(
+    ("spec", "status", "pods", "reason"),
+    [
+        (INDEXED, {"failedIndexes": "0", "completedIndexes": "1"}, [], None),
+        (INDEXED, {"failedIndexes": "0", "completedIndexes": "1,2"}, [], "FailedIndexes"),
+        (INDEXED | {"maxFailedIndexes": 1}, {"failedIndexes": "0"}, [], None),
+        (INDEXED | {"maxFailedIndexes": 1}, {"failedIndexes": "0,1"}, [], "MaxFailedIndexesExceeded"),
+        ({"completions": None}, {"succeeded": 1}, [], "CompletionsReached"),
+        ({"completions": None}, {"succeeded": 1}, running(1), None),
+        ({"backoffLimit": None}, {"failed": 6}, [], None),
+        ({"backoffLimit": None}, {"failed": 7}, [], "BackoffLimitExceeded"),
+        ({"backoffLimit": 0, "template": ON_FAILURE}, {}, [restarted(0)], None),
+        ({"backoffLimit": 0, "template": ON_FAILURE}, {}, [restarted(1)], "BackoffLimitExceeded"),
+        ({"template": ON_FAILURE}, {}, [changed(restarted(9), status={"phase": "Succeeded"})], "CompletionsReached"),
+        ({}, {}, [restarted(9)], None),
+        ({}, {"conditions": [{"type": "FailureTarget", "status": "False"}]}, [], None),
+    ],
+)
+def test_job_ends_exactly_at_its_limits(spec, status, pods, reason):
+    written = decide(pods, status=status, **spec).status["conditions"] or ()
+    assert {one["reason"] for one in written if one["status"] == "True"} == ({reason} if reason else set())

@@ -1,7 +1,9 @@
 """Pods are counted once, whatever becomes of them."""
 
+import pytest
+
 from tests.control.controllers.factories import at, job_pod
-from tests.control.controllers.jobs import conditions, decide, names
+from tests.control.controllers.jobs import INDEXED, conditions, decide, names, on_exit_code
 
 
 def test_succeeded_pod_is_listed_as_uncounted_then_loses_its_finalizer_then_is_counted():
@@ -32,3 +34,50 @@ def test_deleted_pod_in_uncounted_terminated_pods_is_still_counted():
     status = {"startTime": at(-9), "uncountedTerminatedPods": {"succeeded": ["gone"], "failed": ["lost"]}}
     decided = decide([], status=status, completions=2)
     assert (decided.status["succeeded"], decided.status["failed"], decided.create) == (1, 1, [""])
+
+
+@pytest.mark.parametrize(
+    ("spec", "pods", "failed_indexes", "counted", "failed"),
+    [
+        ({}, [job_pod("a", index=0)], "", [], None),
+        ({}, [job_pod("a", "Failed", index=0)], "0", ["a"], ["a"]),
+        ({}, [job_pod("a", "Failed", index=3)], "", ["a"], None),
+        (on_exit_code("Ignore"), [job_pod("a", "Failed", index=0)], "", [], None),
+        ({"backoffLimitPerIndex": 1}, [job_pod("a", "Failed", index=0)], "", [], None),
+        ({"backoffLimitPerIndex": 1} | on_exit_code("FailIndex"), [job_pod("a", "Failed", index=0)], "0", ["a"], ["a"]),
+        (
+            {"backoffLimitPerIndex": 1},
+            [job_pod("b", "Failed", index=0, ended_s=-1), job_pod("a", "Failed", index=0)],
+            "",
+            ["a"],
+            ["a"],
+        ),
+    ],
+)
+def test_failed_pod_of_an_index_is_counted_unless_it_waits_for_a_successor(spec, pods, failed_indexes, counted, failed):
+    decided = decide(pods, **INDEXED | {"backoffLimitPerIndex": 0} | spec)
+    assert (decided.status["failedIndexes"], names(decided.counted)) == (failed_indexes, counted)
+    assert decided.status["uncountedTerminatedPods"]["failed"] == failed
+
+
+def test_indexed_job_counts_each_succeeded_index_once():
+    pods = [job_pod(name, "Succeeded", index=index) for name, index in {"a": 2, "b": 2, "c": 9}.items()]
+    status = decide(pods, status={"completedIndexes": "0"}, **INDEXED).status
+    assert (status["succeeded"], status["completedIndexes"], status["conditions"]) == (2, "0,2", None)
+
+
+@pytest.mark.parametrize("policy", ["Failed", "TerminatingOrFailed"])
+@pytest.mark.parametrize(("end", "failed"), [("SuccessCriteriaMet", ["a"]), ("FailureTarget", ["a", "stopped"])])
+def test_stopped_pod_counts_as_failed_only_if_its_job_has_failed(end, failed, policy):
+    pods = [job_pod("a", "Failed"), job_pod("stopped", deletionTimestamp=at(0)), job_pod("running")]
+    decided = decide(pods, status={"conditions": [{"type": end, "status": "True"}]}, podReplacementPolicy=policy)
+    assert (names(decided.counted), decided.status["uncountedTerminatedPods"]["failed"]) == (["a", "stopped"], failed)
+
+
+def test_terminating_pod_is_not_counted_while_the_job_waits_for_its_result():
+    assert decide([job_pod("a", deletionTimestamp=at(0))], podReplacementPolicy="Failed").counted == []
+
+
+def test_failed_pod_is_not_listed_again_while_it_has_its_finalizer():
+    pods = [job_pod("a", "Failed")]
+    assert decide(pods, status=decide(pods).status).status is None

@@ -3,8 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from minik8s.control.controllers.workloads.replicaset import can_change_replicas, plan_replicaset
-from tests.control.controllers.factories import NOW_S, at, mine, pod, replicaset
+from minik8s.api.apps_v1 import REPLICASETS
+from minik8s.control.controllers.workloads.replicaset import ReplicaSetController, can_change_replicas, plan_replicaset
+from tests.control.controllers.factories import NOW_S, at, changed, mine, owned_by, pod, replicaset
+from tests.control.controllers.single_steps import SteppedCluster
 
 
 def decide(pods, replicas=3, **fields):
@@ -83,3 +85,78 @@ def test_pod_update_of_node_name_or_pod_ip_does_not_affect_replica_counts():
     assert not can_change_replicas("MODIFIED", before, addressed)
     assert can_change_replicas("MODIFIED", before, replace(before, status=replace(before.status, phase="Failed")))
     assert can_change_replicas("DELETED", before, before)
+
+
+STATUS = "status replicasets web"
+
+
+@pytest.mark.parametrize(
+    ("pods", "writes"),
+    [
+        ([], ["create pods web-*", STATUS]),
+        (mine(1), [STATUS]),
+        ([*mine(1), pod("unready", owner="web", ready=False)], ["delete pods unready", STATUS]),
+        ([pod("orphan"), pod("going", deletionTimestamp=at(0))], ["patch pods orphan", STATUS]),
+        ([pod("lost", owner="web", labels={})], ["patch pods lost", "create pods web-*", STATUS]),
+        ([pod("a", ownerReferences=owned_by("web", "Other"))], [STATUS]),
+    ],
+)
+def test_controller_reaches_the_desired_number_of_pods_and_then_stops_writing(pods, writes):
+    cluster = SteppedCluster(ReplicaSetController, changed(replicaset(replicas=1), status=None), *pods)
+    assert cluster.reconcile() == writes
+    assert cluster.settle().only(REPLICASETS).status.replicas == 1
+    cluster.remove(REPLICASETS, "web")
+    assert cluster.reconcile() == []
+
+
+def test_replica_failure_shows_the_current_refusal_until_it_ends():
+    cluster = SteppedCluster(ReplicaSetController, replicaset(replicas=2), *mine(1))
+
+    def failures():
+        return [(one.type, one.reason, one.message) for one in cluster.only(REPLICASETS).status.conditions]
+
+    cluster.refused.update({"create pods": "Forbidden", "delete pods": "Forbidden"})
+    assert cluster.reconcile() == ["create pods web-*", STATUS, "raise Forbidden"]
+    assert failures() == [("ReplicaFailure", "FailedCreate", "refused")]
+    assert cluster.reconcile() == ["create pods web-*", "raise Forbidden"]
+    cluster.change(REPLICASETS, "web", spec={"replicas": 0})
+    cluster.reconcile()
+    assert failures() == [("ReplicaFailure", "FailedDelete", "refused")]
+    cluster.refused.clear()
+    assert cluster.settle().only(REPLICASETS).status.conditions is None
+
+
+@pytest.mark.parametrize(
+    ("change", "writes"),
+    [
+        (mine(1), []),
+        (mine(2), [STATUS]),
+        ([*mine(2), pod("going", owner="web", deletionTimestamp=at(0))], []),
+        (mine(1, phase="Failed"), ["create pods web-*", STATUS]),
+        ([replicaset(replicas=2, generation=3)], [STATUS]),
+    ],
+    ids=["progress", "complete", "terminating", "missing", "new generation"],
+)
+def test_large_replicaset_delays_only_reports_of_progress(change, writes):
+    cluster = SteppedCluster(ReplicaSetController, replicaset(replicas=2), *mine(2, ready=False))
+    cluster.reconcile()
+    cluster.add(*change)
+    assert cluster.reconcile(after_s=0) == writes
+    assert bool(cluster.again_s) == (not writes)
+
+
+@pytest.mark.parametrize("crowded", ["a", "b"])
+def test_scale_down_prefers_a_node_with_other_pods_of_the_deployment(crowded):
+    sets = [replicaset(name, 1, ownerReferences=owned_by("dep", "Deployment")) for name in ("web", "old")]
+    pods = [pod("a", owner="web", node="a"), pod("b", owner="web", node="b"), pod("c", owner="old", node=crowded)]
+    assert SteppedCluster(ReplicaSetController, *sets, *pods).reconcile() == [f"delete pods {crowded}", STATUS]
+
+
+def test_pod_is_available_at_once_by_default_and_fully_labeled_only_with_all_labels_of_the_template():
+    asked = changed(replicaset(), spec={"template": {"metadata": {"labels": {"tier": "front"}}}})
+    status = plan_replicaset(asked, mine(1, ready_s=0), related=[], now_s=NOW_S).status
+    assert (status["availableReplicas"], status["fullyLabeledReplicas"]) == (1, 0)
+
+
+def test_terminating_replicaset_keeps_its_pods():
+    assert not decide(mine(4), deletionTimestamp=at(0)).delete
