@@ -9,8 +9,9 @@ from minik8s.api.errors import StatusError
 from minik8s.control.controllers.workloads.cronjob import SCHEDULED, CronJobController, plan_cronjob
 from minik8s.kit.time.clock import rfc3339
 from tests.control.apiserver.harness import local_api, scenario
-from tests.control.controllers.factories import NOW_S, at, cronjob, owned_by
+from tests.control.controllers.factories import NOW_S, at, changed, cronjob, owned_by
 from tests.control.controllers.running import controllers
+from tests.control.controllers.single_steps import SteppedCluster
 from tests.sim.control.steered import in_virtual_time, settle, steered_controllers
 from tests.waiting import until
 
@@ -204,3 +205,97 @@ async def test_cronjob_goes_on_after_its_finished_job_has_filled_the_quota():
         await settle(30)
         [second] = await jobs()
         assert second.metadata.name != first.metadata.name
+
+
+STATUS = "status cronjobs tick"
+DUE = "tick-28333320"  # the minutes from the epoch to 22:00
+
+
+def test_status_follows_a_job_and_is_written_only_when_it_changes():
+    cluster = SteppedCluster(CronJobController, cronjob(**LONG_AGO), a_job("old"))
+    for _ in range(2):  # The second time, the Job exists but is not in the cache.
+        assert cluster.reconcile(is_stale=True) == ["create jobs tick-*", STATUS]
+        assert [one.name for one in cluster.only(CRONJOBS).status.active] == ["old", DUE]
+    assert cluster.reconcile() == []
+    cluster.add(a_job("old", "Failed"))
+    assert cluster.reconcile() == [STATUS]
+    assert cluster.events == ["Normal SawCompletedJob: Saw completed job: old, condition: Failed"]
+    cluster.add(a_job("manual", "Complete", scheduled=None))
+    assert cluster.reconcile() == [STATUS]
+    cluster.remove(JOBS, "manual")
+    assert cluster.reconcile() == []
+
+
+@pytest.mark.parametrize("owners", [None, owned_by("earlier", "CronJob", "tick")])
+def test_foreign_job_with_the_due_name_is_not_listed_as_active(owners):
+    foreign = changed(a_job(DUE), metadata={"ownerReferences": owners})
+    assert SteppedCluster(CronJobController, cronjob(**LONG_AGO), foreign).settle().only(CRONJOBS).status.active is None
+
+
+DELETED = "Normal SuccessfulDelete: Deleted job old"
+
+
+@pytest.mark.parametrize(
+    ("refused", "writes", "events"),
+    [
+        ({}, ["create jobs tick-*", STATUS], [DELETED, f"Normal SuccessfulCreate: Created job {DUE}"]),
+        (
+            {"create jobs": "Forbidden"},
+            ["create jobs tick-*", STATUS, "raise Forbidden"],
+            [DELETED, "Warning FailedCreate: Error creating job: refused"],
+        ),
+        ({"delete jobs": "Forbidden"}, [STATUS, "raise Forbidden"], ["Warning FailedDelete: Deleted job: refused"]),
+    ],
+)
+def test_scheduled_time_stays_due_until_the_running_job_has_been_replaced(refused, writes, events):
+    cluster = SteppedCluster(CronJobController, cronjob(concurrencyPolicy="Replace"), a_job("old"))
+    cluster.refused.update(refused)
+    assert (cluster.reconcile(), cluster.events) == (["delete jobs old", *writes], events)
+    assert NOW_S - cluster.only(CRONJOBS).status.lastScheduleTime.timestamp() == (
+        24 * HOUR_S if refused else SINCE_HOUR_S
+    )
+
+
+def test_job_is_not_replaced_if_the_cronjob_has_changed_at_the_server():
+    cluster = SteppedCluster(CronJobController, cronjob(concurrencyPolicy="Replace"), a_job("old"))
+    cluster.change(CRONJOBS, "tick", metadata={"generation": 2})
+    assert cluster.reconcile(is_stale=True) == []
+
+
+def test_terminating_cronjob_starts_no_job():
+    going = changed(cronjob(**LONG_AGO), metadata={"deletionTimestamp": at(0)})
+    assert plan_cronjob(going, [], now_s=NOW_S).create is None
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"schedule": "often"}, ["UnparseableSchedule"]),
+        ({"startingDeadlineSeconds": SINCE_HOUR_S}, []),
+        ({"created_s": -100 * HOUR_S}, []),
+        ({"created_s": -101 * HOUR_S}, ["TooManyMissedTimes"]),
+        ({"created_s": -101 * HOUR_S, "startingDeadlineSeconds": HOUR_S}, []),
+    ],
+)
+def test_schedule_causes_a_warning_only_beyond_its_limits(fields, expected):
+    assert reasons(decide(**LONG_AGO | fields)) == expected
+
+
+def test_job_without_annotations_is_active_if_the_status_lists_it():
+    bare = changed(a_job("a"), metadata={"annotations": None}, status=None)
+    assert reasons(decide([bare], status={"active": [{"uid": "a"}]}, concurrencyPolicy="Forbid", **LONG_AGO)) == [
+        "JobAlreadyActive"
+    ]
+
+
+def test_job_has_the_labels_and_annotations_of_its_template():
+    made = decide(
+        jobTemplate={"metadata": {"labels": {"a": "1"}, "annotations": {"b": "2"}}, "spec": {"template": {}}},
+        **LONG_AGO,
+    ).create["metadata"]
+    assert (made["labels"], made["annotations"]) == ({"a": "1"}, {"b": "2", SCHEDULED: at(-SINCE_HOUR_S)})
+
+
+def test_terminating_job_takes_no_place_in_the_history():
+    going = changed(a_job("b", "Failed"), metadata={"deletionTimestamp": at(0)})
+    assert decide([a_job("a", "Failed"), going]).expired == []

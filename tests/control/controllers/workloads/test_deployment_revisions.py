@@ -8,7 +8,7 @@ from minik8s.control.controllers.workloads import deployment_revisions
 from minik8s.control.controllers.workloads.deployment import DeploymentController
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.deployments import condition, decide, numbered
-from tests.control.controllers.factories import deployment
+from tests.control.controllers.factories import changed, deployment
 from tests.control.controllers.running import controllers
 from tests.factories import make_deployment
 from tests.waiting import until
@@ -61,3 +61,14 @@ async def test_revision_annotation_does_not_count_as_a_spec_change():
             return found if deployment_revisions.revision_of(found) else None
 
         assert (await until(annotated)).metadata.generation == 1
+
+
+@pytest.mark.parametrize("metadata", [None, {"labels": {"tier": "front"}}, {"annotations": {"restartedAt": "now"}}])
+def test_other_labels_or_annotations_make_another_template(metadata):
+    asked = changed(deployment(), spec={"template": {"metadata": metadata}})
+    assert deployment_revisions.find_new_replicaset(asked, [numbered("a", 3, 1)]) is None
+
+
+def test_template_hash_is_the_same_in_every_release():
+    """Two leaders of different releases must choose the same name."""
+    assert deployment_revisions.template_hash(deployment()) == "zxjjt69j2m"

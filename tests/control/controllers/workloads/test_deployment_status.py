@@ -6,10 +6,10 @@ import msgspec
 import pytest
 
 from minik8s.api.apps_v1 import ReplicaSetCondition
-from minik8s.control.controllers.workloads import deployment_revisions
-from minik8s.control.controllers.workloads.deployment_status import creation_failure_status
+from minik8s.control.controllers.workloads import deployment_revisions, rollout
+from minik8s.control.controllers.workloads.deployment_status import calculate_status, creation_failure_status
 from tests.control.controllers.deployments import condition, decide, numbered
-from tests.control.controllers.factories import NOW_S, at, deployment
+from tests.control.controllers.factories import NOW_S, at, changed, deployment, replicaset
 
 
 def test_stalled_rollout_reports_progress_deadline_exceeded():
@@ -110,3 +110,75 @@ def test_a_rollback_reports_progress_and_restarts_the_deadline():
     actions = decide(rolled_back, [numbered("first", 3, 1, available=0), numbered("second", 1, 2, image="v2")])
     found = condition(actions, "Progressing")
     assert (found["reason"], found["lastUpdateTime"]) == ("ReplicaSetUpdated", at(0))
+
+
+def status_of(asked, new, *old, **start):
+    return calculate_status(asked, rollout.rollout_bounds(asked), new, old, collisions=0, now_s=NOW_S, **start)
+
+
+def was_progressing(reason, since_s=-100):
+    return {"conditions": [{"type": "Progressing", "status": "True", "reason": reason, "lastUpdateTime": at(since_s)}]}
+
+
+COUNTS = {"replicas": 4, "updatedReplicas": 1, "readyReplicas": 1, "availableReplicas": 1}
+
+
+@pytest.mark.parametrize(
+    ("before", "has_progressed"),
+    [
+        ({}, False),
+        ({"replicas": 3, "updatedReplicas": None}, True),
+        ({"replicas": 5}, True),
+        ({"readyReplicas": None}, True),
+        ({"availableReplicas": None}, True),
+        ({"readyReplicas": 2, "availableReplicas": 2}, False),
+    ],
+)
+def test_more_new_ready_or_available_pods_or_fewer_old_ones_restart_the_deadline(before, has_progressed):
+    asked = deployment(status=COUNTS | before | was_progressing("ReplicaSetUpdated"))
+    again_s = status_of(asked, replicaset("new", 1), replicaset("old", 3, available=0)).again_s
+    assert again_s == (600 if has_progressed else 501)
+
+
+@pytest.mark.parametrize(
+    ("spec", "before", "start", "reason", "again_s"),
+    [
+        ({}, {}, {}, "ReplicaSetUpdated", 600),
+        ({}, {}, {"rollout_to": "web"}, "FoundNewReplicaSet", 600),
+        ({}, was_progressing("NewReplicaSetCreated") | {"replicas": 1}, {}, "ReplicaSetUpdated", 600),
+        ({}, was_progressing("ReplicaSetUpdated", -599), {}, "ReplicaSetUpdated", 2),
+        ({}, was_progressing("ReplicaSetUpdated", -600), {}, "ProgressDeadlineExceeded", None),
+        ({}, was_progressing("DeploymentPaused", -900), {}, "DeploymentResumed", 600),
+        ({}, was_progressing("NewReplicaSetAvailable", -900) | {"replicas": 1}, {}, "NewReplicaSetAvailable", None),
+        ({"paused": True}, was_progressing("ReplicaSetUpdated", -900), {}, "DeploymentPaused", None),
+        ({"paused": True}, was_progressing("ProgressDeadlineExceeded"), {}, "ProgressDeadlineExceeded", None),
+        ({"progressDeadlineSeconds": 2**31 - 1}, was_progressing("ReplicaSetUpdated"), {}, None, None),
+        ({"progressDeadlineSeconds": 2**31 - 1, "paused": True}, {}, {}, None, None),
+    ],
+)
+def test_progressing_follows_starts_pauses_and_the_deadline(spec, before, start, reason, again_s):
+    plan = status_of(deployment(status=before, **spec), replicaset(existing=0, available=0), **start)
+    reasons = {one["type"]: one["reason"] for one in plan.status["conditions"]}
+    assert (reasons.get("Progressing"), plan.again_s) == (reason, again_s)
+
+
+@pytest.mark.parametrize("status", [None, {"replicas": 0}])
+def test_replicaset_that_has_not_reported_yet_has_only_unavailable_pods(status):
+    counts = status_of(deployment(), changed(changed(replicaset(), status=None), status=status)).status
+    del counts["conditions"]
+    assert counts == dict.fromkeys(COUNTS, 0) | {
+        "observedGeneration": 5,
+        "unavailableReplicas": 3,
+        "terminatingReplicas": 0,
+        "collisionCount": None,
+    }
+
+
+@pytest.mark.parametrize(
+    ("other", "copied"), [({}, [("FailedCreate", "quota")]), ({"status": "False"}, []), ({"type": "Other"}, [])]
+)
+def test_replica_failure_lasts_as_long_as_a_replicaset_has_it(other, copied):
+    failure = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "quota"}
+    asked = deployment(status={"conditions": [failure | {"reason": "FailedDelete"}]})
+    written = status_of(asked, changed(replicaset(), status={"conditions": [failure | other]})).status["conditions"]
+    assert [(one["reason"], one["message"]) for one in written if one["type"] == "ReplicaFailure"] == copied

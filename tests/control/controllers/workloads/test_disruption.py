@@ -1,11 +1,21 @@
 """Disruption budgets: what they come to."""
 
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
 import msgspec
 import pytest
 
-from minik8s.api.policy_v1 import PodDisruptionBudget
-from minik8s.control.controllers.workloads.disruption import WorkloadScaleUnknown, compute_budget_counts
-from tests.control.controllers.factories import NOW_S, at, pod
+from minik8s.api.apps_v1 import REPLICASETS
+from minik8s.api.errors import StatusError
+from minik8s.api.policy_v1 import PODDISRUPTIONBUDGETS, PodDisruptionBudget
+from minik8s.control.controllers.workloads.disruption import (
+    DisruptionController,
+    WorkloadScaleUnknown,
+    compute_budget_counts,
+)
+from tests.control.controllers.factories import NOW_S, at, changed, owned_by, pod, replicaset
+from tests.control.controllers.single_steps import SteppedCluster
 
 
 def budget(disrupted=None, **spec):
@@ -18,7 +28,7 @@ def budget(disrupted=None, **spec):
                 "desiredHealthy": 0,
                 "disruptionsAllowed": 0,
                 "expectedPods": 0,
-                "disruptedPods": disrupted or {},
+                "disruptedPods": disrupted,
             },
         },
         PodDisruptionBudget,
@@ -78,3 +88,103 @@ def test_disrupted_pod_is_unhealthy_until_its_eviction_times_out():
 def test_terminating_pod_is_not_healthy():
     leaving = [*pods(2), pod("l", owner="web", deletionTimestamp=at(30))]
     assert compute_budget_counts(budget(minAvailable=1), leaving, scale({}), now_s=NOW_S).healthy == 2
+
+
+def test_controller_writes_the_status_once_and_forgets_evictions_one_by_one():
+    given = changed(budget({"r0": at(-100), "r1": at(-120), "gone": at(0)}, minAvailable=1), metadata={"generation": 4})
+    cluster = SteppedCluster(DisruptionController, given, *pods(3, owner=""))
+    for healthy, disrupted, verdict in [
+        (1, {"r0", "r1"}, ("False", "InsufficientPods")),
+        (2, {"r0"}, ("True", "SufficientPods")),
+    ]:
+        assert (cluster.reconcile(), cluster.events) == (["status poddisruptionbudgets b"], [])
+        status = cluster.only(PODDISRUPTIONBUDGETS).status
+        (condition,) = status.conditions
+        assert (status.currentHealthy, set(status.disruptedPods), (condition.status, condition.reason)) == (
+            healthy,
+            disrupted,
+            verdict,
+        )
+        assert status.observedGeneration == condition.observedGeneration == 4
+    assert (cluster.reconcile(), cluster.again_s) == ([], 18)
+
+
+def test_budget_wakes_up_for_the_first_eviction_that_times_out():
+    given = budget({"r0": at(-60), "r1": at(-100)}, minAvailable=1)
+    assert compute_budget_counts(given, pods(2), scale({}), now_s=NOW_S).again_s == 20
+
+
+def test_only_pod_may_be_evicted_if_the_budget_requires_none():
+    assert compute_budget_counts(budget(minAvailable=0), pods(1), scale({}), now_s=NOW_S).disruptions_allowed == 1
+
+
+def test_percentage_is_rounded_up_however_small_the_fraction_is():
+    assert compute_budget_counts(budget(minAvailable="1%"), pods(1), scale({"web": 101}), now_s=NOW_S).desired == 2
+
+
+@pytest.mark.parametrize(
+    ("selector", "text"),
+    [
+        ({"matchLabels": {"app": "web"}}, "{app: web,},MatchExpressions:[]LabelSelectorRequirement{},"),
+        (
+            {"matchExpressions": [{"key": "app", "operator": "In", "values": ["a", "web"]}]},
+            "{Key:app,Operator:In,Values:[a web],}",
+        ),
+        ({"matchExpressions": [{"key": "app", "operator": "Exists"}]}, "{Key:app,Operator:Exists,Values:[],}"),
+    ],
+)
+def test_events_point_out_a_budget_without_pods_or_with_unmanaged_ones(selector, text):
+    cluster = SteppedCluster(DisruptionController, budget(minAvailable="50%", selector=selector), replicaset())
+    assert cluster.settle().events == ["Normal NoPods: No matching pods found"]
+    cluster.add(*pods(1))
+    assert cluster.settle().events == []
+    cluster.add(pod("bare"))
+    (event,) = cluster.settle().events
+    assert event.startswith("Warning UnmanagedPods: ") and text in event
+
+
+@pytest.mark.parametrize(
+    ("update", "keys"),
+    [
+        (replicaset(available=0), set()),
+        (replicaset(replicas=4), {"d/b"}),
+        (replicaset(ownerReferences=owned_by("dep", "Deployment")), {"d/b"}),
+        (replicaset("other"), {"d/b"}),
+    ],
+)
+def test_budget_is_queued_for_changes_of_workloads_except_those_of_their_status(update, keys):
+    cluster = SteppedCluster(DisruptionController, budget(maxUnavailable=1), replicaset())
+    cluster.add(update)
+    assert cluster.update_caches() == keys
+    cluster.remove(REPLICASETS, "web")
+    assert cluster.update_caches() == {"d/b"}
+
+
+NO_CONTROLLER = 'found no controllers for pod "p"'
+
+
+@pytest.mark.parametrize(
+    ("kind", "cached", "answer", "expected", "message"),
+    [
+        ("ReplicaSet", [replicaset(ownerReferences=owned_by("x", "Rollout"))], None, 3, ""),
+        ("ReplicaSet", [], SimpleNamespace(body=b'{"metadata": {"uid": "web"}, "spec": {}}'), 0, ""),
+        (
+            "ReplicaSet",
+            [replicaset(uid="next")],
+            SimpleNamespace(body=b'{"metadata": {"uid": "next"}}'),
+            0,
+            NO_CONTROLLER,
+        ),
+        ("ReplicaSet", [], StatusError("NotFound", "absent"), 0, NO_CONTROLLER),
+        ("ReplicaSet", [], StatusError("Forbidden", "refused"), 0, "refused"),
+        ("Unknown", [], None, 0, 'no matches for kind "Unknown" in version "apps/v1"'),
+    ],
+)
+def test_budget_has_the_size_of_the_workload_or_says_why_it_is_unknown(kind, cached, answer, expected, message):
+    cluster = SteppedCluster(
+        DisruptionController, budget(maxUnavailable=1), pod(ownerReferences=owned_by("web", kind)), *cached
+    )
+    cluster.server.transport = SimpleNamespace(call=AsyncMock(side_effect=[answer]))
+    cluster.reconcile()
+    status = cluster.only(PODDISRUPTIONBUDGETS).status
+    assert (status.expectedPods, status.disruptionsAllowed, status.conditions[0].message) == (expected, 0, message)

@@ -5,7 +5,8 @@ import random
 import pytest
 
 from minik8s.control.controllers.workloads import rollout
-from tests.control.controllers.factories import deployment, replicaset, rolling
+from minik8s.control.controllers.workloads.deployment_revisions import DESIRED_REPLICAS, MAX_REPLICAS
+from tests.control.controllers.factories import changed, deployment, replicaset, rolling
 
 
 def bounds(replicas, surge=1, unavailable=0):
@@ -112,3 +113,66 @@ def test_rollout_respects_max_surge_and_max_unavailable_and_always_completes(see
         assert sum(state[1] for state in true.values()) <= found.max_pods
         assert sum(min(state[2], state[1]) for state in true.values()) >= found.min_available
     assert true == {"old": [0, 0, 0], "new": [replicas] * 3}
+
+
+@pytest.mark.parametrize(
+    ("asked", "expected"),
+    [
+        (deployment(100), (100, 25, 25)),
+        (deployment(strategy={"type": "Recreate"}), (3, 0, 0)),
+        (deployment(strategy=rolling(0, 2)), (3, 0, 2)),
+        (deployment(None), (1, 1, 0)),
+    ],
+)
+def test_bounds_follow_the_strategy_and_its_defaults(asked, expected):
+    assert rollout.rollout_bounds(asked) == rollout.RolloutBounds(*expected)
+
+
+@pytest.mark.parametrize(
+    ("replicas", "before", "after"),
+    [
+        (4, [2, 2], [2, 3]),
+        (2, [2, 2], [1, 2]),
+        (3, [2, 2], [2, 2]),
+        (7, [3, 1], [6, 2]),
+        (3, [6, 2], [3, 1]),
+        (4, [2, 1, 1], [3, 1, 1]),
+        (3, [1, 1, 1], [1, 1, 2]),
+        (5, [1, 1, 1, 1], [1, 1, 2, 2]),
+        (2, [2, 2, 2, 1], [1, 1, 1, 0]),
+        (0, [3, 1], [0, 0]),
+    ],
+)
+def test_rounding_of_shares_favours_the_largest_and_then_the_newest_replicaset(replicas, before, after):
+    sets = [
+        replicaset(f"r{age}", size, age=age, annotations={MAX_REPLICAS: str(sum(before))})
+        for age, size in enumerate(before)
+    ]
+    assert list(rollout.scale_proportionally(bounds(replicas), None, sets, rolling=True).values()) == after
+
+
+@pytest.mark.parametrize(
+    ("replicas", "new", "old", "sizes"),
+    [
+        (3, None, [], {}),
+        (3, None, [replicaset("a", 0, age=1), replicaset("b", 0)], {"a": 3}),
+        (3, replicaset("new", 0), [replicaset("a", 0, age=1)], {"new": 3}),
+        (3, replicaset("new", 3), [replicaset("a", 1)], {"new": 3, "a": 0}),
+        (3, replicaset("new", 3, available=2), [replicaset("a", 1)], {"new": 3, "a": 1}),
+        (3, changed(replicaset("new", 3), status=None), [replicaset("a", 1)], {"new": 3, "a": 1}),
+        (4, replicaset("new", 3), [replicaset("a", 1, settled=False)], {}),
+        (0, replicaset("new", 3), [replicaset("a", 1, settled=False)], {"new": 0, "a": 0}),
+    ],
+)
+def test_scaling_prefers_the_newest_replicaset_and_grows_none_while_a_status_is_outdated(replicas, new, old, sizes):
+    assert rollout.scale_proportionally(bounds(replicas), new, old, rolling=True) == sizes
+
+
+def test_only_an_active_replicaset_with_another_recorded_size_shows_a_scaling():
+    others = [replicaset("adopted"), replicaset("empty", 0, annotations={DESIRED_REPLICAS: "9"})]
+    assert not rollout.is_scaling_event(bounds(3), others)
+    assert rollout.is_scaling_event(bounds(3), [*others, replicaset("a", 1, annotations={DESIRED_REPLICAS: "9"})])
+
+
+def test_new_replicaset_leaves_no_room_until_its_first_status():
+    assert rollout.surge_room(bounds(3), [changed(replicaset(generation=1), status=None)]) == 0

@@ -9,6 +9,7 @@ from minik8s.control.controllers.workloads.stale_disruption import seconds_until
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.controllers.factories import NOW_S, at, pod
 from tests.control.controllers.running import controllers
+from tests.control.controllers.single_steps import SteppedCluster
 from tests.waiting import until
 
 
@@ -53,3 +54,11 @@ async def test_stale_disruption_target_condition_is_set_to_false():
             return (found.status, found.reason, found.message) == ("False", None, None)
 
         await until(taken_back)
+
+
+def test_condition_is_reset_only_after_its_last_second_and_names_the_generation():
+    cluster = SteppedCluster(StaleDisruptionController, disrupted_pod(ready_s=-119, generation=4))
+    assert (cluster.reconcile(), cluster.again_s) == ([], 1)
+    assert cluster.reconcile() == ["status pods p"]
+    assert cluster.only(PODS).status.conditions[0].observedGeneration == 4
+    assert cluster.reconcile() == cluster.reconcile("d/absent") == []

@@ -1,16 +1,20 @@
 """Claims of pods that go are kept or go."""
 
+import msgspec
 import pytest
 
 from minik8s.api.apps_v1 import STATEFULSETS
-from minik8s.api.core_v1 import EVENTS, PERSISTENTVOLUMECLAIMS, PODS
+from minik8s.api.core_v1 import EVENTS, PERSISTENTVOLUMECLAIMS, PODS, PersistentVolumeClaim
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.control.controllers.garbage_collection.garbage_collector import GarbageCollector
 from minik8s.control.controllers.volumes.storage_protection import ClaimProtectionController
+from minik8s.control.controllers.workloads import stateful_pods
 from minik8s.control.controllers.workloads.statefulset import StatefulSetController
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
+from tests.control.controllers.factories import at, changed, owned_by, pod, statefulset
 from tests.control.controllers.running import Recorder, controllers
+from tests.control.controllers.single_steps import SteppedCluster
 from tests.control.controllers.statefulsets import PARALLEL
 from tests.waiting import until
 
@@ -137,3 +141,106 @@ def test_claims_of_removed_pods_follow_the_retention_policy(policy, left):
             await until(lambda: found(PERSISTENTVOLUMECLAIMS, left))
 
     run()
+
+
+STATUS = "status statefulsets web"
+CREATE = "create persistentvolumeclaims data-web-0"
+PATCH = "patch persistentvolumeclaims data-web-0"
+SCALED = {"whenScaled": "Delete", "whenDeleted": "Retain"}
+DELETED = {"whenScaled": "Retain", "whenDeleted": "Delete"}
+RETAINED = {"whenScaled": "Retain", "whenDeleted": "Retain"}
+THE_SET = owned_by("sts", "StatefulSet")[0]
+THE_POD = {"apiVersion": "v1", "kind": "Pod", "name": "web-0", "uid": "web-0", "controller": True}
+OTHER = owned_by("other", "Database")[0]
+
+
+def claim_of(*owners, **meta):
+    meta = {"name": "data-web-0", "namespace": "d", "ownerReferences": list(owners) or None} | meta
+    return msgspec.convert({"metadata": meta}, PersistentVolumeClaim)
+
+
+def scaled_to(replicas, policy, *objects):
+    """A StatefulSet that has its revision, and has not seen the objects yet."""
+    owner = statefulset(
+        0,
+        volumeClaimTemplates=[{"metadata": {"name": "data"}, "spec": {}}],
+        persistentVolumeClaimRetentionPolicy=policy,
+    )
+    cluster = SteppedCluster(StatefulSetController, owner)
+    cluster.reconcile()
+    cluster.change(STATEFULSETS, "web", spec={"replicas": replicas})
+    cluster.add(*objects)
+    return cluster
+
+
+def member(**fields):
+    return pod("web-0", owner="sts", ready=False, labels={"app": "web", stateful_pods.POD_NAME: "web-0"}, **fields)
+
+
+def reasons(cluster):
+    return [event.split()[1].removesuffix(":") for event in cluster.events]
+
+
+@pytest.mark.parametrize(
+    ("policy", "objects", "writes", "events"),
+    [
+        (None, [], [CREATE, "create pods web-0"], ["SuccessfulCreate"] * 2),
+        (None, [claim_of(deletionTimestamp=at(0))], [], []),
+        (SCALED, [claim_of(THE_POD)], [], []),
+        (SCALED, [claim_of()], ["create pods web-0"], ["SuccessfulCreate"]),
+        (RETAINED, [claim_of(THE_POD)], ["create pods web-0"], ["SuccessfulCreate"]),
+        (DELETED, [claim_of()], [PATCH, "create pods web-0"], ["SuccessfulCreate"]),
+        (DELETED, [claim_of(OTHER)], ["create pods web-0"], ["ConflictingController", "SuccessfulCreate"]),
+        (RETAINED, [claim_of(OTHER)], ["create pods web-0"], ["SuccessfulCreate"]),
+        (None, [claim_of(OTHER)], ["create pods web-0"], ["SuccessfulCreate"]),
+        (None, [member(phase="Pending")], [CREATE, STATUS], ["SuccessfulCreate"]),
+        (None, [member(phase="Pending", deletionTimestamp=at(0))], [STATUS], []),
+        (None, [member()], [STATUS], []),
+    ],
+)
+def test_pod_that_is_about_to_start_gets_a_claim_that_will_stay(policy, objects, writes, events):
+    cluster = scaled_to(1, policy, *objects)
+    assert (cluster.reconcile(), reasons(cluster)) == (writes, events)
+
+
+@pytest.mark.parametrize(
+    ("replicas", "policy", "before", "after", "events"),
+    [
+        (1, DELETED, [], ["sts"], ["SuccessfulUpdate"]),
+        (1, DELETED, [THE_SET], ["sts"], []),
+        (1, DELETED, [THE_SET | {"uid": "earlier"}], ["earlier"], []),
+        (1, RETAINED, [THE_SET], [], ["SuccessfulUpdate"]),
+        (1, SCALED, [THE_POD], [], ["SuccessfulUpdate"]),
+        (0, SCALED, [], ["web-0"], ["SuccessfulDelete"]),
+        (0, SCALED, [OTHER], ["other"], ["ConflictingController", "SuccessfulDelete"]),
+        (0, RETAINED, [], [], ["SuccessfulDelete"]),
+        (0, None, [], [], ["SuccessfulDelete"]),
+    ],
+)
+def test_owners_of_a_claim_follow_the_retention_policy(replicas, policy, before, after, events):
+    cluster = scaled_to(replicas, policy, member(), claim_of(*before))
+    cluster.reconcile()
+    owners = cluster.only(PERSISTENTVOLUMECLAIMS).metadata.ownerReferences or ()
+    assert ([owner.uid for owner in owners], reasons(cluster)) == (after, events)
+
+
+def test_claim_keeps_its_owners_if_the_policy_may_have_changed_at_the_server():
+    cluster = scaled_to(1, DELETED, member(), claim_of())
+    cluster.update_caches()
+    cluster.change(STATEFULSETS, "web", metadata={"generation": 4})
+    assert (cluster.reconcile(is_stale=True), cluster.events) == ([STATUS], [])
+
+
+@pytest.mark.parametrize(("reason", "events"), [("Forbidden", ["FailedCreate"]), ("AlreadyExists", [])])
+def test_pod_waits_if_its_claim_cannot_be_created(reason, events):
+    cluster = scaled_to(1, None)
+    cluster.refused["create persistentvolumeclaims"] = reason
+    assert (cluster.reconcile(), reasons(cluster)) == ([CREATE, f"raise {reason}"], events)
+
+
+@pytest.mark.parametrize("other", [{}, {"namespace": "other"}, {"name": "web-0"}, {"name": "data-db-0"}])
+def test_claim_queues_only_the_statefulset_that_it_is_named_after(other):
+    cluster = scaled_to(0, None, changed(statefulset(), metadata={"name": "db"}))
+    cluster.update_caches()
+    cluster.add(claim_of(**other))
+    assert cluster.update_caches() == (set() if other else {"d/web"})

@@ -7,7 +7,8 @@ from minik8s.api.core_v1 import PODS
 from minik8s.control.controllers.workloads.revision_history import HASH
 from minik8s.control.controllers.workloads.stateful_pods import POD_INDEX, POD_NAME
 from minik8s.control.controllers.workloads.statefulset import StatefulSetController
-from tests.control.controllers.factories import at, pod
+from tests.control.controllers.factories import as_revision, at, changed, pod, statefulset, template
+from tests.control.controllers.single_steps import SteppedCluster
 from tests.control.controllers.statefulsets import PARALLEL, decide, names
 from tests.control.controllers.steered_objects import HERE, workload
 from tests.factories import make_pod
@@ -156,3 +157,105 @@ async def test_old_revisions_go_although_no_pod_can_be_created():
         await settle()
         revisions = (await client.list(CONTROLLERREVISIONS, **HERE)).items
         assert sorted(revision.revision for revision in revisions) == [1, 4]  # the current one, and the update
+
+
+STATUS = "status statefulsets web"
+
+
+@pytest.mark.parametrize("strategy", [None, {"type": "RollingUpdate", "rollingUpdate": {}}])
+def test_status_omits_empty_counts_and_completes_a_rollout_with_default_settings(strategy):
+    fields = {"current": "old", "replicas": None, "updateStrategy": strategy}
+    empty = {
+        "observedGeneration": 3,
+        "replicas": 0,
+        "readyReplicas": None,
+        "availableReplicas": 0,
+        "currentReplicas": None,
+        "updatedReplicas": None,
+        "currentRevision": "old",
+        "updateRevision": "new",
+        "collisionCount": 0,
+    }
+    assert (decide(**fields).status, decide(**fields).create) == (empty, {0: "new"})
+    counts = dict.fromkeys(["replicas", "readyReplicas", "availableReplicas", "currentReplicas", "updatedReplicas"], 1)
+    assert decide([one(0, ready_s=0)], **fields).status == empty | counts | {"currentRevision": "new"}
+
+
+@pytest.mark.parametrize(
+    ("spec", "pods", "create", "delete"),
+    [
+        ({}, [one(0, phase="Failed", **GOING)], {}, []),
+        (PARALLEL | {"replicas": 1}, [one(0, revision="old", **GOING)], {}, []),
+        (PARALLEL | {"replicas": 2}, [one(0, revision="old")], {1: "new"}, []),
+        (PARALLEL | {"partition": 1, "ordinals": {"start": 5}}, [], {5: "old", 6: "new", 7: "new"}, []),
+        ({"updateStrategy": {"type": "OnDelete"}}, [one(1, revision="old")], {0: "new"}, []),
+        ({"updateStrategy": {"type": "RollingUpdate"}}, [], {0: "new"}, []),
+        ({"replicas": 0}, [one(0, **UNREADY), one(1)], {}, ["web-1"]),
+        ({"replicas": 0}, [one(0), one(1, **UNREADY), one(2, **UNREADY)], {}, []),
+    ],
+)
+def test_pods_come_and_go_by_the_same_rules_during_a_rollout(spec, pods, create, delete):
+    decided = decide(pods, current="old", **spec)
+    assert (decided.create, names(decided.delete)) == (create, delete)
+
+
+def test_statefulset_wakes_up_when_its_next_pod_becomes_available():
+    assert decide([one(0), one(1, ready_s=-4), one(2, ready_s=-1)], minReadySeconds=10).again_s == 6
+
+
+@pytest.mark.parametrize(
+    ("replicas", "pods", "refused", "writes", "events"),
+    [
+        (
+            1,
+            [],
+            "create pods",
+            ["create pods web-0", STATUS, "raise Forbidden"],
+            ["Warning FailedCreate: Create Pod web-0 in StatefulSet web failed error: refused"],
+        ),
+        (
+            0,
+            [one(0)],
+            "",
+            ["delete pods web-0", STATUS],
+            ["Normal SuccessfulDelete: Delete Pod web-0 in StatefulSet web successful"],
+        ),
+        (
+            1,
+            [one(0, **UNREADY)],
+            "",
+            [STATUS, "patch pods web-0"],
+            ["Normal SuccessfulUpdate: Update Pod web-0 in StatefulSet web successful"],
+        ),
+        (1, [one(0, **GOING)], "", [STATUS], []),
+        (1, [pod("web-0")], "", ["patch pods web-0"], []),
+    ],
+)
+def test_controller_carries_out_its_plan_and_reports_it(replicas, pods, refused, writes, events):
+    cluster = SteppedCluster(StatefulSetController, statefulset(replicas), *pods)
+    cluster.refused[refused] = "Forbidden"
+    assert (cluster.reconcile(), cluster.events) == (["create controllerrevisions web-*", *writes], events)
+
+
+def test_current_revision_serves_pods_below_the_partition_and_does_not_count_as_history():
+    cluster = SteppedCluster(StatefulSetController, statefulset(1, partition=1, revisionHistoryLimit=1))
+    for image in ("v2", "v3", "v4"):
+        cluster.settle().change(STATEFULSETS, "web", spec={"template": template(image)})
+    cluster.remove(PODS, "web-0")
+    assert cluster.settle().only(PODS).spec.containers[0].image == "v1"
+    assert [revision.revision for revision in cluster.all(CONTROLLERREVISIONS)] == [1, 3, 4]
+
+
+@pytest.mark.parametrize(("revisions", "current"), [([as_revision("old", 1, {})], "old"), ([], "new")])
+def test_terminating_statefulset_only_writes_its_status(revisions, current):
+    before = {"replicas": 3, "currentRevision": "old", "updateRevision": "new", "collisionCount": 2}
+    going = changed(statefulset(), metadata=GOING, status=before)
+    cluster = SteppedCluster(StatefulSetController, going, one(0), *revisions)
+    assert cluster.reconcile() == [STATUS]
+    status = cluster.only(STATEFULSETS).status
+    assert (status.replicas, status.currentRevision, status.updateRevision, status.collisionCount) == (
+        1,
+        current,
+        "new",
+        2,
+    )
