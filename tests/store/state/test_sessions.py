@@ -5,7 +5,7 @@ import pytest
 from minik8s.store import errors
 from minik8s.store.state import commands
 from minik8s.store.state.auth_store import WRITE
-from minik8s.store.state.sessions import IDLE_TICKS_MAX, SMALL_RESPONSE_BYTES, SessionTableHead
+from minik8s.store.state.sessions import IDLE_TICKS_MAX, SMALL_RESPONSE_BYTES, SessionTableHead, WriteSession
 from tests.store.state import operations
 from tests.store.state.machines import (
     ADD_USERS,
@@ -57,6 +57,7 @@ def test_repeated_write_gets_its_first_result_even_if_the_session_was_opened_aga
 def test_repeated_write_gets_its_first_error_although_it_would_now_succeed(first, error):
     machine = machine_after(open_session(1))
     assert refusal(machine, write(command=first)) == error
+    assert machine.sessions.pin() == [WriteSession(id=1, user="", used_at_tick=0, number=1, error=error)]
     machine.apply(grant(7))
     assert refusal(machine, write(command=put(b"a", lease=7))) == error
 
