@@ -107,3 +107,5 @@ AFFINITY = {
     }
 }
 TAINT = {"key": "k", "value": "v", "effect": "NoSchedule"}
+DELETING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
+NOMINATED = {"nominatedNodeName": "n1"}

@@ -246,3 +246,40 @@ def test_updated_unschedulable_pod_is_retried_at_once_and_a_deleted_pod_is_dropp
         assert len(queue) == 0
 
     run(main())
+
+
+def test_backoff_for_errors_starts_anew_after_an_attempt_without_one_and_ignores_waiting_pods():
+    async def main():
+        queue = SchedulingQueue(LoopClock())
+        for key in ("a", "waits"):
+            queue.add(key)
+            queue.retry_after_error(await queue.pop())
+            queue.mark_unschedulable(await queue.pop(), FIT)
+        queue.on_pod_change("a")
+        assert await popped(queue) == ("a", 2)
+        queue.retry_after_error("a")
+        assert await popped(queue) == ("a", 3)
+
+    run(main())
+
+
+def test_updated_pod_does_not_wait_for_the_backoff_of_an_earlier_error():
+    queue = SchedulingQueue(HandClock(100.0))
+    queue.add("a")
+    queue.retry_after_error(queue.pop_nowait())
+    queue.add("a")
+    assert queue.pop_nowait() == "a"
+
+
+def test_pods_whose_backoff_has_just_ended_are_requeued_in_the_order_in_which_they_began_to_wait():
+    clock = HandClock(100.5)
+    queue = SchedulingQueue(clock)
+    for key in "abc":
+        queue.add(key)
+        queue.pop_nowait()
+    for key, plugins in (("c", FIT), ("a", AFFINITY), ("b", FIT)):
+        queue.mark_unschedulable(key, plugins)
+    clock.at_s += 1
+    queue.on_cluster_change()
+    queue.add("new")
+    assert [queue.pop_nowait() for _ in range(4)] == ["c", "a", "b", "new"]

@@ -1,8 +1,12 @@
 """One scheduling cycle: plugins and messages by table."""
 
+import random
+
 import pytest
 
 from minik8s.control.scheduler import queueing_hints, scheduling_cycle
+from minik8s.control.scheduler.pod_info import pod_info
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import AFFINITY, TAINT, decide, node, pod
 
 
@@ -109,3 +113,50 @@ VOLUMES_AND_DEVICES = {"VolumeBinding", "VolumeZone", "DynamicResources"}
 )
 def test_node_update_requeues_only_pods_rejected_by_the_affected_plugins(new, expected):
     assert queueing_hints.plugins_affected_by_node_change(node(), new) == expected
+
+
+def search(snapshot, **plugins):
+    plugins = {"filters": {}, "scores": {}, "normalized_scores": {}, "prepared": {}} | plugins
+    return scheduling_cycle.find_feasible_nodes(pod_info(pod()), snapshot.nodes(), rng=random.Random(1), **plugins)
+
+
+def rejecting(*names):
+    return lambda info, node: ("no",) if node.name in names else ()
+
+
+def scoring(**scores):
+    return lambda info, node: scores[node.name]
+
+
+def test_nodes_must_pass_both_kinds_of_filters_and_keep_their_scores():
+    normalized = {"Raw": (scoring(a=1, c=9, d=4), scheduling_cycle.normalize_to_highest, 2)}
+    found = search(
+        build_snapshot(map(node, "abcd")),
+        filters={"Cached": rejecting("b")},
+        prepared={"Prepared": rejecting("c")},
+        scores={"Plain": (scoring(a=1, c=2, d=3), 3)},
+        normalized_scores=normalized,
+    )
+    assert (found.reasons, found.plugins) == ({"b": ("no",), "c": ("no",)}, {"Cached", "Prepared"})
+    assert scheduling_cycle.total_scores(found, normalized_scores=normalized, rankings={}) == [53, 209]
+
+
+def test_search_in_a_large_cluster_stops_at_enough_feasible_nodes():
+    snapshot = build_snapshot(node(f"n{number}") for number in range(110))
+    assert len(search(snapshot, prepared={"Prepared": rejecting("n50")}).nodes) == 100
+
+
+def test_restriction_keeps_the_named_nodes_that_still_exist_and_blames_the_plugin_for_the_others():
+    snapshot = build_snapshot(map(node, "abcd"))
+    found = search(snapshot)
+    assert found.restrict_to(set("abcd"), {}, "Mine") == found
+    snapshot.delete_node("b")
+    left = found.restrict_to({"a", "b"}, {"c": ("no",)}, "Mine")
+    assert (left.nodes, left.reasons, left.plugins) == ([snapshot.node("a")], {"c": ("no",), "d": ()}, {"Mine"})
+
+
+@pytest.mark.parametrize(("extra", "chosen"), [(9, {"a"}), (10, {"a", "b"}), (11, {"b"})])
+def test_scores_of_extenders_count_as_much_as_those_of_plugins(extra, chosen):
+    found = search(build_snapshot(map(node, "ab")), scores={"Plain": (scoring(a=10, b=0), 1)})
+    options = {"normalized_scores": {}, "rankings": {}, "rng": random.Random(1), "extender_scores": {"b": extra}}
+    assert {scheduling_cycle.select_best_node(found, **options).node for _ in range(20)} == chosen

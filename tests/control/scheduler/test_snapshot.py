@@ -2,9 +2,16 @@
 
 import random
 
-from minik8s.control.scheduler.pod_info import pod_info
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from minik8s.api.core_v1 import Namespace
+from minik8s.control.scheduler.node_value_cache import WrappingNodeRange, cached_node_values
+from minik8s.control.scheduler.pod_info import EXPECTED, pod_info
 from minik8s.control.scheduler.snapshot import build_snapshot
-from tests.control.scheduler.factories import TAINT, decide, decide_on, node, pod
+from tests.control.scheduler.factories import TAINT, decide, decide_on, namespace, node, pod
+from tests.factories import make_node
 
 
 def test_assumed_pod_uses_node_resources_until_it_is_confirmed_or_forgotten():
@@ -69,3 +76,95 @@ def test_cached_node_results_are_never_stale():
         for one in asked:
             found, fresh = decide_on(kept, one, step), decide(one, list(nodes.values()), running.values(), step)
             assert found.reasons == fresh.reasons and bool(found.node) == bool(fresh.node)
+
+
+def test_node_is_as_before_when_its_nominated_pod_has_moved_on():
+    snapshot = build_snapshot([node(), node("n2")], [pod("stays", "1", "1Gi", on="n1")])
+    before = build_snapshot([node()], [snapshot.find_pod("stays").pod]).node("n1")
+    expected = replace(pod_info(pod(cpu="1")), presence=EXPECTED)
+    snapshot.place_pod(expected, "n1")
+    assert (snapshot.node("n1").nominated, snapshot.node("n1").scored["cpu"]) == ({"p": expected}, 2000)
+    snapshot.place_pod(expected, "n2")
+    for field in ("pods", "nominated", "requested", "scored"):
+        assert getattr(snapshot.node("n1"), field) == getattr(before, field)
+
+
+def test_deleted_node_is_kept_only_for_its_pods_and_belongs_to_no_domain():
+    snapshot = build_snapshot([node(name, labels={"zone": "z"}) for name in "abc"], [pod(on="a")])
+    assert snapshot.count_by_domain("zone", {"a": 1, "b": 2}) == {"z": 3}
+    snapshot.delete_node("a")
+    snapshot.delete_node("c")
+    assert [snapshot.find_node(name) for name in "abc"] == [None, snapshot.node("b"), None]
+    assert snapshot.count_by_domain("zone", {"a": 1, "b": 2}) == {"z": 2}
+    assert list(snapshot.node("a").pods) == ["p"]
+    snapshot.delete_pod("p")
+    for name in "ac":
+        with pytest.raises(KeyError):
+            snapshot.node(name)
+
+
+def test_only_assumed_pods_are_forgotten_together():
+    snapshot = build_snapshot([node()], [pod("bound", on="n1"), pod("pending")])
+    snapshot.assume(pod_info(pod("assumed")), "n1")
+    names = ("bound", "pending", "assumed")
+    assert [snapshot.assumed_node(name) for name in names] == ["", "", "n1"]
+    snapshot.unassume_all()
+    assert [name for name in names if snapshot.find_pod(name)] == ["bound"]
+
+
+def test_snapshot_has_the_latest_state_of_a_pod():
+    started = pod(on="n1", phase="Running")
+    assert build_snapshot([node()], [pod(on="n1"), started]).find_pod("p").pod == started
+
+
+def test_next_cycle_sees_each_change_of_a_node_and_its_pods():
+    snapshot, asked = build_snapshot([node()]), pod(cpu="3")
+    assert decide_on(snapshot, asked).node == "n1"
+    snapshot.set_pod(pod("other", "2", on="n1"))
+    assert decide_on(snapshot, asked).node == ""
+    snapshot.delete_pod("other")
+    assert decide_on(snapshot, asked).node == "n1"
+    snapshot.set_node(node(cpu="2"))
+    assert decide_on(snapshot, asked).node == ""
+
+
+def test_cycle_that_holds_an_old_list_of_nodes_gets_no_stale_values():
+    snapshot = build_snapshot([node()])
+    held = WrappingNodeRange(snapshot.nodes(), 0, 1)
+    assert cached_node_values(held, "pods", lambda info: len(info.pods)) == [0]
+    snapshot.set_node(node("n2"))
+    snapshot.set_pod(pod(on="n1"))
+    assert cached_node_values(held, "pods", lambda info: len(info.pods)) == [1]
+
+
+def test_new_taint_takes_a_zone_out_of_the_spreading_that_honors_taints():
+    web = {"app": "web"}
+    spread = {"topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "nodeTaintsPolicy": "Honor"}
+    asked = pod(labels=web, topologySpreadConstraints=[spread | {"labelSelector": {"matchLabels": web}}])
+    snapshot = build_snapshot([node(name, labels={"zone": name}) for name in "ab"], [pod("old", on="a", labels=web)])
+    assert decide_on(snapshot, asked).node == "b"
+    snapshot.set_node(node("b", labels={"zone": "b"}, taints=[TAINT]))
+    assert decide_on(snapshot, asked).node == "a"
+
+
+@pytest.mark.parametrize(
+    ("allocatable", "capacity", "expected"),
+    [({"cpu": "1"}, {"cpu": "2"}, {"cpu": 1000}), (None, {"cpu": "2"}, {"cpu": 2000}), (None, None, {})],
+)
+def test_capacity_counts_only_for_a_node_without_allocatable_resources(allocatable, capacity, expected):
+    snapshot = build_snapshot([make_node("n1", status={"allocatable": allocatable, "capacity": capacity})])
+    assert snapshot.node("n1").allocatable == expected
+
+
+def test_objects_without_labels_have_empty_ones():
+    namespaces = [namespace("a", team="a"), msgspec.convert({"metadata": {"name": "b"}}, Namespace)]
+    snapshot = build_snapshot([make_node("n1", metadata={"labels": None})], namespaces=namespaces)
+    assert (snapshot.node("n1").labels, snapshot.namespaces) == ({}, {"a": {"team": "a"}, "b": {}})
+
+
+def test_images_of_a_deleted_node_no_longer_count():
+    images = [{"names": ["large:1"], "sizeBytes": 2**32}]
+    snapshot = build_snapshot([make_node("a", status={"images": images}), node("b")])
+    assert snapshot.images.node_scores(("large:1",), 1) == {"a": 100}
+    snapshot.delete_node("a")
+    assert snapshot.images.node_scores(("large:1",), 1) == {}
