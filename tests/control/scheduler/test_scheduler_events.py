@@ -232,3 +232,14 @@ async def test_new_term_forgets_the_volumes_and_devices_whose_choice_was_not_wri
         assert api.placed() == {"p": "n1"}
         notes = api.objects["persistentvolumeclaims"]["data"]["metadata"]["annotations"]
         assert notes == {"volume.kubernetes.io/selected-node": "n1"}
+
+
+@pytest.mark.parametrize(("refused", "successor"), [([], "test"), (["services"], None)])
+@in_virtual_time
+async def test_standby_offers_to_replace_a_leader_with_stale_watches_only_if_it_sees_all_kinds(refused, successor):
+    lease = named("kube-scheduler", spec={"holderIdentity": "other", "leaseDurationSeconds": 60})
+    lease["metadata"]["annotations"] = {"minik8s.io/stale-watches": "other"}
+    async with fake_cluster(config=ELECTED, refused=refused, leases=[lease]) as api:
+        await settle()
+        notes = api.objects["leases"]["kube-scheduler"]["metadata"]["annotations"]
+        assert notes.get("minik8s.io/successor") == successor

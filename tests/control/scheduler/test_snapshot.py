@@ -168,3 +168,10 @@ def test_images_of_a_deleted_node_no_longer_count():
     assert snapshot.images.node_scores(("large:1",), 1) == {"a": 100}
     snapshot.delete_node("a")
     assert snapshot.images.node_scores(("large:1",), 1) == {}
+
+
+def test_node_is_preferred_again_when_its_pod_has_left():
+    snapshot = build_snapshot([node("a"), node("b")], [pod("large", "3", on="a"), pod("small", "1", on="b")])
+    assert decide_on(snapshot, pod()).node == "b"
+    snapshot.delete_pod("large")
+    assert decide_on(snapshot, pod()).node == "a"
