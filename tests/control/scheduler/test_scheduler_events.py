@@ -156,6 +156,7 @@ async def test_wait_for_a_volume_ends_when_the_pod_or_its_node_is_deleted(change
         assert api.nominated() == {"p": "n1"}
         await api.change(*change)
         assert (api.events("p"), api.nominated()) == ([f"Warning FailedScheduling: {why}"], {})
+        assert api.attempts("error") == 1
 
 
 @in_virtual_time

@@ -294,3 +294,13 @@ async def test_claim_is_no_longer_reserved_for_a_pod_whose_binding_was_refused()
     async with fake_cluster(pod(**WITH_GPU), refused=["binding"], **one_gpu()) as api:
         last = [each for each in api.transport.writes if each.resource == "resourceclaims"][-1]
         assert json.loads(last.body)["status"] == {"reservedFor": [{"$patch": "delete", "uid": "p"}]}
+
+
+@in_virtual_time
+async def test_pod_that_a_permit_plugin_rejects_counts_as_unschedulable_and_not_as_an_error():
+    class Rejects(Plugin):
+        async def permit(self, state, pod, node):
+            return "not now"
+
+    async with fake_cluster(pod(), plugin=Rejects) as api:
+        assert (api.attempts("unschedulable"), api.attempts("error")) == (1, 0)

@@ -381,7 +381,9 @@ class SchedulingAttemptRunner:
             self._snapshot.unassume(info.uid)
             # Other pods may have been rejected for lack of these resources.
             self._queue.on_cluster_change(queueing_hints.ROOM)
-        self._meters.record_attempt("error", profile.name)
+        # As upstream, a volume that cannot be bound counts as an error.
+        is_rejected = isinstance(error, PodRejected) and error.plugin != volumebinding.NAME
+        self._meters.record_attempt("unschedulable" if is_rejected else "error", profile.name)
         message = f"binding rejected: {error.message}" if isinstance(error, StatusError) else str(error)
         self._emit_event(profile, info, WARNING, "FailedScheduling", message)
         plugins = _requeue_triggers(profile, frozenset({error.plugin})) if isinstance(error, PodRejected) else None
