@@ -96,7 +96,6 @@ class Scheduler:
         self.registry = CollectorRegistry()
         self._config = config
         self._client = client
-        self._clock = clock
         self._rng = rng
         settings = config.settings
         self._profiles = build_profiles(settings, client, find=find)
