@@ -12,7 +12,7 @@ from minik8s.control.apiserver.resources import ALL, CONFIGMAPS, DEPLOYMENTS, PO
 from minik8s.control.apiserver.version_conversion import view_in_version
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.apiserver.resources.kinds import KINDS
-from tests.control.apiserver.writes.bare_pipeline import OWNER, custom_kind, with_metadata, with_pipeline, write_call
+from tests.control.apiserver.writes.bare_pipeline import custom_kind, with_metadata, with_pipeline, write_call
 from tests.control.apiserver.writes.client import DEPLOYMENT, POD, Client, refused
 from tests.sim.control.servers import named
 
@@ -235,10 +235,18 @@ async def test_empty_managed_fields_clear_the_managers_and_null_keeps_them(write
 
 
 @with_pipeline
-async def test_a_null_in_a_list_of_a_merge_patch_is_not_stored(writes):
-    await writes.create(CONFIGMAPS, named("a"))
-    patched = await writes.patch(CONFIGMAPS, with_metadata(ownerReferences=[OWNER | {"controller": None}]))
-    assert patched["metadata"]["ownerReferences"] == [OWNER]
+async def test_a_map_entry_that_a_json_patch_adds_without_a_value_is_an_empty_string(writes):
+    await writes.create(CONFIGMAPS, named("a", data={"k": "v"}))
+    patched = await writes.patch(CONFIGMAPS, [{"op": "add", "path": "/data/new"}], JSON_PATCH)
+    assert patched["data"] == {"k": "v", "new": ""}
+
+
+@pytest.mark.parametrize("verb", ["update", "patch"])
+@with_pipeline
+async def test_a_write_of_the_scale_is_decoded_as_a_scale(writes, verb):
+    await writes.create(DEPLOYMENTS, DEPLOYMENT)
+    await getattr(writes, verb)(DEPLOYMENTS, named("a", spec={"paused": True}), sub="scale")
+    assert writes.response.warnings == ('unknown field "spec.paused"',)
 
 
 @with_pipeline
