@@ -229,7 +229,9 @@ def test_status_follows_a_job_and_is_written_only_when_it_changes():
 @pytest.mark.parametrize("owners", [None, owned_by("earlier", "CronJob", "tick")])
 def test_foreign_job_with_the_due_name_is_not_listed_as_active(owners):
     foreign = changed(a_job(DUE), metadata={"ownerReferences": owners})
-    assert SteppedCluster(CronJobController, cronjob(**LONG_AGO), foreign).settle().only(CRONJOBS).status.active is None
+    cluster = SteppedCluster(CronJobController, cronjob(**LONG_AGO), foreign)
+    assert cluster.reconcile() == ["create jobs tick-*", STATUS]
+    assert cluster.only(CRONJOBS).status.active is None
 
 
 DELETED = "Normal SuccessfulDelete: Deleted job old"
@@ -272,6 +274,7 @@ def test_terminating_cronjob_starts_no_job():
     [
         ({"schedule": "often"}, ["UnparseableSchedule"]),
         ({"startingDeadlineSeconds": SINCE_HOUR_S}, []),
+        ({"jobTemplate": {"spec": {"template": {}}}}, []),
         ({"created_s": -100 * HOUR_S}, []),
         ({"created_s": -101 * HOUR_S}, ["TooManyMissedTimes"]),
         ({"created_s": -101 * HOUR_S, "startingDeadlineSeconds": HOUR_S}, []),
@@ -299,3 +302,12 @@ def test_job_has_the_labels_and_annotations_of_its_template():
 def test_terminating_job_takes_no_place_in_the_history():
     going = changed(a_job("b", "Failed"), metadata={"deletionTimestamp": at(0)})
     assert decide([a_job("a", "Failed"), going]).expired == []
+
+
+def test_running_job_is_not_reported_as_an_obstacle_while_nothing_is_due():
+    assert decide([a_job("a", scheduled=at(-SINCE_HOUR_S))], concurrencyPolicy="Forbid").events == []
+
+
+def test_history_is_ordered_by_start_time_rather_than_by_completion_time():
+    slow = changed(a_job("slow", "Complete", started_s=-200), status={"completionTime": at(0)})
+    assert decide([a_job("quick", "Complete"), slow], successfulJobsHistoryLimit=1).expired == [slow]

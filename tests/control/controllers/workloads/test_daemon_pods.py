@@ -18,6 +18,7 @@ def tainted(key, effect):
     ("where", "fits", "may_stay"),
     [
         (node("n1"), True, True),
+        (changed(node("n1"), spec={"taints": None}), True, True),
         (tainted("gpu", "NoSchedule"), False, True),
         (tainted("gpu", "NoExecute"), False, False),
         (tainted("gpu", "PreferNoSchedule"), True, True),

@@ -4,6 +4,7 @@ import pytest
 
 from minik8s.api.apps_v1 import CONTROLLERREVISIONS, DAEMONSETS
 from minik8s.api.core_v1 import NODES, PODS
+from minik8s.control.controllers.workloads import daemon_pods
 from minik8s.control.controllers.workloads.daemonset import DaemonSetController
 from tests.control.controllers.daemons import daemon, decide, names, nodes
 from tests.control.controllers.factories import NOW_S, at, changed, daemonset, node, pod, template
@@ -147,3 +148,19 @@ def test_old_revision_is_deleted_only_after_its_last_pod():
     assert [one.revision for one in cluster.settle().all(CONTROLLERREVISIONS)] == [1, 2]
     cluster.remove(PODS, cluster.only(PODS).metadata.name)
     assert cluster.settle().only(CONTROLLERREVISIONS).revision == 2
+
+
+def test_scheduled_pod_stays_rather_than_an_older_one_that_waits_for_the_same_node():
+    spec = daemon_pods.daemon_pod_document(daemonset(), "n0", "x", revision="new")["spec"]
+    waiting = changed(daemon("a", "", creationTimestamp=at(-900)), spec=spec)
+    assert names(decide(nodes(1), [waiting, daemon("b", "n0")]).delete) == ["a"]
+
+
+def test_new_daemonset_does_not_inherit_the_backoff_of_a_deleted_one():
+    objects = daemonset(strategy="OnDelete"), *nodes(2), daemon("a", "n1", phase="Failed")
+    cluster = SteppedCluster(DaemonSetController, *objects)
+    cluster.reconcile()
+    cluster.remove(DAEMONSETS, "agent")
+    cluster.reconcile(after_s=0)
+    cluster.add(*objects)
+    assert "delete pods a" in cluster.reconcile(after_s=0)

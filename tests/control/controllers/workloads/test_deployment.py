@@ -205,3 +205,13 @@ def test_lowest_revision_is_deleted_if_it_is_empty_and_no_rollout_is_running(spe
 def test_replicaset_is_scaled_if_its_size_or_its_record_of_the_deployments_size_changes(asked, old, new, scale):
     actions = decide(asked, [numbered("old", old, 1, image="v0"), numbered("new", new, 2)])
     assert (actions.scale, actions.annotate, actions.min_ready_seconds) == (scale, {}, {})
+
+
+def test_new_revision_follows_the_highest_one():
+    assert decide(deployment(image="v2"), [numbered("a", 0, 1), numbered("b", 3, 4)]).revision == 5
+
+
+def test_selector_with_only_expressions_gets_the_hash_label():
+    selector = {"matchExpressions": [{"key": "canary", "operator": "DoesNotExist"}]}
+    made = decide(deployment(selector=selector, template={"spec": template("v1")["spec"]}), []).create
+    assert made["spec"]["selector"] == selector | {"matchLabels": made["metadata"]["labels"]}

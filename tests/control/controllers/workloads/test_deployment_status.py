@@ -145,6 +145,7 @@ def test_more_new_ready_or_available_pods_or_fewer_old_ones_restart_the_deadline
     [
         ({}, {}, {}, "ReplicaSetUpdated", 600),
         ({}, {}, {"rollout_to": "web"}, "FoundNewReplicaSet", 600),
+        ({}, was_progressing("NewReplicaSetAvailable"), {"rollout_to": "web"}, "ReplicaSetUpdated", 600),
         ({}, was_progressing("NewReplicaSetCreated") | {"replicas": 1}, {}, "ReplicaSetUpdated", 600),
         ({}, was_progressing("ReplicaSetUpdated", -599), {}, "ReplicaSetUpdated", 2),
         ({}, was_progressing("ReplicaSetUpdated", -600), {}, "ProgressDeadlineExceeded", None),
@@ -182,3 +183,21 @@ def test_replica_failure_lasts_as_long_as_a_replicaset_has_it(other, copied):
     asked = deployment(status={"conditions": [failure | {"reason": "FailedDelete"}]})
     written = status_of(asked, changed(replicaset(), status={"conditions": [failure | other]})).status["conditions"]
     assert [(one["reason"], one["message"]) for one in written if one["type"] == "ReplicaFailure"] == copied
+
+
+@pytest.mark.parametrize(
+    ("revision", "before", "reason"),
+    [
+        ("2", {}, "FoundNewReplicaSet"),
+        ("1", was_progressing("ProgressDeadlineExceeded"), "ReplicaSetUpdated"),
+        ("2", was_progressing("ProgressDeadlineExceeded"), "ProgressDeadlineExceeded"),
+    ],
+)
+def test_turning_to_an_existing_replicaset_starts_a_rollout_before_any_pod_changes(revision, before, reason):
+    asked = changed(deployment(status=before), metadata={"annotations": {deployment_revisions.REVISION: revision}})
+    assert condition(decide(asked, [numbered("a", 0, 2)]), "Progressing")["reason"] == reason
+
+
+def test_rollout_is_no_longer_complete_if_there_are_old_pods():
+    asked = deployment(status=was_progressing("NewReplicaSetAvailable"))
+    assert status_of(asked, replicaset("new", 1), replicaset("old", 3)).again_s == 600

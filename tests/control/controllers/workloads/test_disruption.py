@@ -57,6 +57,7 @@ def scale(sizes):
         ({"maxUnavailable": 5}, pods(3), {"web": 3}, 3, 0, 3, 3),
         # Sets of several sizes add up; pods of nobody are not expected by anybody.
         ({"maxUnavailable": 1}, pods(2) + pods(1, owner="b") + pods(1, owner=""), {"web": 2, "b": 4}, 6, 5, 4, 0),
+        ({"maxUnavailable": 1}, pods(2) + pods(2, owner="b"), {"web": 2, "b": 2}, 4, 3, 4, 1),
         ({}, pods(2), {}, 0, 0, 2, 0),
     ],
 )

@@ -81,3 +81,13 @@ def test_terminating_pod_is_not_counted_while_the_job_waits_for_its_result():
 def test_failed_pod_is_not_listed_again_while_it_has_its_finalizer():
     pods = [job_pod("a", "Failed")]
     assert decide(pods, status=decide(pods).status).status is None
+
+
+def test_successes_and_failures_share_the_room_for_uncounted_pods():
+    ended = [job_pod(f"p{number}", "Failed" if number % 2 else "Succeeded") for number in range(501)]
+    assert len(decide(ended).counted) == 500
+
+
+def test_pod_that_succeeds_in_a_failing_job_is_no_failure():
+    decided = decide([job_pod("a", "Succeeded")], status={"conditions": [{"type": "FailureTarget", "status": "True"}]})
+    assert decided.status["uncountedTerminatedPods"] == {"succeeded": ["a"], "failed": None}

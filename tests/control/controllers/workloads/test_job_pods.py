@@ -85,14 +85,14 @@ def test_pod_with_a_malformed_index_has_none(annotations):
 
 def test_indexed_pod_has_its_index_in_its_name_hostname_labels_and_environment():
     own = [{"name": "A", "value": "a"}, {"name": "JOB_COMPLETION_INDEX", "value": "mine"}]
-    spec = {"initContainers": [{"name": "i"}], "containers": [{"name": "c", "env": own}]}
+    spec = {"initContainers": [{"name": "i", "env": own[:1]}], "containers": [{"name": "c", "env": own}]}
     owner = job(template={"metadata": {"finalizers": ["example.com/hold"]}, "spec": spec}, **INDEXED)
     made = job_pods.job_pod_document(owner, "2", "abcde")
     meta = made["metadata"]
     assert (meta["name"], meta["finalizers"]) == ("sum-2-abcde", ["example.com/hold", job_pods.FINALIZER])
     assert meta["labels"] == meta["annotations"] == {job_pods.INDEX: "2"}
     source = {"fieldRef": {"fieldPath": "metadata.labels['batch.kubernetes.io/job-completion-index']"}}
-    added = [{"name": "JOB_COMPLETION_INDEX", "valueFrom": source}]
+    added = [own[0], {"name": "JOB_COMPLETION_INDEX", "valueFrom": source}]
     assert made["spec"] == spec | {"hostname": "sum-2", "initContainers": [{"name": "i", "env": added}]}
 
 

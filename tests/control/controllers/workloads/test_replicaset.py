@@ -95,6 +95,7 @@ STATUS = "status replicasets web"
     [
         ([], ["create pods web-*", STATUS]),
         (mine(1), [STATUS]),
+        ([pod("orphan")], ["patch pods orphan", STATUS]),
         ([*mine(1), pod("unready", owner="web", ready=False)], ["delete pods unready", STATUS]),
         ([pod("orphan"), pod("going", deletionTimestamp=at(0))], ["patch pods orphan", STATUS]),
         ([pod("lost", owner="web", labels={})], ["patch pods lost", "create pods web-*", STATUS]),
@@ -104,7 +105,8 @@ STATUS = "status replicasets web"
 def test_controller_reaches_the_desired_number_of_pods_and_then_stops_writing(pods, writes):
     cluster = SteppedCluster(ReplicaSetController, changed(replicaset(replicas=1), status=None), *pods)
     assert cluster.reconcile() == writes
-    assert cluster.settle().only(REPLICASETS).status.replicas == 1
+    status = cluster.settle().only(REPLICASETS).status
+    assert (status.replicas, status.terminatingReplicas) == (1, 0)
     cluster.remove(REPLICASETS, "web")
     assert cluster.reconcile() == []
 

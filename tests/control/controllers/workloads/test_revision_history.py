@@ -85,3 +85,11 @@ def test_no_pod_is_created_without_its_revision():
     cluster = SteppedCluster(DaemonSetController, daemonset(), node())
     cluster.refused["create controllerrevisions"] = "Forbidden"
     assert cluster.reconcile() == ["create controllerrevisions agent-*", "raise Forbidden"]
+
+
+def test_revision_with_another_spelling_of_the_template_is_still_the_current_one():
+    cluster = SteppedCluster(DaemonSetController, daemonset()).settle()
+    revision = cluster.only(CONTROLLERREVISIONS)
+    revision.data["spec"]["template"]["metadata"]["creationTimestamp"] = None
+    cluster.add(revision)
+    assert cluster.reconcile() == []

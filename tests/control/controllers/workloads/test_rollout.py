@@ -135,6 +135,7 @@ def test_bounds_follow_the_strategy_and_its_defaults(asked, expected):
         (2, [2, 2], [1, 2]),
         (3, [2, 2], [2, 2]),
         (7, [3, 1], [6, 2]),
+        (5, [3, 1], [5, 1]),
         (3, [6, 2], [3, 1]),
         (4, [2, 1, 1], [3, 1, 1]),
         (3, [1, 1, 1], [1, 1, 2]),
@@ -176,3 +177,17 @@ def test_only_an_active_replicaset_with_another_recorded_size_shows_a_scaling():
 
 def test_new_replicaset_leaves_no_room_until_its_first_status():
     assert rollout.surge_room(bounds(3), [changed(replicaset(generation=1), status=None)]) == 0
+
+
+def test_old_replicaset_with_an_outdated_status_shrinks_only_by_spare_available_pods():
+    old = [replicaset("old", 3, available=2, settled=False)]
+    assert rollout.scale_down_old(bounds(3), replicaset("new", 1), old) == {}
+    assert rollout.scale_down_old(bounds(3), replicaset("new", 2), old) == {"old": 2}
+
+
+@pytest.mark.parametrize(("replicas", "available", "sizes"), [(5, 2, {"a": 2, "b": 2}), (6, 0, {"b": 2})])
+def test_unavailable_pods_go_before_those_of_the_oldest_replicaset_and_count_toward_the_limit(
+    replicas, available, sizes
+):
+    old = [replicaset("a", 3), replicaset("b", 3, available=available, age=1)]
+    assert rollout.scale_down_old(bounds(replicas), replicaset("new", 1), old) == sizes

@@ -259,3 +259,10 @@ def test_terminating_statefulset_only_writes_its_status(revisions, current):
         "new",
         2,
     )
+
+
+def test_on_delete_keeps_the_current_revision_although_all_pods_are_updated():
+    assert (
+        decide([one(0)], current="old", replicas=1, updateStrategy={"type": "OnDelete"}).status["currentRevision"]
+        == "old"
+    )
