@@ -39,6 +39,7 @@ def place() -> Iterator[Path]:
     shutil.rmtree(made, ignore_errors=True)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["end", "SIGINT", "SIGKILL"])
 def test_processes_left_by_a_test_run_are_killed(how: str) -> None:
     line = [sys.executable, "-c", RUN, f"test-{os.getpid()}-{how}", how]

@@ -96,6 +96,7 @@ def test_old_modules_are_attributes_of_their_old_packages_and_replace_no_current
         assert getattr(sys.modules[package], last) is sys.modules[f"minik8s.{current}"]
 
 
+@pytest.mark.long
 def test_module_of_a_divided_package_is_found_first_and_leaves_its_namesake_alone() -> None:
     code = (
         "from minik8s.testing.sweeping import disturbances; import minik8s.testing.sweeping.disturbances;"
@@ -104,6 +105,7 @@ def test_module_of_a_divided_package_is_found_first_and_leaves_its_namesake_alon
     assert run_program(code).stdout == "minik8s.sweep.disturbances.disturbance minik8s.sweep.disturbances.catalog\n"
 
 
+@pytest.mark.long
 def test_tables_of_modules_and_names_are_read_only_when_a_lookup_fails() -> None:
     code = (
         "from minik8s import _released as r; from minik8s.client import informer, leader; import minik8s.cli.up;"
@@ -140,6 +142,7 @@ def test_unknown_module_or_attribute_name_is_still_an_error() -> None:
         _ = importlib.import_module(f"minik8s.{next(iter(NAMES))}").nothing
 
 
+@pytest.mark.long
 def test_importing_an_old_name_works_and_emits_a_deprecation_warning() -> None:
     code = "from minik8s.kit.rpc.call import Call; from minik8s.cli.client_flags import DURATION; print(Call.__name__)"
     result = run_program(code)

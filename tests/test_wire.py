@@ -9,6 +9,7 @@ import pytest
 ROOT = Path(__file__).resolve().parent.parent
 
 
+@pytest.mark.long
 def test_committed_protobuf_stubs_match_the_generated_ones(tmp_path):
     pytest.importorskip("grpc_tools", reason="grpcio-tools is not installed (scripts/setup installs it)")
     subprocess.run([sys.executable, str(ROOT / "scripts/gen"), "--out", str(tmp_path)], check=True)

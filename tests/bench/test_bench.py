@@ -73,6 +73,7 @@ def test_store_catch_up_benchmark_reports_duration_and_put_latency():
     assert found["catch_up_s"] > 0 and found["put_ms"]["during"]["count"] > 0
 
 
+@pytest.mark.long
 def test_cpu_cost_of_requests_is_measured():
     found = asyncio.run(writes.measure(tuple(writes.JOBS), rounds=1, count=2))
     assert set(found) == set(writes.JOBS)

@@ -53,6 +53,7 @@ def test_values_from_a_pipe_reach_helm(rendered: list[dict]) -> None:
     assert rendered[0]["password"] == "piped"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flag", ["--save", "--accept=known"])
 def test_the_file_gets_a_stand_in_for_the_value_of_a_secret(flag: str) -> None:
     output = rehearse("--set=size=3,password=Xk39-77q", flag).output
@@ -61,6 +62,7 @@ def test_the_file_gets_a_stand_in_for_the_value_of_a_secret(flag: str) -> None:
     assert "warning" not in output
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("flag", "argument", "saved"),
     [
@@ -77,6 +79,7 @@ def test_a_stand_in_keeps_the_keys_and_the_form_of_its_flag(flag: str, argument:
     assert yaml.safe_load(Path("minik8s-rehearse.yaml").read_text())[flag] == [saved]
 
 
+@pytest.mark.long
 def test_a_stand_in_that_the_chart_refuses_gets_a_warning() -> None:
     Path("chart/values.schema.json").write_text('{"properties": {"password": {"pattern": "[0-9]"}}}')
     assert "warning: the chart refuses a stand-in" in rehearse("--set=password=Xk39-77q", "--accept=known").output

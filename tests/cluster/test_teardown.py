@@ -23,6 +23,7 @@ def test_memory_volumes_are_unmounted_when_the_supervisor_is_terminated(tmp_path
         kernel.unmount(volume)
 
 
+@pytest.mark.long
 @pytest.mark.skipif(
     os.getuid() != 0 or not kernel.may_mount() or not shutil.which("nft"), reason="needs root that may mount, and nft"
 )

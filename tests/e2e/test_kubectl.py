@@ -57,6 +57,7 @@ def test_nodes_are_ready_and_describe_shows_them(cluster: Cluster) -> None:
     assert "kubernetes.io/hostname=node-0" in described
 
 
+@pytest.mark.long
 @pytest.mark.every_store
 def test_minik8s_status_is_healthy_and_shows_the_store_leader(cluster: Cluster) -> None:
     wait_until(lambda: not cluster.minik8s("status", check=False).returncode, "a cluster that is well")
@@ -76,6 +77,7 @@ def test_apply_runs_a_deployment_and_applying_again_changes_nothing(cluster: Clu
     assert answer.split()[0] in names
 
 
+@pytest.mark.long
 def test_get_shows_tables_yaml_and_names(cluster: Cluster, web: str) -> None:
     wide = cluster.kubectl("get", "pods", "-n", web, "-o", "wide")
     assert wide.split()[:9] == ["NAME", "READY", "STATUS", "RESTARTS", "AGE", "IP", "NODE", "NOMINATED", "NODE"]
@@ -88,6 +90,7 @@ def test_get_shows_tables_yaml_and_names(cluster: Cluster, web: str) -> None:
         cluster.kubectl("get", kind, "-A")
 
 
+@pytest.mark.long
 @pytest.mark.every_store
 def test_kubectl_get_watch_prints_a_new_pod_from_pending_to_running(cluster: Cluster, web: str) -> None:
     line = cluster.kubectl_line("get", "pods", "-n", web, "-w", "--no-headers")
@@ -106,6 +109,7 @@ def test_kubectl_get_watch_prints_a_new_pod_from_pending_to_running(cluster: Clu
             watch.kill()
 
 
+@pytest.mark.long
 @pytest.mark.every_store
 def test_kubectl_scale_adds_and_removes_deployment_pods(cluster: Cluster, web: str) -> None:
     cluster.kubectl("scale", "deployment/web", "-n", web, "--replicas=5")
@@ -115,6 +119,7 @@ def test_kubectl_scale_adds_and_removes_deployment_pods(cluster: Cluster, web: s
     wait_until(lambda: len(cluster.get("pods", "-n", web)["items"]) == 1, "one pod")
 
 
+@pytest.mark.long
 @pytest.mark.every_store
 @needs_curl
 def test_kubectl_rollout_undo_reverts_a_rolling_update(cluster: Cluster, web: str) -> None:
@@ -132,6 +137,7 @@ def test_kubectl_rollout_undo_reverts_a_rolling_update(cluster: Cluster, web: st
     assert [row.split()[0] for row in history.splitlines()[2:] if row.strip()] == ["2", "3", "4"]
 
 
+@pytest.mark.long
 def test_kubectl_label_describe_and_wait_work_on_running_pods(cluster: Cluster, web: str) -> None:
     name = pods(cluster, web)[0]["metadata"]["name"]
     cluster.kubectl("label", "pod", name, "-n", web, "colour=blue")
@@ -166,6 +172,7 @@ def test_kubectl_logs_prints_follows_and_tails_container_output(cluster: Cluster
     assert tail[0] not in known[:-2]  # The container may write more lines meanwhile.
 
 
+@pytest.mark.long
 def test_a_crashing_container_is_restarted_with_back_off(cluster: Cluster, namespace: str) -> None:
     crashing = TALKER.replace("NAMESPACE", namespace).replace("i=0; while true", "echo once; exit 3; while true")
     cluster.kubectl("create", "-f", "-", stdin=crashing)
@@ -180,6 +187,7 @@ def test_a_crashing_container_is_restarted_with_back_off(cluster: Cluster, names
     )
 
 
+@pytest.mark.long
 def test_container_without_a_command_gets_err_image_pull_for_an_unavailable_image(
     cluster: Cluster, namespace: str
 ) -> None:
@@ -191,6 +199,7 @@ def test_container_without_a_command_gets_err_image_pull_for_an_unavailable_imag
     assert waiting["reason"] in ("ErrImagePull", "ImagePullBackOff")
 
 
+@pytest.mark.long
 def test_unschedulable_pod_reports_the_reason(cluster: Cluster, namespace: str) -> None:
     big = TALKER.replace("NAMESPACE", namespace).replace(
         "image: busybox", "image: b\n      resources: {requests: {cpu: '999'}}"
@@ -203,6 +212,7 @@ def test_unschedulable_pod_reports_the_reason(cluster: Cluster, namespace: str) 
     wait_until(lambda: why in cluster.kubectl("describe", "pod", "talker", "-n", namespace), why)
 
 
+@pytest.mark.long
 @pytest.mark.every_store
 def test_higher_priority_pod_preempts_a_running_pod(cluster: Cluster, namespace: str) -> None:
     seat = '{"status": {"capacity": {"example.com/seat": "1"}, "allocatable": {"example.com/seat": "1"}}}'
@@ -228,6 +238,7 @@ def test_higher_priority_pod_preempts_a_running_pod(cluster: Cluster, namespace:
     cluster.kubectl("delete", "priorityclass", namespace)
 
 
+@pytest.mark.long
 @pytest.mark.every_store
 def test_kubectl_delete_stops_the_pods(cluster: Cluster, web: str) -> None:
     cluster.kubectl("delete", "deployment", "web", "-n", web)
@@ -262,6 +273,7 @@ def test_kubectl_create_of_an_invalid_manifest_prints_a_clear_error(cluster: Clu
     assert "Traceback" not in done.stdout
 
 
+@pytest.mark.long
 @pytest.mark.every_store
 def test_ten_megabyte_configmap_is_rejected_as_too_large(cluster: Cluster, tmp_path: Path) -> None:
     path = tmp_path / "big.yaml"

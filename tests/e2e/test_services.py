@@ -54,6 +54,7 @@ def manifest() -> str:
     return json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
 
 
+@pytest.mark.long
 @needs_curl
 def test_every_service_type_routes_traffic_to_its_pods(cluster: Cluster, namespace: str) -> None:
     cluster.kubectl("apply", "-n", namespace, "-f", "-", stdin=manifest())
@@ -76,6 +77,7 @@ def test_every_service_type_routes_traffic_to_its_pods(cluster: Cluster, namespa
     cluster.kubectl("delete", "service", "front", "-n", namespace, "--timeout=60s")
 
 
+@pytest.mark.long
 @needs_curl
 def test_documented_service_commands_work(cluster: Cluster) -> None:
     section = (ROOT / "docs/pods.md").read_text().split("## Reaching Services", 1)[1]

@@ -87,6 +87,7 @@ def of_kinds(*kinds: str) -> str:
     return "\n".join(json.dumps(each) for each in DOCUMENTS if each["kind"] in kinds)
 
 
+@pytest.mark.long
 def test_other_manifests_are_those_that_are_no_part_of_the_first_ones(root: Path) -> None:
     first = find_manifests(root).paths
     assert not [*find_other_manifests(root, first)]
@@ -293,6 +294,7 @@ def test_plain_manifests_are_preferred_to_a_bundle_in_a_usual_folder(tmp_path: P
     assert find_manifests(tmp_path).paths == [tmp_path / "install"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("listed", "expected"),
     [

@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from minik8s.testing.exit_guard import abandoned_directories
 from tests.waiting import wait_until
 
@@ -20,6 +22,7 @@ def test_with_a_program():
 """
 
 
+@pytest.mark.long
 def test_program_that_ignores_signals_is_killed_when_pytest_is_killed(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(PROGRAM)
     line = [sys.executable, "-m", "pytest", "-s", "-p", "no:cacheprovider", "test_it.py"]

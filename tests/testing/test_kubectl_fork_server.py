@@ -16,6 +16,7 @@ def _dismissed():
     kubectl_fork_server.dismiss()
 
 
+@pytest.mark.long
 def test_command_inherits_directory_and_environment_of_its_caller(tmp_path, monkeypatch) -> None:
     (tmp_path / "config").write_text("kind: Config\ncurrent-context: here\ncontexts: [{name: here, context: {}}]\n")
     monkeypatch.chdir(tmp_path)
@@ -30,6 +31,7 @@ def test_command_inherits_directory_and_environment_of_its_caller(tmp_path, monk
     assert kubectl_fork_server.run(["options"]).returncode == 0
 
 
+@pytest.mark.long
 def test_concurrent_kubectl_commands_have_separate_stdin() -> None:
     line = ["create", "configmap", "a", "--from-file=x=/dev/stdin", "--dry-run=client", "--output=jsonpath={.data.x}"]
     with ThreadPoolExecutor(4) as pool:
@@ -47,6 +49,7 @@ def test_interrupt_ends_the_command_but_not_the_fork_server() -> None:
     assert ignored(Path(f"/proc/{kubectl_fork_server._servers[0]._process.pid}/status").read_text())
 
 
+@pytest.mark.long
 def test_killed_fork_server_is_replaced() -> None:
     assert kubectl_fork_server.run(["options"]).returncode == 0
     (server,) = kubectl_fork_server._servers

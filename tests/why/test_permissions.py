@@ -102,6 +102,7 @@ def created_by(command: ShellCommand) -> list[Document]:
     return documents
 
 
+@pytest.mark.long
 @settings(max_examples=300, deadline=None, derandomize=True)
 @given(OBJECTS, st.sampled_from(ACTIONS))
 def test_command_allows_exactly_the_requested_action(documents: list[Document], action: UserAction) -> None:

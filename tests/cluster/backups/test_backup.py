@@ -75,6 +75,7 @@ def test_a_backup_that_fails_closes_its_stream_from_the_store(tmp_path, monkeypa
     assert next(streams[0], None) is None  # Python could not end with an open one.
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("sbin_in_path")
 def test_a_backup_has_the_data_of_each_bound_claim_or_names_it(tmp_path):
     file = tmp_path / "a.backup"

@@ -45,6 +45,7 @@ def same(one, other):
         )
 
 
+@pytest.mark.long
 def test_holes_take_no_space_and_are_restored_as_holes(root, tmp_path):
     packed = b"".join(volumes.stream_volume_archive(root))
     assert len(packed) < 5 * MIB

@@ -12,6 +12,7 @@ from minik8s.cluster.backups.volumes import VolumesError
 from minik8s.kit.linux.file_trees import delete_tree_or_raise
 
 
+@pytest.mark.long
 def test_files_come_back_with_their_modes_links_and_times(tmp_path):
     one = tmp_path / "volumes/pvc-1"
     (one / "empty").mkdir(parents=True)
@@ -38,6 +39,7 @@ def restored(tmp_path, pieces=None):
     return tmp_path / "restored"
 
 
+@pytest.mark.long
 def test_links_to_moved_volumes_are_followed_and_links_within_a_volume_are_not(tmp_path):
     for place in ("large/pvc-1", "larger/data"):
         (tmp_path / place).mkdir(parents=True)
@@ -50,6 +52,7 @@ def test_links_to_moved_volumes_are_followed_and_links_within_a_volume_are_not(t
     assert [(root / name).is_symlink() for name in ("pvc-2", "pvc-1/other")] == [False, True]
 
 
+@pytest.mark.long
 def test_extended_attributes_come_back(tmp_path):
     one = tmp_path / "volumes/pvc-1"
     one.mkdir(parents=True)
@@ -76,6 +79,7 @@ def test_a_refused_attribute_is_reported_and_the_file_is_restored(tmp_path, caps
     assert "warning: not all extended attributes were restored, such as 'unknown.name'" in capsys.readouterr().err
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("later", ["pvc-1/z", "pvc-2"])
 def test_a_file_with_the_inode_number_of_a_saved_one_keeps_its_own_content(tmp_path, later):
     first, second = tmp_path / "volumes/pvc-1", tmp_path / "volumes" / later
@@ -150,6 +154,7 @@ def test_device_files_are_skipped_and_all_others_are_restored(tmp_path):
     assert {path.name for path in (tmp_path / "restored").iterdir()} == {"gone", "pipe", "file"}
 
 
+@pytest.mark.long
 def test_volumes_are_restored_to_an_empty_place_that_the_user_has_prepared(tmp_path):
     (tmp_path / "volumes/pvc-1").mkdir(parents=True)
     (tmp_path / "large").mkdir()

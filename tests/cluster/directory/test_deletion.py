@@ -90,6 +90,7 @@ assert not directory.exists()
 """
 
 
+@pytest.mark.long
 @pytest.mark.skipif(os.getuid() != 0 or not shutil.which("newuidmap"), reason="needs root and newuidmap")
 def test_deletion_removes_images_with_files_of_other_user_ids() -> None:
     if (found := interpreter_of_anyone()) is None:

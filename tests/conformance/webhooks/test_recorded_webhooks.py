@@ -37,6 +37,7 @@ def differences(ours, theirs, path=""):
         yield f"{path}: {ours}, not {theirs}"
 
 
+@pytest.mark.long
 @scenario
 async def test_generated_responses_have_the_recorded_effects(tmp_path):
     recorded = {int(seed): effect for seed, effect in RECORDED["responses"].items()}

@@ -22,6 +22,7 @@ print(len(context.get_ca_certs()), len(ssl.create_default_context().get_ca_certs
 """
 
 
+@pytest.mark.long
 def test_aiohttp_loads_the_system_ca_certificates_only_at_the_first_connection(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -46,6 +46,7 @@ def delete_in_process(wrapper: list[str], *paths: Path) -> list[str]:
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout.splitlines()
 
 
+@pytest.mark.long
 def test_a_tree_that_is_deeper_than_the_stack_and_the_longest_path_is_deleted(tree: Path) -> None:
     descriptor = os.open(tree, os.O_RDONLY)
     for _ in range(3000):

@@ -2,6 +2,8 @@
 
 import os
 
+import pytest
+
 from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.linux.tree_usage import stat_tree
 from tests.deep_trees import make_deep_tree
@@ -16,6 +18,7 @@ def test_every_entry_is_listed_once_and_no_link_is_followed(tmp_path):
     assert list(stat_tree(tmp_path / "none")) == []
 
 
+@pytest.mark.long
 def test_tree_that_is_deeper_than_the_longest_path_is_listed_with_few_descriptors(tmp_path):
     make_deep_tree(tmp_path / "tree", 3000)
     try:

@@ -129,6 +129,7 @@ def test_channel_reconnects_after_a_backoff_when_the_server_is_back():
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_unprocessed_error_means_that_no_server_has_seen_the_call():
     async def main():
         seen, unprocessed, answered = set(), set(), set()

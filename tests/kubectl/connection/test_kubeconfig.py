@@ -113,6 +113,7 @@ def test_invalid_kubeconfig_is_rejected_and_not_changed(tmp_path: Path, added: d
     assert not path.with_name("config.lock").exists()
 
 
+@pytest.mark.long
 def test_lock_of_a_killed_process_is_taken_over(tmp_path: Path, added: dict) -> None:
     script = "import os, pathlib, sys; from minik8s.kubectl.connection.kubeconfig import edit_file\n"
     script += "edit_file(pathlib.Path(sys.argv[1]), lambda document: os._exit(0))"

@@ -95,6 +95,7 @@ def test_pod_stays_ready_in_watch_events_while_an_image_update_replaces_its_cont
     node.run(scenario)
 
 
+@pytest.mark.long
 def test_kubelet_rejects_a_pod_that_does_not_fit_but_preempts_for_a_critical_pod(node):
     async def scenario(w: World):
         half = {"resources": {"requests": {"cpu": "1500m"}}}
@@ -373,6 +374,7 @@ def test_restarted_kubelet_keeps_the_volumes_of_running_pods_up_to_date(tmp_path
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_containers_survive_a_restart_of_the_killed_container_runtime(tmp_path):
     async def scenario(w: World):
         await w.create("kept", "sleep", "1000")

@@ -113,6 +113,7 @@ def test_changed_tables_equal_those_rendered_anew(seed):
     assert Tables(cluster.renderer.render_whole_script()).contents() == tables.contents()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(10))
 def test_changed_tables_accept_the_connections_that_policies_allow(seed):
     cluster = RandomCluster(seed)
@@ -126,6 +127,7 @@ def test_changed_tables_accept_the_connections_that_policies_allow(seed):
                 assert tables.accepts(*connection) == is_allowed(cluster, *connection), connection
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(5))
 def test_link_of_a_pod_passes_the_same_connections_as_its_address(seed):
     cluster = RandomCluster(seed)

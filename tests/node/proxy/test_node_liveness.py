@@ -54,6 +54,7 @@ def keep_questions() -> None:
     Path("/proc/sys/net/ipv4/icmp_echo_ignore_all").write_text("1")
 
 
+@pytest.mark.long
 @needs_networks
 def test_simultaneous_ping_replies_of_a_thousand_nodes_are_all_received(
     monkeypatch: pytest.MonkeyPatch, play, pauses_s

@@ -131,6 +131,7 @@ def test_idle_udp_flows_expire_and_active_flows_are_kept(run):
     run(scenario)
 
 
+@pytest.mark.long
 def test_least_recently_used_udp_flows_are_evicted_at_the_flow_limit(run):
     async def scenario():
         async with echo(b"a") as a:

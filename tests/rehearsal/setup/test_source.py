@@ -22,6 +22,7 @@ from tests.rehearsal.objects import document
 SETTINGS = document("v1", "ConfigMap", "{{ .Release.Name }}", data={"version": "{{ .Chart.Version }}"})
 
 
+@pytest.mark.long
 def test_an_archive_of_the_next_version_is_rendered_as_the_same_release(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -37,6 +38,7 @@ def test_an_archive_of_the_next_version_is_rendered_as_the_same_release(
     ]
 
 
+@pytest.mark.long
 def test_a_chart_is_pulled_but_the_remote_part_of_its_schema_is_not(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -110,6 +112,7 @@ def rendered_data(versions: RenderedVersions) -> list[dict]:
     return [source.objects[0]["data"] for source, _ in versions.sources]
 
 
+@pytest.mark.long
 def test_a_pulled_chart_keeps_its_name_its_ci_files_and_the_files_of_its_subcharts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -138,6 +141,7 @@ def test_a_pulled_chart_keeps_its_name_its_ci_files_and_the_files_of_its_subchar
     assert [file.name for file in versions.sources[0][1].ci_files] == ["a-values.yaml"]
 
 
+@pytest.mark.long
 def test_a_git_revision_has_its_own_local_dependency(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     use_helm(monkeypatch)
     repository = tmp_path / "repository"
@@ -153,6 +157,7 @@ def test_a_git_revision_has_its_own_local_dependency(tmp_path: Path, monkeypatch
     assert rendered_data(versions) == [{"age": "new"}, {"age": "old"}]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("major", [3, 4])
 def test_a_chart_that_insists_on_an_object_finds_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, major: int
@@ -180,6 +185,7 @@ def wrap_helm(directory: Path, monkeypatch: pytest.MonkeyPatch, script: str) -> 
     monkeypatch.setenv("PATH", str(directory), prepend=":")
 
 
+@pytest.mark.long
 def test_no_call_of_helm_gets_the_database_of_the_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     wrap_helm(tmp_path, monkeypatch, f'echo "$1 $HELM_DRIVER" >> {tmp_path}/calls; unset HELM_DRIVER')
     monkeypatch.setenv("HELM_DRIVER", "sql")
@@ -189,6 +195,7 @@ def test_no_call_of_helm_gets_the_database_of_the_user(tmp_path: Path, monkeypat
     assert calls == {f"{command} secret" for command in ("version", "show", "template", "package")}
 
 
+@pytest.mark.long
 def test_an_old_helm_gets_a_chart_without_its_remote_schemas(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     wrap_helm(tmp_path, monkeypatch, 'case "$*" in version*) exec echo v3.15.4;; *--skip-schema*) exit 1;; esac')
     web, shop = write_chart(tmp_path / "web", SETTINGS), write_parent(tmp_path / "shop")

@@ -12,8 +12,10 @@ from tests.sim.store.plan import Actor
 from tests.sim.store.report import describe, shrink
 from tests.sim.store.story import plan_of, simulate
 
+_LONG_SEEDS = [pytest.param(seed, marks=pytest.mark.long) for seed in range(7, 41) if seed % 3]
 
-@pytest.mark.parametrize("seed", [seed for seed in range(1, 41) if seed % 3])
+
+@pytest.mark.parametrize("seed", [1, 2, 4, 5, *_LONG_SEEDS])
 def test_run_violates_no_rule(seed):
     world = simulate(plan := plan_of(seed))
     assert not world.scheduler.violation, describe(plan, world)

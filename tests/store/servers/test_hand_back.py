@@ -27,6 +27,7 @@ async def wait_until_used(channel: grpc.aio.Channel, count: int) -> None:
         seen.add(rpc.StatusResponse.FromString(await call(channel, "Maintenance/Status")).header.member_id)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("metadata", [(), (("hasleader", "true"),)], ids=["plain", "hasleader"])
 @pytest.mark.parametrize("trouble", ["damaged", "without peers"])
 @scenario

@@ -86,6 +86,7 @@ def test_background_task_frees_the_old_revisions_of_a_large_compaction():
     asyncio.run(main())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("leader_s", [7, 120, 3000])
 @scenario
 async def test_lease_of_events_expires_in_time_although_leaders_restart_and_change(leader_s):

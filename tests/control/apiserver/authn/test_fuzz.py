@@ -3,6 +3,7 @@
 import asyncio
 import random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -69,6 +70,7 @@ def test_baseline_token_of_the_fuzz_tests_authenticates():
     assert outcome(bearing(signing_key().sign(GOOD))) == GOOD["sub"]
 
 
+@pytest.mark.long
 @settings(max_examples=100, deadline=None)
 @given(st.dictionaries(st.sampled_from(sorted(GOOD | LEGACY)), JSON), st.booleans())
 def test_arbitrary_signed_claims_cause_no_internal_error(changes, is_legacy):

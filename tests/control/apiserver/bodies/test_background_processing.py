@@ -67,6 +67,7 @@ def _policy(count):
     return {"spec": {"matchConstraints": {"resourceRules": [rule]}, "validations": validations}}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("plural", "name", "make"),
     [

@@ -35,6 +35,7 @@ def attempt(source):
         assert time.process_time() - started < SECONDS_MAX
 
 
+@pytest.mark.long
 @settings(max_examples=400, deadline=None)
 @given(st.lists(st.sampled_from(WORDS), max_size=25).map(" ".join))
 def test_random_token_sequences_cause_no_crash(source):

@@ -5,6 +5,7 @@ import copy
 import random
 
 import msgspec
+import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.bodies import decoding
@@ -48,6 +49,7 @@ def accepted(rng):
     return None if resource.validate_create(document) else document
 
 
+@pytest.mark.long
 def test_custom_objects_of_any_accepted_crd_never_cause_a_server_error():
     rng = random.Random(9)
     plain = copy.deepcopy(DEFINITION)

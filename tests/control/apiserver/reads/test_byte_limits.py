@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from minik8s.control.apiserver.reads import watchers
 from minik8s.control.apiserver.reads.kind_cache import KindCache
 from minik8s.control.apiserver.reads.watchers import CachedObject, Watcher, WatchSelection
@@ -93,6 +95,7 @@ async def test_large_objects_are_loaded_in_small_pages_also_after_many_small_one
             assert (counts["configmaps"], counts["secrets"], link.lost) == (200, 100, 0)
 
 
+@pytest.mark.long
 @scenario
 async def test_page_that_does_not_arrive_is_read_in_smaller_parts():
     async with local_store() as store:

@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.client.client import Client
 from minik8s.control.controllers.manager import make_manager
@@ -21,6 +23,7 @@ def slice_of(service, ip, **labels):
     }
 
 
+@pytest.mark.long
 @scenario
 async def test_unresponsive_dns_server_endpoint_is_not_ready_until_it_responds_again():
     silent, asked = {"192.0.2.1"}, set()

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.node.kubelet.volumes.files import VolumeFile, write_files
 
@@ -34,6 +36,7 @@ def test_mount_point_with_the_name_of_a_new_key_stays_and_the_other_keys_appear(
     assert (tmp_path / "other").read_text() == "other"
 
 
+@pytest.mark.long
 def test_file_with_a_path_of_many_parts_is_written_once(tmp_path):
     deep = "d/" * 1200 + "file"
     try:

@@ -63,6 +63,7 @@ def test_image_load_of_a_missing_file_fails_without_asking_docker(stand_ins, tmp
     assert (done.exit_code, done.output) == (1, f'Error: there is no file "{tmp_path}/a.tar"\n')
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flags", [[], ["--from", "podman", "--tag", "mine:2"]])
 def test_image_load_imports_from_docker_and_podman(stand_ins, tmp_path, flags):
     stand_ins(docker="a:1", podman="a:1")

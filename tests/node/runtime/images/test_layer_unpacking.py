@@ -220,6 +220,7 @@ _names = st.lists(st.sampled_from(["a", "b", "..", ".", "", ".wh.a", ".wh.b", ".
 _kinds = st.sampled_from(tarfile.SUPPORTED_TYPES)
 
 
+@pytest.mark.long
 @settings(max_examples=100, deadline=None)
 @given(entries=st.lists(st.tuples(_names, _kinds, _names, st.booleans()), max_size=8))
 def test_no_tar_writes_outside_its_directory(tmp_path_factory, entries):

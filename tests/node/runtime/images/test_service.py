@@ -124,6 +124,7 @@ def test_malformed_cri_auth_config_is_rejected(auth):
         credentials_for("docker.io", cri.AuthConfig(auth=auth))
 
 
+@pytest.mark.long
 @needs_sys_admin
 def test_pulls_in_another_network_namespace_block_no_threads_and_can_be_cancelled(tmp_path):
     async def main() -> None:

@@ -86,6 +86,7 @@ def version_and_headers(head: h11.Request | h11.Response) -> tuple[bool, list[tu
     return head.http_version == b"1.0", list(decode_headers(head.headers.raw_items()).items())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(1))
 def test_heads_of_requests_are_read_and_refused_as_by_h11(seed: int):
     rng = random.Random(seed)
@@ -102,6 +103,7 @@ def test_heads_of_requests_are_read_and_refused_as_by_h11(seed: int):
     assert MESSAGES / 10 < accepted < MESSAGES * 0.9
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(1))
 def test_heads_of_responses_are_read_and_refused_as_by_h11(seed: int):
     rng = random.Random(seed)
@@ -153,6 +155,7 @@ def chunks_in_pieces(data: bytes, size: int) -> tuple[bytes, bytes] | None:
     return (body, bytes(unread)) if reader.is_complete else None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(1))
 def test_chunks_end_where_h11_ends_them_however_they_arrive(seed: int):
     rng = random.Random(seed)
