@@ -2,6 +2,7 @@
 
 import gc
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -11,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from minik8s.kit.time import timeout_backport
 from tests import guard
@@ -21,6 +23,10 @@ settings.register_profile(
     "same", deadline=None, derandomize=not IS_THOROUGH, suppress_health_check=[HealthCheck.too_slow]
 )
 settings.load_profile("same")
+if not IS_THOROUGH:
+    # Hypothesis also draws the constants of all loaded modules, and has no setting against it. A test would then get
+    # other examples alone than in a whole run, and each worker would parse the whole source.
+    providers._get_local_constants = lambda: providers._local_constants
 timeout_backport.fix_asyncio_timeout()  # as every component does
 # Many processes import the same modules: each would compile them again where an image forbids Python to keep them.
 sys.dont_write_bytecode = False
@@ -36,6 +42,7 @@ pytest_plugins = ["tests.root", "tests.skips"]
 pytest.register_assert_rewrite("tests.node.disks.driver", "tests.rehearsal.command")
 
 _GUARD: "pytest.StashKey[subprocess.Popen[str]]" = pytest.StashKey()
+_WHOLE_FILE_IS_LONG = re.compile(r"^pytestmark = .*\bpytest\.mark\.long\b", re.MULTILINE)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -70,6 +77,15 @@ def pytest_collection() -> Iterator[None]:
     gc.freeze()
     gc.set_threshold(10_000, 10, 10)  # as components do
     gc.enable()
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Do not import a file only to deselect all its tests: those of long tests load large client libraries."""
+    expression = config.getoption("markexpr")
+    excludes_long = "not long" in expression.split(" and ") and " or " not in expression and "(" not in expression
+    if excludes_long and collection_path.match("test_*.py") and _WHOLE_FILE_IS_LONG.search(collection_path.read_text()):
+        return True
+    return None
 
 
 @pytest.hookimpl(optionalhook=True)
