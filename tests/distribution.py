@@ -11,6 +11,8 @@ from xdist.scheduler import LoadFileScheduling
 
 _SHARING = ("tests/conformance/clients", "tests/conformance/kubectl", "tests/conformance/streams", "tests/security")
 """Folders whose `conftest.py` starts one server for all their tests."""
+_PARSING_THE_SOURCE = ("tests/test_tidy.py", "tests/test_requirements.py")
+_SLOW_MARKERS = ("slow", "long", "installation")
 _STORE_OF_A_CLUSTER = re.compile(r"tests/e2e/.*\[(?:.*-)?(minik8s|etcd|given)(?:-.*)?\]$")
 
 
@@ -25,11 +27,17 @@ class Distribution(LoadFileScheduling):  # type: ignore[misc]
         found = _STORE_OF_A_CLUSTER.match(nodeid)
         if found:
             return f"tests/e2e on {found[1]}"
+        if nodeid.startswith(_PARSING_THE_SOURCE):
+            return "the syntax trees of the source"
         folder = nodeid.partition("::")[0].rpartition("/")[0]
         return folder if folder in _SHARING else str(super()._split_scope(nodeid))
 
 
 def slow_files_first(items: list[Any]) -> None:
     """Order tests for `Distribution`. Those of tests/e2e are first, as many of them share one cluster."""
-    slow = {item.path for item in items if item.get_closest_marker("long") or item.get_closest_marker("slow")}
+    slow = {item.path for item in items if _is_slow(item)}
     items.sort(key=lambda item: (item.path not in slow, not item.nodeid.startswith("tests/e2e/")))
+
+
+def _is_slow(item: Any) -> bool:
+    return item.nodeid.startswith(_PARSING_THE_SOURCE) or any(map(item.get_closest_marker, _SLOW_MARKERS))
