@@ -1,5 +1,6 @@
 """Cores on links that the test delivers by hand: no loop, no sockets, a clock that stands still until moved."""
 
+import copy
 import random
 from collections import defaultdict
 from pathlib import Path
@@ -27,7 +28,7 @@ def configuration_of(voters: str, learners: str = "") -> ClusterConfiguration:
 class HandCluster:
     """Members by name; every write is durable when `sync` is called, or at once."""
 
-    def __init__(self, names: str = "LFG", *, syncs: bool = True, seed: int = 0, **knobs) -> None:
+    def __init__(self, names: str = "LFG", *, syncs: bool = True, seed: int = 0, recovered=None, **knobs) -> None:
         self.clock = HandClock()
         self.syncs = syncs
         self.queues = defaultdict(list)
@@ -38,7 +39,7 @@ class HandCluster:
         self.congested = set()
         for place, name in enumerate(names):
             config = config_of(name, names, **knobs)
-            journal = self.journals[name] = Journal(None, config.initial_configuration)
+            journal = self.journals[name] = Journal(copy.deepcopy(recovered), config.initial_configuration)
             gate = self.gates[name] = DurabilityGate(
                 journal, lambda peer, message, name=name: self._send(name, peer, message)
             )
@@ -48,7 +49,7 @@ class HandCluster:
                 ElectionState(config, self.clock, random.Random(10 * seed + place)),
                 self.clock,
                 send=gate.send,
-                apply=lambda index, term, command, name=name: self.applied[name].append(command),
+                apply=lambda index, term, command, name=name: self.apply(name, command),
                 is_writable=lambda peer: peer not in self.congested,
                 needs_snapshot=lambda peer, name=name: self.needy[name].add(peer),
                 life=self.lives[name],
@@ -58,6 +59,9 @@ class HandCluster:
             for peer in names:
                 if peer != name:
                     self.cores[name].on_connected(peer)
+
+    def apply(self, name: str, command: bytes) -> None:
+        self.applied[name].append(command)
 
     def _send(self, sender, receiver, message) -> None:
         self.queues[sender, receiver].append(encode(message))

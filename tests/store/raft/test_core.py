@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.store.raft.cluster_configuration import encode_entry
-from minik8s.store.raft.journal import CommittedEntryOverwritten
+from minik8s.store.raft.journal import CommittedEntryOverwritten, RecoveredLogState
 from minik8s.store.raft.messages import AppendEntries, AppendEntriesReply, StaleTerm, TimeoutNow, encode
 from minik8s.store.raft.snapshots import SnapshotHeader
 from tests.store.raft.cores import HandCluster, configuration_of, led_cluster
@@ -304,3 +304,29 @@ def test_only_a_joining_member_without_a_log_records_the_first_commit_index_that
     for commit_index in (7, 8):
         core.step("L", AppendEntries(1, 0, commit_index, 9, 1, []))
     assert core.journal.join_index == join_index
+
+
+def test_snapshot_ends_an_entry_that_is_partly_applied():
+    def apply_slowly(name, command):
+        cluster.clock.at_s += 1
+        yield
+
+    cluster = HandCluster()
+    cluster.apply = apply_slowly
+    core = cluster.cores["F"]
+    core.step("L", AppendEntries(1, 0, 2, 1, 0, [(1, b"x")]))
+    core.tick()
+    assert core.is_within_entry()
+    core.journal.install_snapshot(SnapshotHeader(5, 1, None))
+    core.on_snapshot_installed(5)
+    assert not core.is_within_entry()
+
+
+def test_restarted_member_applies_only_the_entries_after_its_snapshot_and_can_acknowledge_at_once():
+    entries = [(b"", 1, 0), (b"a", 2, 1), (b"b", 3, 1)]
+    state = RecoveredLogState(entries, term=1, commit_index=3, snapshot=SnapshotHeader(2, 1, None))
+    cluster = HandCluster(recovered=state)
+    cluster.tick("F")
+    assert cluster.applied["F"] == [b"b"]
+    cluster.cores["F"].acknowledge("L", 3)
+    assert cluster.take("F", "L") == [AppendEntriesReply(1, 0, 4, True)]

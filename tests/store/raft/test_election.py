@@ -30,7 +30,7 @@ def test_candidate_requests_votes_only_after_persisting_its_vote():
     assert cluster.cores["L"].term() == 1
     assert kinds(cluster.waiting("L", "F")) == []
     cluster.sync("L")
-    assert kinds(cluster.waiting("L", "F")) == ["RequestVote"]
+    assert cluster.waiting("L", "F") == [RequestVote(1, 1, 0, is_transfer=False)]
 
 
 def test_vote_is_sent_only_after_fsync():
@@ -62,6 +62,7 @@ def test_a_repeated_vote_counts_once():
     assert core.term() == 1
     core.step("F", VoteGranted(1))
     core.step("F", VoteGranted(1))
+    core.tick()
     assert not core.is_leader()
     core.step("G", VoteGranted(1))
     assert core.is_leader()
@@ -250,6 +251,7 @@ def test_healthy_voter_takes_over_at_the_request_of_its_leader_although_all_hear
     cluster.cores["F"].step(sender, TimeoutNow(term))
     cluster.sync("F")
     assert cluster.waiting("F", "G") == [RequestVote(2, 2, 1, is_transfer=True)] * stands
+    assert not (stands and cluster.cores["F"].elections.is_leader_fresh)
     cluster.deliver("F", "G")
     cluster.deliver("G", "F")
     assert cluster.cores["F"].is_leader() == stands

@@ -194,13 +194,13 @@ async def test_follower_repeats_an_unanswered_request_at_intervals():
 @scenario
 async def test_each_read_completes_when_its_own_index_is_applied():
     member, reads = Reader("F"), []
-    for number, index in enumerate([6, 8, 7, 7], start=1):
+    for number, index in enumerate([6, 8, 7, 8], start=1):
         reads.append(member.read())
         member.receive("F", ReadReply(number, index))
     reads.pop(0).cancel()
     member.reads.fail_timed_out()
     member.change(applied_index=7)
-    assert [read.done() for read in reads] == [False, True, True]
+    assert [read.done() for read in reads] == [False, True, False]
     assert len(member.sent) == 4
 
 

@@ -62,6 +62,8 @@ def test_busy_leader_replicates_at_once_to_a_follower_with_a_waiting_client():
     cluster.cores["L"].replicate_now("G", index)
     exchange(cluster, "FG")
     assert cluster.cores["G"].applied_index() == index
+    write(cluster)
+    assert cluster.journals["G"].last_index == index
 
 
 def test_busy_leader_switches_to_another_follower_when_the_preferred_one_stalls():

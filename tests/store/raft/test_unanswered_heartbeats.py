@@ -2,9 +2,9 @@
 
 import pytest
 
-from minik8s.store.raft.messages import ConfirmLeadership, LeadershipConfirmed
+from minik8s.store.raft.messages import ConfirmLeadership, LeadershipConfirmed, PreVoteReply, VoteGranted
 from minik8s.store.raft.unanswered_heartbeats import UnansweredHeartbeats
-from tests.store.raft.cores import config_of, led_cluster
+from tests.store.raft.cores import HandCluster, config_of, led_cluster
 
 
 def test_follower_that_responds_only_to_old_questions_is_late():
@@ -68,3 +68,12 @@ def test_follower_answers_a_probe_only_in_its_own_term():
     for term in (0, 1, 2):
         cluster.cores["F"].step("L", ConfirmLeadership.probe(term, 3))
     assert cluster.take("F", "L") == [LeadershipConfirmed(1, -3)]
+
+
+def test_new_leader_does_not_probe_while_the_first_responses_may_be_on_their_way():
+    cluster = HandCluster(heartbeat_s=0.1)
+    cluster.clock.at_s += 10
+    for reply in (PreVoteReply(0, 1), VoteGranted(1)):
+        cluster.tick("L")
+        cluster.cores["L"].step("F", reply)
+    assert [heartbeat(cluster) for _ in range(3)] == [([], 0.1)] * 3
