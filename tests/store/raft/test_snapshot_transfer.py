@@ -1,20 +1,25 @@
 """A snapshot on its way to a follower, one chunk at a time."""
 
 import asyncio
+import contextlib
 from types import SimpleNamespace
 
 import msgspec
+import pytest
 
 from minik8s.kit.time.clock import LoopClock
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.disk import FileRaftStorage
-from minik8s.store.raft.life import MemberLife
+from minik8s.store.raft.frames import HEAD_BYTES
+from minik8s.store.raft.life import CATCH_UP, MemberLife
 from minik8s.store.raft.messages import SnapshotChunk, SnapshotChunkAck
 from minik8s.store.raft.snapshot_transfer import SnapshotReceiver, SnapshotSender
 from minik8s.store.raft.snapshots import SnapshotHeader, read_header, read_payloads
 from tests.factories import scenario
 from tests.sim.store import virtual_loop
 from tests.store.raft.bytes import PATH, SNAPSHOT
+from tests.store.raft.members import config_of_a, in_virtual_time
+from tests.store.raft.storages import MemoryStorage, running
 from tests.waiting import until
 
 CONFIG = RaftConfig("a", PATH, {"a": ("h", 1), "b": ("h", 2)}, ("h", 1))
@@ -130,3 +135,116 @@ async def test_follower_installs_a_whole_snapshot_once_and_does_not_ask_for_it_a
     disk.close()
     assert installed == [HEADER]
     assert acks == [(HEADER.index, len(SNAPSHOT)), (20, 0)]
+
+
+END = len(SNAPSHOT)
+
+
+class Leader:
+    """Sends SNAPSHOT in chunks of 50 bytes, two of them ahead, and ten in a second. It repeats them after 10 s."""
+
+    def __init__(self, snapshot=SNAPSHOT):
+        config = config_of_a(
+            install_chunk_bytes=50,
+            install_chunks_ahead=2,
+            install_bytes_per_s=500,
+            install_retry_s=10,
+            snapshot_retry_s=30,
+            heartbeat_s=1,
+        )
+        self.disk, self.life = MemoryStorage(snapshot), MemberLife("a")
+        self.offsets, self.replaced_s = [], []
+        self.is_wanted = True
+        self.sender = SnapshotSender(
+            config,
+            self.disk,
+            LoopClock(),
+            send=lambda peer, chunk: self.offsets.append(chunk.offset),
+            life=self.life,
+            replace_snapshot=lambda: self.replaced_s.append(asyncio.get_running_loop().time()),
+        )
+
+    @contextlib.asynccontextmanager
+    async def sending(self):
+        async with running(send_while(self.sender, lambda: self.is_wanted)) as self.task:
+            yield self
+
+    async def sent_after(self, acknowledged=None, *, term=3, wait_s=1):
+        """The offsets of the chunks that follow an acknowledgement, or silence."""
+        self.offsets.clear()
+        if acknowledged is not None:
+            self.sender.on_ack("b", SnapshotChunkAck(term, HEADER.index, acknowledged))
+        await asyncio.sleep(wait_s)
+        return self.offsets
+
+
+@in_virtual_time
+async def test_leader_sends_a_few_chunks_ahead_at_a_limited_rate_and_repeats_unacknowledged_ones():
+    async with Leader().sending() as leader:
+        assert await leader.sent_after(wait_s=0.05) == [0]
+        assert await leader.sent_after(150, term=2) == [50]
+        assert await leader.sent_after(50, term=2) == []
+        assert await leader.sent_after(50, wait_s=0.05) == [100]
+        assert await leader.sent_after() == []
+        assert await leader.sent_after(50) == []
+        assert await leader.sent_after(wait_s=11) == [50, 100]
+        assert await leader.sent_after(END - 20) == [END - 20, END]
+        assert await leader.sent_after(50) == [50, 100]
+        assert (leader.sender.oldest_sent_index(), leader.life.problems) == (HEADER.index, {})
+    assert (leader.sender.oldest_sent_index(), leader.disk.open_snapshots) == (None, set())
+
+
+@in_virtual_time
+async def test_leader_skips_what_the_follower_has_and_pauses_after_a_rejection():
+    async with Leader().sending() as leader:
+        await leader.sent_after(wait_s=0.05)
+        assert await leader.sent_after(END - 20) == [END - 20, END]
+        assert await leader.sent_after(0, wait_s=9) == []
+        assert "it rejects the leader's snapshot" in leader.life.problems["snapshot for b"]
+        assert await leader.sent_after(wait_s=3) == [0, 50]
+    assert leader.life.problems == {}
+
+
+@pytest.mark.parametrize(
+    "file", [SNAPSHOT[:-1], SNAPSHOT[:-HEAD_BYTES], SNAPSHOT + b"x"], ids=["cut", "no end", "extended"]
+)
+@in_virtual_time
+async def test_damaged_snapshot_is_replaced_at_growing_intervals_while_it_is_wanted(file):
+    async with Leader(file).sending() as leader:
+        assert await leader.sent_after(wait_s=65) == []
+        leader.is_wanted = False
+        await asyncio.sleep(2)
+        assert (leader.replaced_s, leader.task.done()) == ([0, 10, 30, 60], True)
+
+
+def chunk(first, end, term=3):
+    return SnapshotChunk(term, HEADER.index, HEADER.term, first, SNAPSHOT[first:end])
+
+
+@pytest.mark.parametrize(
+    ("chunks", "responses", "problems"),
+    [
+        pytest.param(
+            [chunk(0, 50), chunk(0, 50), chunk(90, END), chunk(50, END), chunk(END, END)],
+            [50, 50, 50, END, SNAPSHOT],
+            [],
+            id="repeated and lost chunks",
+        ),
+        pytest.param([chunk(0, 50), chunk(50, 90, term=4), chunk(0, 20, term=4)], [50, 0, 20], [], id="new term"),
+        pytest.param([chunk(0, 50), chunk(50, 50), chunk(50, 90)], [50, 0, 0], [CATCH_UP], id="incomplete"),
+        pytest.param([chunk(0, 0)], [0], [], id="empty"),
+    ],
+)
+@in_virtual_time
+async def test_follower_asks_for_its_next_byte_and_installs_only_a_whole_stored_snapshot(chunks, responses, problems):
+    disk, life, steps = MemoryStorage(), MemberLife("a"), []
+
+    async def install(peer, header):
+        steps.append(disk.snapshot)
+
+    receiver = SnapshotReceiver(CONFIG, disk, lambda peer, ack: steps.append(ack.next_offset), install, life)
+    async with running(receiver.run()):
+        for message in chunks:
+            receiver.on_chunk("b", message)
+        await asyncio.sleep(1)
+    assert (steps, list(life.problems), disk.open_snapshots) == (responses, problems, set())

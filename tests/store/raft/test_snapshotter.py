@@ -1,6 +1,7 @@
 """Members take their snapshots at different places."""
 
 import asyncio
+import contextlib
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,8 @@ from minik8s.store.raft.errors import LogWriteFailed
 from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.snapshotter import RaftSnapshotter
 from tests.sim.store.virtual_loop import run
-from tests.store.raft.members import Ledger, configs
+from tests.store.raft.members import Ledger, config_of_a, configs, in_virtual_time
+from tests.store.raft.storages import running
 
 
 class Disk:
@@ -246,3 +248,72 @@ def test_snapshot_that_is_due_within_an_entry_begins_at_its_end():
         return within, disk.snapshots
 
     assert run(main()) == (0, 1)
+
+
+@contextlib.asynccontextmanager
+async def snapshotting(disk, *, sending=None, set_problem=lambda subject, problem: None, **knobs):
+    """Run the snapshotter of the second of two members. Also yields its journal, and a way to apply entries."""
+    config = config_of_a("Aa", **knobs)
+    journal = Journal(None, config.initial_configuration)
+    keeper = RaftSnapshotter(
+        config, journal, disk, Ledger(), LoopClock(), snapshot_index=0, sending=lambda: sending, set_problem=set_problem
+    )
+
+    async def apply(count):
+        for _ in range(count):
+            journal.add(b"x" * 100, journal.last_index + 1, 1)
+            journal.setRaftCommitIndex(journal.last_index)
+            keeper.on_entry_applied(journal.last_index, 100)
+        await asyncio.sleep(1)
+        return disk.snapshots
+
+    async with running(keeper.run(lambda: journal.last_index)):
+        yield keeper, journal, apply
+
+
+@in_virtual_time
+async def test_bytes_since_the_last_own_or_installed_snapshot_start_the_next_one():
+    async with snapshotting(Disk(), snapshot_bytes=1000) as (keeper, _, apply):
+        assert [await apply(count) for count in (14, 1, 14)] == [0, 1, 1]
+        keeper.on_snapshot_installed(29)
+        assert [await apply(count) for count in (14, 1)] == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("knobs", "first_index"),
+    [({"keep_entries": 2}, 8), ({"keep_entries": 2, "sending": 5}, 5), ({"keep_bytes": 899}, 2)],
+)
+@in_virtual_time
+async def test_log_is_cut_to_its_limits_but_not_beyond_a_snapshot_that_is_being_sent(knobs, first_index):
+    async with snapshotting(Disk(), snapshot_entries=20, **knobs) as (_, journal, apply):
+        await apply(10)
+        assert journal.first_index == first_index
+
+
+@in_virtual_time
+async def test_same_snapshot_is_written_again_only_to_replace_a_damaged_file():
+    async with snapshotting(Disk(), snapshot_entries=20, early_snapshot_bytes=0) as (keeper, _, apply):
+        await keeper.refresh()
+        assert await apply(10) == 1
+        for snapshots in (2, 3):
+            keeper.replace_snapshot()
+            assert await apply(0) == snapshots
+            await keeper.refresh()
+            assert await apply(0) == snapshots
+
+
+@in_virtual_time
+async def test_snapshot_that_cannot_be_written_is_a_problem_until_a_later_attempt_succeeds():
+    problems = []
+
+    class OnceFullDisk(Disk):
+        async def write(self, data):
+            if not problems:
+                raise LogWriteFailed("no space")
+
+    knobs = {"snapshot_entries": 20, "keep_entries": 2, "snapshot_retry_s": 1.5}
+    async with snapshotting(OnceFullDisk(), set_problem=lambda _, problem: problems.append(problem), **knobs) as parts:
+        _, journal, apply = parts
+        assert (await apply(10), journal.first_index) == (0, 1)
+        assert (await apply(0), journal.first_index) == (1, 8)
+    assert problems == ["cannot write a snapshot: no space", None]

@@ -19,48 +19,9 @@ from minik8s.store.raft.messages import ConfirmLeadership, PeerHandshake, encode
 from minik8s.store.raft.transport import UNNAMED, PeerLink, SocketNetwork
 from tests.node.networks import Place, needs_networks
 from tests.store.raft.bytes import PATH
+from tests.store.raft.links import Inbox, Wire, frame
 from tests.store.raft.members import configs
 from tests.waiting import until
-
-
-class Inbox:
-    """Notes what a network tells."""
-
-    def __init__(self):
-        self.peers, self.messages, self.log = set(), [], []
-        self.blank, self.ran, self.lost = False, set(), []
-
-    def on_connected(self, peer):
-        self.peers.add(peer)
-        self.log.append(("up", peer))
-
-    def on_disconnected(self, peer):
-        self.peers.discard(peer)
-        self.log.append(("down", peer))
-
-    def on_message(self, peer, message):
-        self.messages.append((peer, message))
-
-    def has_empty_raft_state(self):
-        return self.blank
-
-    def origin(self):
-        return ""
-
-    def is_voter(self):
-        return True
-
-    def was_in_cluster(self, peer):
-        return peer in self.ran
-
-    def is_current(self):
-        return True
-
-    def set_problem(self, subject, problem):
-        pass
-
-    def on_data_lost(self, peer):
-        self.lost.append(peer)
 
 
 class Net:
@@ -78,10 +39,6 @@ class Net:
     async def __aexit__(self, *_):
         self.task.cancel()
         await asyncio.wait([self.task])
-
-
-def frame(data: bytes) -> bytes:
-    return len(data).to_bytes(4, "little") + data
 
 
 def plain(config):
@@ -316,28 +273,6 @@ def test_peer_listener_rejects_tls_1_2(tmp_path):
                 await asyncio.open_connection(*both["b"].listen, ssl=context)
 
     run(scenario())
-
-
-class Wire:
-    """A transport that notes whether it was closed."""
-
-    def __init__(self):
-        self.is_aborted = False
-
-    def is_closing(self):
-        return self.is_aborted
-
-    def abort(self):
-        self.is_aborted = True
-
-    def get_extra_info(self, name):
-        return None
-
-    def write(self, data):
-        pass
-
-    def get_write_buffer_size(self):
-        return 0
 
 
 GREETING = messages.encode(messages.PeerHandshake(3, "", "b", "a"))
