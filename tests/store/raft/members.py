@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import functools
 import random
 from pathlib import Path
 
@@ -14,7 +13,6 @@ from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import NotStarted
 from minik8s.store.raft.node import RaftNode
 from tests.ports import free_port
-from tests.sim.store import virtual_loop
 from tests.waiting import until
 
 QUICK = {"secure": False, "heartbeat_s": 0.02, "dial_retry_s": 0.01, "dial_reverse_s": 0.05, "install_retry_s": 0.1}
@@ -128,13 +126,3 @@ def config_of_a(names: str = "ab", directory: Path = Path("none"), **knobs) -> R
     """The settings of the member `a`, for a test that opens no socket."""
     peers = {name: ("h", port) for port, name in enumerate(names, 1)}
     return RaftConfig("a", directory, peers, peers["a"], **knobs)
-
-
-def in_virtual_time(test):
-    """Run an asynchronous test on a loop whose sleeps take no time."""
-
-    @functools.wraps(test)
-    def run(**arguments):
-        virtual_loop.run(asyncio.wait_for(test(**arguments), 300))
-
-    return run

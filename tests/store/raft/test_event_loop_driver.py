@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from minik8s.store.raft.event_loop_driver import EventLoopDriver
+from tests.sim.control.steered import in_virtual_time
 from tests.sim.store.virtual_loop import run
-from tests.store.raft.members import in_virtual_time
 
 
 def test_callbacks_of_one_event_loop_iteration_are_batched_into_one_raft_step():

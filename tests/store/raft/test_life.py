@@ -11,8 +11,9 @@ from minik8s.store.raft.life import CATCH_UP, CallKind, LifeFacts, LifeState, Me
 from minik8s.store.raft.messages import PreVote, RequestVote
 from tests.clocks import HandClock
 from tests.factories import scenario
+from tests.sim.control.steered import in_virtual_time
 from tests.store.raft.cores import HandCluster
-from tests.store.raft.members import QUICK, Members, configs, in_virtual_time
+from tests.store.raft.members import QUICK, Members, configs
 from tests.waiting import until
 
 

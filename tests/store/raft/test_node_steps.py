@@ -39,8 +39,9 @@ from minik8s.store.raft.messages import (
 from minik8s.store.raft.node import RaftNode
 from minik8s.store.raft.snapshots import SnapshotHeader, make_header
 from minik8s.store.raft.transport import UNNAMED
+from tests.sim.control.steered import in_virtual_time
 from tests.store.raft.links import without_sockets
-from tests.store.raft.members import Ledger, config_of_a, in_virtual_time
+from tests.store.raft.members import Ledger, config_of_a
 from tests.store.raft.memory_cluster import MOMENT_S, MemoryCluster
 from tests.store.raft.storages import MemoryStorage, encode_snapshot, header_of, running
 

@@ -8,9 +8,9 @@ from minik8s.kit.process.run import StartError
 from minik8s.store.raft.messages import AppendEntries, SnapshotChunk
 from minik8s.store.raft.snapshot_installer import SnapshotInstaller
 from minik8s.store.raft.snapshots import SnapshotHeader
+from tests.sim.control.steered import in_virtual_time
 from tests.store.raft.bytes import SNAPSHOT
 from tests.store.raft.cores import HandCluster
-from tests.store.raft.members import in_virtual_time
 from tests.store.raft.storages import MemoryStorage
 
 

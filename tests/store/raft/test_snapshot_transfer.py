@@ -16,9 +16,10 @@ from minik8s.store.raft.messages import SnapshotChunk, SnapshotChunkAck
 from minik8s.store.raft.snapshot_transfer import SnapshotReceiver, SnapshotSender
 from minik8s.store.raft.snapshots import SnapshotHeader, read_header, read_payloads
 from tests.factories import scenario
+from tests.sim.control.steered import in_virtual_time
 from tests.sim.store import virtual_loop
 from tests.store.raft.bytes import PATH, SNAPSHOT
-from tests.store.raft.members import config_of_a, in_virtual_time
+from tests.store.raft.members import config_of_a
 from tests.store.raft.storages import MemoryStorage, running
 from tests.waiting import until
 

@@ -12,8 +12,9 @@ from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import LogWriteFailed
 from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.snapshotter import RaftSnapshotter
+from tests.sim.control.steered import in_virtual_time
 from tests.sim.store.virtual_loop import run
-from tests.store.raft.members import Ledger, config_of_a, configs, in_virtual_time
+from tests.store.raft.members import Ledger, config_of_a, configs
 from tests.store.raft.storages import running
 
 

@@ -8,7 +8,7 @@ from minik8s.store.raft.durability_gate import DurabilityGate
 from minik8s.store.raft.journal import Journal
 from minik8s.store.raft.messages import VoteGranted
 from minik8s.store.raft.writer import JournalWriter
-from tests.store.raft.members import in_virtual_time
+from tests.sim.control.steered import in_virtual_time
 from tests.store.raft.storages import MemoryStorage, running
 
 
