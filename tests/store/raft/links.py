@@ -112,7 +112,8 @@ class WiredMember(Inbox):
         wire.receive(*messages)
         return wire
 
-    async def create_server(self, *arguments, **options):
+    async def create_server(self, make_link, host, port, **options):
+        self.accept = make_link
         return SimpleNamespace(sockets=[], close=lambda: None)
 
     async def create_connection(self, make_link, host, port, **options):

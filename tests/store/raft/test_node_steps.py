@@ -40,7 +40,7 @@ from minik8s.store.raft.node import RaftNode
 from minik8s.store.raft.snapshots import SnapshotHeader, make_header
 from minik8s.store.raft.transport import UNNAMED
 from tests.sim.control.steered import in_virtual_time
-from tests.store.raft.links import without_sockets
+from tests.store.raft.links import Wire, without_sockets
 from tests.store.raft.members import Ledger, config_of_a
 from tests.store.raft.memory_cluster import MOMENT_S, MemoryCluster
 from tests.store.raft.storages import MemoryStorage, encode_snapshot, header_of, running
@@ -60,6 +60,10 @@ async def roles(cluster):
     leader = await cluster.leader()
     await asyncio.sleep(0.03)
     return leader, *(node for node in cluster.nodes.values() if node is not leader)
+
+
+def node_with_own_network(config, identity):
+    return RaftNode(config, Ledger(), clock=LoopClock(), rng=random.Random(1), disk=MemoryStorage(), identity=identity)
 
 
 class Identity(StoreIdentity):
@@ -110,9 +114,10 @@ async def test_busy_leader_does_not_let_the_clients_of_followers_wait_for_its_ne
 async def test_calls_without_a_leader_fail_when_their_time_is_up():
     async with MemoryCluster("ab", "a", election_timeout_s=50, propose_timeout_s=1, read_timeout_s=1) as cluster:
         node = cluster.nodes["a"]
-        async with asyncio.timeout(1.3):
-            errors = await asyncio.gather(node.propose(b"x"), node.read_index(), return_exceptions=True)
-        assert list(map(type, errors)) == [NoLeader, ReadTimeout]
+        with pytest.raises(NoLeader):
+            await asyncio.wait_for(node.propose(b"x"), 1.3)
+        with pytest.raises(ReadTimeout):
+            await asyncio.wait_for(node.read_index(), 1.3)
 
 
 @in_virtual_time
@@ -321,17 +326,21 @@ async def test_member_that_is_far_behind_gets_a_fresh_snapshot_and_then_the_tran
 async def test_only_a_joining_member_without_a_term_takes_the_token_of_a_peer(joins, has_term, token):
     identity, sockets = Identity(), without_sockets()
     sockets.is_reachable = True
-    node = RaftNode(
-        config_of_a(joins=joins),
-        Ledger(),
-        clock=LoopClock(),
-        rng=random.Random(1),
-        disk=MemoryStorage(),
-        identity=identity,
-    )
+    node = node_with_own_network(config_of_a(joins=joins), identity)
     async with running(node.run()):
         await asyncio.sleep(MOMENT_S)
         if has_term:
             node.on_message("b", append())
         sockets.dialled_wires[0].receive(PeerHandshake(UNNAMED, "t", "b", "a"))
     assert (identity.token, identity.is_alone) == (token, False)
+
+
+@pytest.mark.parametrize("joins", [False, True])
+@in_virtual_time
+async def test_sole_member_decides_the_cluster_id_unless_it_joins(joins):
+    identity, sockets = Identity(), without_sockets()
+    identity.before_serving = lambda has_changed_members: asyncio.Event().wait()  # A current member refuses b.
+    async with running(node_with_own_network(config_of_a("a", joins=joins), identity).run()):
+        await asyncio.sleep(MOMENT_S)
+        Wire(sockets.accept()).receive(PeerHandshake(UNNAMED, "", "b", "a"))
+    assert identity.is_alone is (not joins)

@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.store.raft.errors import LogCorrupt, LogWriteFailed
 from minik8s.store.raft.frames import HEAD_BYTES, encode_frame, encode_frame_number
-from minik8s.store.raft.journal import EntryAppended
+from minik8s.store.raft.journal import EntryAppended, HardState, RecoveredLogState
 from minik8s.store.raft.wal import LogSegments, read_owner, scan_segment
 from tests.store.raft.bytes import PATH
 from tests.store.raft.storages import open_files, record_syncs
@@ -95,9 +95,9 @@ def test_start_syncs_what_a_killed_process_has_written(tmp_path, syncs):
 )
 def test_segment_is_created_again_unless_its_start_is_whole(tmp_path, data, kept):
     (tmp_path / FIRST).write_bytes(data)
-    write(tmp_path)
-    assert names(tmp_path) == kept
-    write(tmp_path, 1, segment_bytes=1000)
+    with opened(tmp_path, segment_bytes=1000) as log:
+        assert names(tmp_path) == kept
+        log.append(group_of(1), NO_RECORDS, 1)
     assert (tmp_path / FIRST).read_bytes() == WHOLE
 
 
@@ -109,6 +109,24 @@ def test_closed_log_holds_no_file_and_writes_nothing_more(tmp_path):
     (tmp_path / "END").unlink()
     log.close()
     assert not (tmp_path / "END").exists()
+
+
+def test_closed_log_is_unlocked_although_a_forked_child_has_its_descriptors(tmp_path, monkeypatch):
+    inherited = []
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "close", inherited.append)
+        write(tmp_path)
+    write(tmp_path, 1)
+    for descriptor in inherited:
+        os.close(descriptor)
+    assert names(tmp_path) == [FIRST]
+
+
+def test_late_segment_alone_has_the_term_and_the_vote(tmp_path):
+    start = encode_frame(70, b"a") + encode_frame(71, msgspec.msgpack.encode([HardState(3, "b")]))
+    (tmp_path / f"{26:016x}.wal").write_bytes(start)
+    with contextlib.closing(LogSegments(tmp_path, member="a", segment_bytes=1)) as log:
+        assert log.open() == RecoveredLogState(term=3, vote="b")
 
 
 def test_short_writes_are_continued(tmp_path, monkeypatch):
