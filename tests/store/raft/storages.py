@@ -52,7 +52,7 @@ async def running(work):
 
 
 class MemoryStorage:
-    """A RaftStorage without threads, for virtual time. Each write of the log takes `write_s`."""
+    """A RaftStorage without threads, for virtual time. Each sync takes `write_s`."""
 
     def __init__(self, snapshot: bytes = b"", *, write_s: float = 0.0) -> None:
         self.snapshot = snapshot
@@ -105,6 +105,7 @@ class _OpenSnapshot:
         return header_of(self._data)
 
     async def make_current(self, header):
+        await asyncio.sleep(self._storage.write_s)
         self._storage.snapshot = self._data
         return True
 

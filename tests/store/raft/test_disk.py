@@ -161,3 +161,17 @@ async def test_snapshot_that_cannot_be_written_fails_with_a_reason_and_is_delete
         with pytest.raises(LogWriteFailed, match=f"a snapshot: {reason}. "):
             await draft.make_current(SnapshotHeader(7, 1, None))
     assert not list(tmp_path.glob("snap/*"))
+
+
+@scenario
+async def test_slow_disk_delays_each_write_before_it_begins(tmp_path):
+    segment_counts = []
+
+    async def slow_disk():
+        segment_counts.append(len(list(tmp_path.glob("wal/*.wal"))))
+
+    with contextlib.closing(FileRaftStorage(config_of_a("a", tmp_path), slow_disk)) as disk:
+        await disk.open()
+        for _ in range(2):
+            await disk.append(NO_RECORDS, NO_RECORDS, 0)
+    assert segment_counts == [0, 1]

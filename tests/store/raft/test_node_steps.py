@@ -232,7 +232,7 @@ async def test_follower_repeats_a_batch_after_a_new_connection_or_a_refusal_and_
 
 
 @in_virtual_time
-async def test_stop_fails_all_waiting_calls_at_once():
+async def test_stop_fails_all_waiting_calls_at_once_and_nothing_is_applied_after_it():
     async with MemoryCluster("abc", "a") as cluster:
         node = cluster.nodes["a"]
         await cluster.tell_a(append())
@@ -241,6 +241,8 @@ async def test_stop_fails_all_waiting_calls_at_once():
         await cluster.stop("a")
         errors = await asyncio.wait_for(calls, MOMENT_S)
         assert list(map(type, errors)) == [ProposalTimeout, NotStarted, ProposalTimeout]
+        await cluster.tell_a(append(batch(b"late"), commit_index=2))
+        assert cluster.ledgers["a"].commands == []
 
 
 @in_virtual_time
@@ -298,6 +300,7 @@ async def test_installed_snapshot_is_acknowledged_and_leaves_the_outcome_of_sent
         await cluster.tell_a(append())
         write = asyncio.ensure_future(node.propose(b"x"))
         await cluster.tell_a(SnapshotChunk(1, 9, 1, 0, data))
+        cluster.disks["a"].write_s = MOMENT_S / 4
         await cluster.tell_a(SnapshotChunk(1, 9, 1, len(data), b""))
         assert (restored, node.origin(), type(write.exception())) == ([b"x"], "backup", ProposalTimeout)
         assert cluster.sent_to_b(AppendEntriesReply)[-1] == AppendEntriesReply(1, 0, 10, True)

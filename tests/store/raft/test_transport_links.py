@@ -222,3 +222,12 @@ async def test_member_whose_name_sorts_last_dials_only_after_a_while_without_a_c
         wire.link.connection_lost(None)
         await asyncio.sleep(4)
         assert set(b.dialled_ports) == {1}
+
+
+@in_virtual_time
+async def test_network_of_a_sole_member_runs_until_the_cluster_grows():
+    async with wired_member(config_of_a("a")) as a:
+        await asyncio.sleep(1)
+        a.network.set_peers({"b": ("h", 2)})
+        await asyncio.sleep(1)
+        assert set(a.dialled_ports) == {2}
