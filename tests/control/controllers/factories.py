@@ -170,6 +170,6 @@ def changed(obj: Any, **patch: Any) -> Any:
     return msgspec.convert(apply_merge_patch(msgspec.to_builtins(obj), patch), type(obj))
 
 
-def container_status(name: str = "c", *, restarts: int = 0, **terminated: Any) -> dict[str, Any]:
-    status = {"name": name, "image": "i", "imageID": "", "ready": False, "restartCount": restarts}
+def container_status(name: str = "c", **terminated: Any) -> dict[str, Any]:
+    status = {"name": name, "image": "i", "imageID": "", "ready": False, "restartCount": 0}
     return status | ({"state": {"terminated": {"exitCode": 0} | terminated}} if terminated else {})

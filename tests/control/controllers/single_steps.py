@@ -27,7 +27,7 @@ _GENERATED_SUFFIX = re.compile(r"-[bcdfghjklmnpqrstvwxz0-9]{5,10}$")
 
 
 class SteppedCluster:
-    """A controller and its server. Its key is that of the first object."""
+    """A controller and its server. By default, it reconciles the first object."""
 
     def __init__(self, controller, *objects):
         self.server = _Server()
@@ -155,7 +155,7 @@ class _Cache(Informer):
 
 
 class _Context(Context):
-    """Gives a controller such informers."""
+    """A Context whose informers are filled by the test."""
 
     def new_informer(self, kind):
         return _Cache(self.client, kind, clock=self.clock, rng=self.rng)

@@ -103,12 +103,13 @@ async def test_room_of_a_nominated_pod_is_reserved_until_it_no_longer_waits_for_
 @in_virtual_time
 async def test_pod_gets_the_room_of_a_binding_that_a_restore_has_undone():
     async with fake_cluster(pod("old", "3", on="n1", schedulerName="other"), pod(cpu="3")) as api:
+        assert api.placed() == {"old": "n1"}
         await api.change("pods", "old", {"spec": {"nodeName": None}})
         assert api.placed() == {"p": "n1"}
 
 
 @in_virtual_time
-async def test_binding_wakes_the_pods_that_want_a_neighbour_but_not_those_that_lack_room():
+async def test_binding_requeues_pods_rejected_for_pod_affinity_but_not_those_rejected_for_resources():
     async with fake_cluster(pod(affinity=towards_web()), pod("big", "5"), nodes=ZONES) as api:
         await api.add("pods", pod("web", labels=WEB))
         assert (api.bindings(), api.attempts("unschedulable")) == (["web", "p"], 2)
@@ -195,7 +196,7 @@ async def test_scheduler_is_not_ready_and_binds_nothing_until_it_has_listed_all_
 
 @pytest.mark.parametrize(("has_other_led", "placed"), [(False, {"p": "n1"}), (True, {})])
 @in_virtual_time
-async def test_new_term_begins_without_a_broken_kind_only_if_nobody_else_has_led(has_other_led, placed):
+async def test_reelected_leader_schedules_despite_a_failing_informer_only_if_nobody_else_has_led(has_other_led, placed):
     async with fake_cluster(config=ELECTED) as api:
         api.break_kind("services")
         async with api.holding("leases"):
@@ -222,7 +223,7 @@ async def test_leader_that_is_elected_again_waits_for_a_cache_that_lags():
 
 
 @in_virtual_time
-async def test_new_term_forgets_the_volumes_and_devices_whose_choice_was_not_written():
+async def test_reelected_leader_forgets_assumed_volume_bindings_and_device_allocations():
     async with fake_cluster(
         pod("starts-the-caches", "5", **WITH_GPU), config=ELECTED, **LATE_VOLUME, **one_gpu()
     ) as api:

@@ -108,8 +108,9 @@ async def test_refused_binding_is_reported_and_frees_its_room():
 
 
 @in_virtual_time
-async def test_refused_choice_of_a_volume_is_written_again_after_the_backoff():
+async def test_refused_selected_node_annotation_is_written_again_after_the_backoff():
     async with fake_cluster(pod(**WITH_VOLUME), refused=["data"], **LATE_VOLUME) as api:
+        assert "annotations" not in api.objects["persistentvolumeclaims"]["data"]["metadata"]
         api.refused.clear()
         await settle()
         notes = api.objects["persistentvolumeclaims"]["data"]["metadata"]["annotations"]
@@ -119,6 +120,7 @@ async def test_refused_choice_of_a_volume_is_written_again_after_the_backoff():
 @in_virtual_time
 async def test_refused_condition_is_written_again_after_the_backoff():
     async with fake_cluster(pod(cpu="5"), refused=["status"]) as api:
+        assert api.refusal("p") == ""
         api.refused.clear()
         await settle()
         assert "Insufficient cpu" in api.refusal("p")
@@ -200,7 +202,7 @@ async def test_pod_that_is_deleted_during_post_filter_reserves_no_room():
 
 @pytest.mark.parametrize("others", [[], [node("n2", cpu="16")]], ids=["no node", "another node"])
 @in_virtual_time
-async def test_room_of_a_nomination_is_free_when_the_attempt_ends_otherwise(others):
+async def test_nomination_is_cleared_if_the_pod_is_unschedulable_or_gets_another_node(others):
     pods = pod(cpu="1", affinity=only_on("n1")), pod("big", "5", status=NOMINATED)
     async with fake_cluster(*pods, nodes=[node(), *others]) as api:
         assert (api.placed().get("p"), api.nominated()) == ("n1", {})
@@ -245,6 +247,7 @@ async def test_victim_counts_as_terminating_before_the_cache_shows_it():
 @in_virtual_time
 async def test_refused_eviction_is_tried_again():
     async with fake_cluster(VICTIM, high(), refused=["victim"]) as api:
+        assert api.terminating() == set()
         api.refused.clear()
         await settle()
         assert api.terminating() == {"victim"}
@@ -262,16 +265,22 @@ async def test_nobody_is_evicted_while_the_caches_cannot_confirm_the_lack_of_roo
 
 
 @pytest.mark.parametrize(
-    ("name", "patch"), [("high", None), ("high", {"status": {"nominatedNodeName": "n2"}}), ("equal", None)]
+    ("name", "patch", "evicted"),
+    [
+        pytest.param("high", None, set(), id="preemptor deleted"),
+        pytest.param("high", {"status": {"nominatedNodeName": "n2"}}, set(), id="nominated elsewhere"),
+        pytest.param("equal", None, set(), id="another pod deleted"),
+        pytest.param("equal", {}, {"victim"}, id="still needed"),
+    ],
 )
 @in_virtual_time
-async def test_victim_is_spared_if_its_room_is_no_longer_needed(name, patch):
+async def test_victim_is_spared_if_its_room_is_no_longer_needed(name, patch, evicted):
     async with fake_cluster(pod("victim", "2", on="n1"), pod("equal", "2", on="n1", priority=10)) as api:
         async with api.holding("nodes"):
             await api.add("pods", high())
             await api.change("pods", "high", {"spec": {"preemptionPolicy": "Never"}})
             await api.change("pods", name, patch)
-        assert api.terminating() == set()
+        assert api.terminating() == evicted
 
 
 @in_virtual_time

@@ -103,7 +103,7 @@ def test_deleted_node_is_kept_only_for_its_pods_and_belongs_to_no_domain():
             snapshot.node(name)
 
 
-def test_only_assumed_pods_are_forgotten_together():
+def test_unassume_all_removes_assumed_pods_and_keeps_bound_ones():
     snapshot = build_snapshot([node()], [pod("bound", on="n1"), pod("pending")])
     snapshot.assume(pod_info(pod("assumed")), "n1")
     names = ("bound", "pending", "assumed")

@@ -114,7 +114,7 @@ async def test_a_change_that_a_plugin_undoes_is_not_stored(writes):
 
 @pytest.mark.parametrize(("increments", "generation"), [(True, 2), (False, 1)])
 @with_pipeline
-async def test_a_change_from_1_to_true_is_a_new_generation_if_the_kind_counts_them(writes, increments, generation):
+async def test_a_change_from_1_to_true_increments_the_generation_if_the_kind_tracks_it(writes, increments, generation):
     kind = dataclasses.replace(custom_kind(), increments_generation=increments)
     await writes.store_unchecked(kind, gadget("a", on=1) | with_metadata(generation=1))
     assert (await writes.patch(kind, {"spec": {"on": True}}))["metadata"]["generation"] == generation

@@ -348,7 +348,7 @@ CONFLICT = ObjectChangedSinceRead(at_revision(2))
     ],
 )
 @in_virtual_time
-async def test_an_attempt_is_repeated_only_if_an_outdated_object_may_have_failed_it(
+async def test_an_attempt_is_retried_only_if_a_stale_read_may_have_caused_its_failure(
     registry, failures, is_sent, revisions, code
 ):
     seen = []

@@ -119,7 +119,7 @@ def test_an_object_gets_the_namespace_of_its_url_and_loses_an_unset_resource_ver
     assert document == with_metadata(**expected)
 
 
-def test_a_new_object_keeps_its_name_despite_a_prefix_and_loses_the_fields_of_the_server():
+def test_create_prefers_name_to_generate_name_and_resets_system_metadata():
     document = with_metadata(generateName="b-", generation=7, resourceVersion="7", deletionTimestamp="t")
     metadata.set_creation_metadata(CONFIGMAPS, document, now="now", rng=random.Random(1))
     assert document["metadata"].pop("uid")
@@ -127,7 +127,7 @@ def test_a_new_object_keeps_its_name_despite_a_prefix_and_loses_the_fields_of_th
 
 
 @pytest.mark.parametrize("sent", [{}, {"uid": "u", "deletionTimestamp": "later", "generation": 7}])
-def test_an_update_of_a_terminating_object_keeps_the_fields_of_the_server(sent):
+def test_an_update_of_a_terminating_object_keeps_its_system_metadata(sent):
     old = with_metadata(uid="u", resourceVersion="7", deletionTimestamp="t")
     new = with_metadata(**sent)
     metadata.keep_immutable_metadata(CONFIGMAPS, new, old)

@@ -64,7 +64,7 @@ async def test_a_put_that_creates_the_object_may_have_a_resource_version(writes)
 
 @pytest.mark.parametrize("verb", ["update", "apply"])
 @with_pipeline
-async def test_a_missing_object_is_not_created_by_its_status_with_a_uid_or_without_permission(writes, verb):
+async def test_create_on_update_is_refused_for_the_status_subresource_with_a_uid_or_without_permission(writes, verb):
     async def forbid():
         raise StatusError("Forbidden", "no")
 
@@ -97,7 +97,7 @@ async def test_an_apply_changes_an_object_that_another_client_has_created_meanwh
 
 @pytest.mark.parametrize(("verb", "reason"), [("apply", "RequestEntityTooLarge"), ("create", "ServiceUnavailable")])
 @with_pipeline
-async def test_managed_fields_are_not_given_up_in_an_apply_or_for_other_errors_than_the_size(writes, verb, reason):
+async def test_an_apply_or_a_write_that_is_not_too_large_is_not_retried_without_managed_fields(writes, verb, reason):
     async def fail_once(*arguments, **options):
         del writes.registry.create
         raise StatusError(reason, "no")

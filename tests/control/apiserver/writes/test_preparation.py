@@ -47,7 +47,7 @@ def test_an_object_that_is_sent_without_a_status_gets_an_empty_one():
     assert service["status"] == {"loadBalancer": {}}
 
 
-def test_only_a_put_of_a_lease_needs_a_resource_version():
+def test_a_lease_needs_a_resource_version_in_a_put_but_not_in_a_patch():
     preparation.prepare_update(write_call("patch", KINDS["Lease"]), with_metadata(), OLD, "now")
     with pytest.raises(StatusError, match="must be specified for an update"):
         preparation.prepare_update(write_call("update", KINDS["Lease"]), with_metadata(), OLD, "now")

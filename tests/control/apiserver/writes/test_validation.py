@@ -1,4 +1,4 @@
-"""Which rules judge a write, and which are skipped."""
+"""Which validation rules apply to a write, and which are skipped."""
 
 import copy
 import dataclasses
@@ -76,7 +76,7 @@ def strict_kind(prefix=""):
     ],
 )
 @in_virtual_time
-async def test_a_write_is_judged_by_the_rules_of_its_version_and_subresource(fields, rules):
+async def test_a_write_is_validated_by_the_rules_of_its_version_and_subresource(fields, rules):
     attributes = msgspec.structs.replace(
         attributes_of("ConfigMap", old=named("a")), **{"resource": strict_kind()} | fields
     )
@@ -87,7 +87,7 @@ async def test_a_write_is_judged_by_the_rules_of_its_version_and_subresource(fie
     ("subresource", "fields"), [("", ["metadata.labels", "spec", "status"]), ("status", ["metadata.labels", "status"])]
 )
 @in_virtual_time
-async def test_the_spec_of_a_custom_object_is_not_judged_in_a_write_of_its_status(subresource, fields):
+async def test_the_spec_of_a_custom_object_is_not_validated_in_a_write_of_its_status(subresource, fields):
     not_empty = {"type": "object", "minProperties": 1}
     attributes = attributes_of("ConfigMap", old=named("a"), subresource=subresource)
     attributes = msgspec.structs.replace(attributes, resource=custom_kind(spec=not_empty, status=not_empty))

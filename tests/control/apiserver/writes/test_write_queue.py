@@ -66,7 +66,7 @@ async def test_queue_is_removed_when_an_object_has_no_writers():
 
 
 @in_virtual_time
-async def test_a_writer_that_has_lost_its_turn_does_not_end_that_of_the_next_one():
+async def test_a_writer_whose_lock_has_expired_does_not_release_the_lock_of_the_next_writer():
     queue, log = WriteQueues(), []
     ready = asyncio.Event()
     slow = asyncio.ensure_future(_write(queue, b"a", "slow", log, ready))

@@ -299,12 +299,12 @@ def test_job_has_the_labels_and_annotations_of_its_template():
     assert (made["labels"], made["annotations"]) == ({"a": "1"}, {"b": "2", SCHEDULED: at(-SINCE_HOUR_S)})
 
 
-def test_terminating_job_takes_no_place_in_the_history():
+def test_terminating_job_does_not_count_toward_the_history_limit():
     going = changed(a_job("b", "Failed"), metadata={"deletionTimestamp": at(0)})
     assert decide([a_job("a", "Failed"), going]).expired == []
 
 
-def test_running_job_is_not_reported_as_an_obstacle_while_nothing_is_due():
+def test_forbid_policy_emits_no_job_already_active_event_while_no_run_is_due():
     assert decide([a_job("a", scheduled=at(-SINCE_HOUR_S))], concurrencyPolicy="Forbid").events == []
 
 

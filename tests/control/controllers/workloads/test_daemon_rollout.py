@@ -121,7 +121,9 @@ def test_pod_is_up_to_date_by_its_hash_or_its_template_generation(revision, gene
         ({"unavailable": 0}, [daemon("a", "n0", **OLD), daemon("b", "n1", **OLD)], [], ["a"]),
     ],
 )
-def test_rolling_update_uses_all_of_its_budget_and_none_for_useless_pods(spec, pods, create, delete):
+def test_rolling_update_uses_up_max_surge_or_max_unavailable_and_replaces_unready_old_pods_at_once(
+    spec, pods, create, delete
+):
     decided = decide(nodes(2), pods, **spec)
     assert (decided.create, names(decided.delete)) == (create, delete)
 

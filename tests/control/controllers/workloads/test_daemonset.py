@@ -77,7 +77,7 @@ def test_finished_or_misplaced_pod_is_deleted_only_once(taints, existing, create
     assert (decided.create, names([*decided.ended, *decided.delete])) == (create, delete)
 
 
-def on_one_machine(**spec):
+def on_one_node(**spec):
     return SteppedCluster(DaemonSetController, daemonset(**spec), node()).settle()
 
 
@@ -132,7 +132,7 @@ def test_pod_is_removed_from_a_node_only_if_the_server_confirms_the_reason(live,
 
 
 def test_daemonset_is_queued_for_changes_of_nodes_except_those_of_their_status():
-    cluster = on_one_machine()
+    cluster = on_one_node()
     cluster.add(node(ready="False"))
     assert cluster.update_caches() == set()
     for update in (node("n2"), node(taints=NO_SCHEDULE), changed(node("n2"), metadata={"labels": {"a": "b"}})):
@@ -143,7 +143,7 @@ def test_daemonset_is_queued_for_changes_of_nodes_except_those_of_their_status()
 
 
 def test_old_revision_is_deleted_only_after_its_last_pod():
-    cluster = on_one_machine(strategy="OnDelete", revisionHistoryLimit=0)
+    cluster = on_one_node(strategy="OnDelete", revisionHistoryLimit=0)
     cluster.change(DAEMONSETS, "agent", spec={"template": template("v2")})
     assert [one.revision for one in cluster.settle().all(CONTROLLERREVISIONS)] == [1, 2]
     cluster.remove(PODS, cluster.only(PODS).metadata.name)

@@ -162,7 +162,7 @@ def test_recreate_goes_on_when_the_last_old_pod_has_ended():
         (RECREATE, {}, pod(owner="web", phase="Failed")),
     ],
 )
-def test_pods_that_no_recreate_waits_for_queue_nothing(strategy, meta, added):
+def test_pod_event_queues_no_deployment_unless_a_recreate_rollout_may_wait_for_it(strategy, meta, added):
     cluster = SteppedCluster(DeploymentController, deployment(strategy=strategy), replicaset(**meta))
     cluster.add(added)
     assert cluster.update_caches() == set()
@@ -202,7 +202,7 @@ def test_lowest_revision_is_deleted_if_it_is_empty_and_no_rollout_is_running(spe
         (deployment(paused=True, strategy=rolling(2, 0)), 3, 2, {"old": 3, "new": 2}),
     ],
 )
-def test_replicaset_is_scaled_if_its_size_or_its_record_of_the_deployments_size_changes(asked, old, new, scale):
+def test_replicaset_is_scaled_if_its_replicas_or_its_replica_annotations_change(asked, old, new, scale):
     actions = decide(asked, [numbered("old", old, 1, image="v0"), numbered("new", new, 2)])
     assert (actions.scale, actions.annotate, actions.min_ready_seconds) == (scale, {}, {})
 

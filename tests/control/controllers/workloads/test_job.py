@@ -131,8 +131,8 @@ async def test_a_pod_that_is_taken_from_its_job_loses_the_finalizer():
         assert not (await client.get(PODS, name, **HERE)).metadata.finalizers
 
 
-GOING = {"deletionTimestamp": at(0)}
-WAITS_FOR_THE_END = {"podReplacementPolicy": "Failed"}
+TERMINATING = {"deletionTimestamp": at(0)}
+REPLACE_FAILED = {"podReplacementPolicy": "Failed"}
 
 
 @pytest.mark.parametrize(
@@ -150,9 +150,9 @@ WAITS_FOR_THE_END = {"podReplacementPolicy": "Failed"}
             "ac",
         ),
         ({}, [job_pod("a", index=0, deletionTimestamp=at(-60))], "012", ""),
-        (WAITS_FOR_THE_END | {"parallelism": 2}, [job_pod("a", index=0, **GOING)], "1", ""),
-        (on_exit_code("Count"), [job_pod("a", index=0, **GOING)], "12", ""),
-        (WAITS_FOR_THE_END | {"parallelism": 0}, [job_pod("a", index=0, **GOING)], "", ""),
+        (REPLACE_FAILED | {"parallelism": 2}, [job_pod("a", index=0, **TERMINATING)], "1", ""),
+        (on_exit_code("Count"), [job_pod("a", index=0, **TERMINATING)], "12", ""),
+        (REPLACE_FAILED | {"parallelism": 0}, [job_pod("a", index=0, **TERMINATING)], "", ""),
         ({"deleted": True}, [], "", ""),
     ],
 )
@@ -173,9 +173,9 @@ def test_each_index_has_a_backoff_of_its_own():
 @pytest.mark.parametrize(
     ("spec", "pods", "again_s"),
     [
-        ({}, [job_pod("evicted", **GOING)], 10),
-        ({}, [job_pod("surplus", finalizers=None, **GOING)], None),
-        ({}, [job_pod("a", "Failed", ended_s=-4), job_pod("surplus", finalizers=None, **GOING)], 6),
+        ({}, [job_pod("evicted", **TERMINATING)], 10),
+        ({}, [job_pod("surplus", finalizers=None, **TERMINATING)], None),
+        ({}, [job_pod("a", "Failed", ended_s=-4), job_pod("surplus", finalizers=None, **TERMINATING)], 6),
         ({}, [job_pod("a", "Failed", ended_s=-4), job_pod("successor")], None),
         ({"backoffLimit": 20}, running(12, phase="Failed", ended_s=0), 600),
         ({"activeDeadlineSeconds": 3}, [job_pod("a", "Failed", ended_s=-4)], 3),

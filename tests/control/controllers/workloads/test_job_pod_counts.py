@@ -83,7 +83,7 @@ def test_failed_pod_is_not_listed_again_while_it_has_its_finalizer():
     assert decide(pods, status=decide(pods).status).status is None
 
 
-def test_successes_and_failures_share_the_room_for_uncounted_pods():
+def test_succeeded_and_failed_pods_share_the_limit_of_uncounted_terminated_pods():
     ended = [job_pod(f"p{number}", "Failed" if number % 2 else "Succeeded") for number in range(501)]
     assert len(decide(ended).counted) == 500
 

@@ -169,7 +169,7 @@ def test_scaling_prefers_the_newest_replicaset_and_grows_none_while_a_status_is_
     assert rollout.scale_proportionally(bounds(replicas), new, old, rolling=True) == sizes
 
 
-def test_only_an_active_replicaset_with_another_recorded_size_shows_a_scaling():
+def test_scaling_event_needs_an_active_replicaset_with_another_desired_replicas_annotation():
     others = [replicaset("adopted"), replicaset("empty", 0, annotations={DESIRED_REPLICAS: "9"})]
     assert not rollout.is_scaling_event(bounds(3), others)
     assert rollout.is_scaling_event(bounds(3), [*others, replicaset("a", 1, annotations={DESIRED_REPLICAS: "9"})])

@@ -198,7 +198,7 @@ def reasons(cluster):
         (None, [member()], [STATUS], []),
     ],
 )
-def test_pod_that_is_about_to_start_gets_a_claim_that_will_stay(policy, objects, writes, events):
+def test_missing_claim_is_created_and_a_terminating_or_stale_claim_delays_the_pod(policy, objects, writes, events):
     cluster = scaled_to(1, policy, *objects)
     assert (cluster.reconcile(), reasons(cluster)) == (writes, events)
 

@@ -194,7 +194,7 @@ def test_status_omits_empty_counts_and_completes_a_rollout_with_default_settings
         ({"replicas": 0}, [one(0), one(1, **UNREADY), one(2, **UNREADY)], {}, []),
     ],
 )
-def test_pods_come_and_go_by_the_same_rules_during_a_rollout(spec, pods, create, delete):
+def test_rollout_respects_the_pod_management_policy_and_the_partition(spec, pods, create, delete):
     decided = decide(pods, current="old", **spec)
     assert (decided.create, names(decided.delete)) == (create, delete)
 

@@ -360,7 +360,7 @@ def test_sidecars_stop_in_the_reverse_of_their_order():
 
 
 @pytest.mark.parametrize(("deadline_s", "expected_s"), [(None, 110.0), (120, 110.0), (105, 105.0)])
-def test_pod_is_looked_at_again_when_the_first_back_off_or_deadline_ends(deadline_s, expected_s):
+def test_pod_is_synced_again_when_the_first_back_off_or_deadline_ends(deadline_s, expected_s):
     loops = {"c": CrashLoopBackOffState(40.0, 60.0), "d": CrashLoopBackOffState(20.0, 60.0)}
     pod = api_pod(activeDeadlineSeconds=deadline_s, **TWO)
     plan = compute_pod_actions(pod, view(ended(), ended("d")), PodSyncInputs(NOW_S, crash_loops=loops))

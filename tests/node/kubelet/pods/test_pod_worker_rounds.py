@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod
+from minik8s.kit.time.clock import LoopClock
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.lifecycle.rejections import DEADLINE_EXCEEDED, PodRejection
 from minik8s.node.kubelet.pods.pod_worker import RUNTIME_RETRY_S, SEEN_S, UNEXPECTED_RETRY_S
@@ -62,7 +63,7 @@ async def test_admission_is_checked_once_and_only_for_a_pod_that_has_yet_to_star
 
 @pytest.mark.parametrize("error", [CriError("UNAVAILABLE", "down"), LaunchError("Failed", "no")])
 @in_virtual_time
-async def test_admission_is_repeated_after_an_error_that_can_pass(error):
+async def test_admission_is_retried_after_a_transient_error(error):
     bench = WorkerBench(api_pod(), NOTHING, admit=AsyncMock(side_effect=[error, PodRejection("OutOfcpu", "full")]))
     await bench.run(2 * RUNTIME_RETRY_S)
     assert (bench.phases, bench.worker.newest_status["reason"]) == (["Failed"], "OutOfcpu")
@@ -113,7 +114,9 @@ async def test_worker_sleeps_until_the_active_deadline_and_then_fails_the_pod(st
     ],
 )
 @in_virtual_time
-async def test_failed_round_is_repeated_after_a_pause_and_is_an_event_unless_it_is_routine(error, events, pause_s):
+async def test_failed_sync_is_retried_after_a_delay_and_emits_an_event_unless_the_error_is_expected(
+    error, events, pause_s
+):
     bench = WorkerBench(api_pod(), view(running()))
     bench.runtime.errors = [error]
     await bench.run(pause_s + RUNTIME_RETRY_S / 2)
@@ -124,9 +127,9 @@ async def test_failed_round_is_repeated_after_a_pause_and_is_an_event_unless_it_
 
 @pytest.mark.parametrize(("age_s", "looks"), [(-1, 2), (0, 2), (SEEN_S / 2, 1), (SEEN_S, 2)])
 @in_virtual_time
-async def test_runtime_event_wakes_the_worker_unless_it_came_just_before_the_last_look(age_s, looks):
+async def test_runtime_event_wakes_the_worker_unless_it_came_just_before_the_last_sync(age_s, looks):
     bench = WorkerBench(api_pod(), replace(view(running()), at_s=70.0))
-    bench.worker.wake(60.0)  # Events also arrive before the first look.
+    bench.worker.wake(60.0)  # Events also arrive before the first sync.
     await bench.run()
     bench.worker.wake(70.0 - age_s)
     await bench.run()
@@ -158,7 +161,7 @@ async def test_update_of_a_stopped_pod_does_not_cancel_its_deletion_from_the_api
     deletions: list[bool] = []
     api = StatusRecorder()
     api.run = send_slowly  # type: ignore[method-assign]
-    worker = worker_of(api, Runtime(NOTHING))
+    worker = worker_of(api, Runtime(NOTHING), clock=LoopClock())
     worker.update(api_pod(deleting=True))
     await worker.run()
     assert deletions == [True]
@@ -166,7 +169,7 @@ async def test_update_of_a_stopped_pod_does_not_cancel_its_deletion_from_the_api
 
 @pytest.mark.parametrize("error", [None, CriError("INTERNAL", "busy")])
 @in_virtual_time
-async def test_orphan_is_cleaned_up_and_the_kubelet_learns_whether_the_runtime_has_kept_a_part(error):
+async def test_orphaned_pod_is_cleaned_up_and_the_kubelet_learns_whether_its_sandbox_remains(error):
     clean_up = AsyncMock()
     bench = WorkerBench(None, view(ended()), clean_up_orphan=clean_up)
     bench.runtime.remove_sandbox = AsyncMock(side_effect=error)  # type: ignore[method-assign]
