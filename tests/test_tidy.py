@@ -574,6 +574,7 @@ def test_public_class_names_are_unique_across_packages():
     assert shared == {}, "give the newer class a name that says more"
 
 
+@pytest.mark.long
 def test_dense_lines_do_not_grow():
     assert dense_lines.violations(dense_lines.count_by_package(modules()), dense_lines.LIMITS) == []
 

@@ -32,6 +32,7 @@ def test_the_help_lists_all_kinds_of_disturbances() -> None:
     assert all(f"{group} ({', '.join(kinds)})" in (option.help or "") for group, kinds in GROUPS.items())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("flags", "message"),
     [

@@ -90,6 +90,7 @@ def _paths(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
             yield from _paths(value[step], (*path, step))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("damage", [None, "?", {}], ids=["missing", "text", "empty"])
 def test_no_damaged_field_ends_the_plan(damage: object) -> None:
     objects = [A, *dump.statefulset("db", [A]), dump.service("db"), dump.budget("db", 1)]

@@ -159,6 +159,7 @@ CLAIM_NAMES = st.sampled_from(["alg", "kid", "exp", "nbf", "aud", "iss", "crit",
 PARTS = st.text() | JSON.map(part) | st.dictionaries(CLAIM_NAMES, JSON).map(part)
 
 
+@pytest.mark.long
 @settings(max_examples=150, deadline=None)
 @given(st.text() | st.lists(PARTS, min_size=3, max_size=3).map(".".join))
 def test_arbitrary_text_never_verifies_as_a_token(text):

@@ -2,6 +2,7 @@
 
 import zlib
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -10,6 +11,7 @@ from minik8s.kit.spdy import headers
 texts = st.text(st.characters(exclude_characters="\0", exclude_categories=["Cs"]), max_size=40)
 
 
+@pytest.mark.long
 @given(
     st.lists(
         st.dictionaries(texts.map(str.lower).filter(lambda name: name == name.lower()), texts, max_size=5), max_size=5

@@ -102,6 +102,7 @@ def is_allowed(cluster: RandomCluster, direction: str, own: str, peer: str, prot
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(10))
 def test_changed_tables_equal_those_rendered_anew(seed):
     cluster = RandomCluster(seed)

@@ -82,6 +82,7 @@ def test_idle_leader_whose_messages_are_delayed_is_replaced(delay_s, seed):
     play(scene, seed, flags={"heartbeat_s": 0.2})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(8))
 @pytest.mark.parametrize("has_longer_log", [False, True])
 def test_election_follows_as_soon_as_the_more_patient_follower_gives_up(has_longer_log, seed):
@@ -96,6 +97,7 @@ def test_election_follows_as_soon_as_the_more_patient_follower_gives_up(has_long
     play(scene, seed, flags={"heartbeat_s": 0.2})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(2))
 def test_member_whose_disk_hangs_buffers_a_limited_amount_and_catches_up_later(seed):
     async def scene(world, hanging, followers):

@@ -34,6 +34,7 @@ records = st.lists(
 )
 
 
+@pytest.mark.long
 @settings(max_examples=600, deadline=None)
 @given(records)
 def test_arbitrary_log_records_are_replayed_or_rejected_without_a_crash(found):

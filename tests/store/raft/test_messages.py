@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from minik8s.store.raft import cluster_configuration, messages
 
 
+@pytest.mark.long
 @settings(max_examples=1000, deadline=None)
 @given(st.binary(max_size=200))
 @example(b"\x94\xd9\t\x00\x00\x00\x00\x00\x00\x00\x00\x80")  # found: a name that is not UTF-8

@@ -261,6 +261,7 @@ def test_arbitrary_snapshot_bytes_are_read_or_rejected_without_a_crash(data, pie
     check_snapshot(data, piece)
 
 
+@pytest.mark.long
 @settings(max_examples=600, deadline=None)
 @given(damaged(SNAPSHOT), st.integers(1, 100))
 def test_damaged_snapshot_is_read_completely_or_rejected(data, piece):

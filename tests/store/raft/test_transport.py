@@ -278,6 +278,7 @@ def test_peer_listener_rejects_tls_1_2(tmp_path):
 GREETING = messages.encode(messages.PeerHandshake(3, "", "b", "a"))
 
 
+@pytest.mark.long
 @settings(max_examples=500, deadline=None)
 @given(
     st.lists(st.binary(max_size=80), max_size=4),

@@ -362,6 +362,7 @@ def test_arbitrary_wal_bytes_are_recovered_or_rejected_without_a_crash(data):
     check_log(data)
 
 
+@pytest.mark.long
 @settings(max_examples=600, deadline=None)
 @given(damaged(LOG))
 def test_damaged_wal_recovers_only_written_entries_or_is_rejected_as_corrupt(data):

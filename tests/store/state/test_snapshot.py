@@ -152,6 +152,7 @@ def test_arbitrary_snapshot_bytes_are_restored_or_rejected_without_a_crash(strea
         restored(stream)
 
 
+@pytest.mark.long
 @settings(max_examples=300, deadline=None)
 @given(st.data())
 def test_damaged_snapshot_is_restored_or_rejected_leaving_the_state_unchanged(data):

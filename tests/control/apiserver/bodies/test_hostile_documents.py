@@ -86,6 +86,7 @@ def test_randomly_corrupted_objects_are_accepted_or_rejected_with_400_or_422(kin
     assert handled > 15
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("depth", [150, 300, 800, 5000, 100_000])
 @pytest.mark.parametrize(
     ("verb", "content_type", "body"),

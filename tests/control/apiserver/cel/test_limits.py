@@ -42,6 +42,7 @@ def test_random_token_sequences_cause_no_crash(source):
     attempt(source)
 
 
+@pytest.mark.long
 @settings(max_examples=200, deadline=None)
 @given(st.text(max_size=60))
 def test_random_text_causes_no_crash(source):

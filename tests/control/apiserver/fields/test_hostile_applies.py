@@ -33,6 +33,7 @@ def seed_of(kind):
     return seed
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", sorted(KINDS))
 def test_randomly_corrupted_apply_configurations_are_rejected_or_applied_idempotently(kind):
     resource, rng = KINDS[kind], random.Random(7)

@@ -139,6 +139,7 @@ def node_port_service(name, count):
     return named(name, spec={"type": "NodePort", "ports": ports})
 
 
+@pytest.mark.long
 @in_virtual_time
 async def test_services_can_have_all_node_ports_and_free_them():
     async with two_servers() as (first, second):

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH, Request
 from minik8s.control.apiserver.bodies.field_types import fields_of_model
@@ -22,6 +24,7 @@ async def code_of(handler, verb, resource, name, sub="", content_type=JSON, **bo
         return error.code
 
 
+@pytest.mark.long
 @scenario
 async def test_malformed_status_writes_of_built_in_kinds_never_return_500():
     async with local_api() as api:

@@ -86,6 +86,7 @@ def test_shared_image_is_not_available_without_pull_permission(tmp_path):
     run(scenario)
 
 
+@pytest.mark.long
 def test_shared_layers_are_deleted_when_no_image_store_uses_them(tmp_path):
     async def scenario(registry: FakeRegistry) -> None:
         one, other = store(tmp_path, "a"), store(tmp_path, "b")

@@ -81,6 +81,7 @@ def test_a_volume_is_staged_once_and_published_to_each_pod(root, tmp_path):
     asyncio.run(main())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", [{}, BLOCK], ids=["files", "device"])
 @pytest.mark.parametrize("abilities", [ALL, ()], ids=["stages", "does not stage"])
 @pytest.mark.parametrize("is_done", [True, False], ids=["answer lost", "request lost"])
