@@ -12,7 +12,7 @@ from tests.store.raft.storages import running
 
 
 class Inbox:
-    """Notes what a network tells."""
+    """Stands in for a member, and records the connections, messages and problems that its network reports."""
 
     def __init__(self):
         self.peers, self.messages, self.log = set(), [], []
@@ -97,7 +97,7 @@ class Wire:
 
 
 class WiredMember(Inbox):
-    """A member's network, and what it tells. Its attempts to connect fail unless `is_reachable` is set."""
+    """A member's network, and what it reports. Its attempts to connect fail unless `is_reachable` is set."""
 
     def __init__(self, network):
         super().__init__()

@@ -1,4 +1,4 @@
-"""A member's storage in memory, and ways to observe the one on files."""
+"""A member's storage in memory, and helpers that record which real files are open or synced."""
 
 import asyncio
 import contextlib
@@ -42,13 +42,14 @@ def record_syncs(monkeypatch) -> list[tuple[str, bytes | list[str]]]:
 
 @contextlib.asynccontextmanager
 async def running(work):
-    """Run a coroutine in a task until the block ends."""
+    """Run a coroutine in a task until the block ends. An error of the task fails the test."""
     task = asyncio.ensure_future(work)
     try:
         yield task
     finally:
         task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+        with contextlib.suppress(asyncio.CancelledError):
+            await task
 
 
 class MemoryStorage:

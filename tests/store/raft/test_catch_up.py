@@ -1,4 +1,4 @@
-"""When a member counts as current."""
+"""When a member counts as current, which means that it has caught up with the leader's commit index."""
 
 import asyncio
 from unittest.mock import AsyncMock

@@ -239,7 +239,7 @@ def test_leader_whose_disk_is_behind_hands_over_to_the_voter_with_the_longest_lo
     assert (core.is_leader(), core.leader()) == (False, None)
 
 
-def test_leader_that_learns_of_a_later_term_waits_before_it_stands_again():
+def test_leader_that_learns_of_a_later_term_waits_before_it_campaigns_again():
     cluster = led_cluster()
     core = cluster.cores["L"]
     cluster.clock.at_s += 10

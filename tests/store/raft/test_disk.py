@@ -55,7 +55,9 @@ async def start(directory, *, writes=False, **knobs):
     ("first", "writes", "later"), [(False, True, False), (True, True, True), (True, False, True), (False, False, True)]
 )
 @scenario
-async def test_first_start_decides_whether_a_member_joins_unless_it_founded_nothing(tmp_path, first, writes, later):
+async def test_first_initial_cluster_state_is_kept_unless_it_was_new_and_the_log_is_empty(
+    tmp_path, first, writes, later
+):
     assert (await start(tmp_path, joins=first, writes=writes)).joins is first
     assert (await start(tmp_path, joins=not first)).joins is later
 

@@ -1,4 +1,4 @@
-"""Messages that promise something wait for the disk."""
+"""A vote or an acknowledgement is a promise, so it is sent only when the state behind it is on disk."""
 
 from minik8s.store.raft.durability_gate import DurabilityGate
 from minik8s.store.raft.journal import Journal

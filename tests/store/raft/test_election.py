@@ -192,22 +192,22 @@ def test_pre_vote_is_granted_only_to_a_log_that_is_at_least_as_new(index, term, 
     assert cluster.take("F", "G") == [PreVoteReply(2, 7)] * is_granted
 
 
-@pytest.mark.parametrize(("rival", "last_index", "gives_way"), [("F", 2, False), ("F", 3, True), ("L", 2, True)])
-def test_member_gives_way_to_a_longer_log_or_a_later_name_and_otherwise_asks_a_hopeless_rival_again(
-    rival, last_index, gives_way
+@pytest.mark.parametrize(("rival", "last_index", "yields"), [("F", 2, False), ("F", 3, True), ("L", 2, True)])
+def test_pre_candidate_repeats_its_request_unless_it_has_yielded_to_a_longer_log_or_a_later_name(
+    rival, last_index, yields
 ):
     cluster = led_cluster("LFGH")
     time_out(cluster, "G")
     [request] = cluster.take("G", "H")
     cluster.cores["G"].step(rival, PreVote(1, 7, last_index, 1))
     cluster.cores["G"].step("H", PreVote(1, 7, 1, 0))
-    assert cluster.take("G", "H") == ([] if gives_way else [request])
+    assert cluster.take("G", "H") == ([] if yields else [request])
 
 
 @pytest.mark.parametrize(
-    ("news", "stands"), [(StaleTerm(1), True), (StaleTerm(2), False), (AppendEntries(1, 0, 2, 2, 1, []), False)]
+    ("news", "campaigns"), [(StaleTerm(1), True), (StaleTerm(2), False), (AppendEntries(1, 0, 2, 2, 1, []), False)]
 )
-def test_pre_votes_start_no_election_after_a_later_term_or_the_return_of_the_leader(news, stands):
+def test_pre_votes_start_no_election_after_a_later_term_or_the_return_of_the_leader(news, campaigns):
     cluster = led_cluster()
     core = cluster.cores["F"]
     time_out(cluster, "F")
@@ -215,10 +215,10 @@ def test_pre_votes_start_no_election_after_a_later_term_or_the_return_of_the_lea
     [request] = cluster.take("F", "G")
     core.step("L", news)
     core.step("G", PreVoteReply(1, request.round))
-    assert cluster.take("F", "G") == [RequestVote(2, 2, 1, is_transfer=False)] * stands
+    assert cluster.take("F", "G") == [RequestVote(2, 2, 1, is_transfer=False)] * campaigns
 
 
-def test_learner_neither_stands_nor_is_asked_nor_counts():
+def test_learner_does_not_campaign_and_its_vote_is_neither_requested_nor_counted():
     cluster = led_cluster("LFG", "N")
     core = cluster.cores["F"]
     cluster.cores["N"].step("L", TimeoutNow(1))
@@ -242,22 +242,22 @@ def test_vote_of_an_earlier_term_does_not_let_a_repeated_vote_count_again():
 
 
 @pytest.mark.parametrize(
-    ("sender", "term", "damage", "stands"),
+    ("sender", "term", "damage", "campaigns"),
     [("L", 1, "", True), ("G", 1, "", False), ("L", 0, "", False), ("L", 1, "its hash differs", False)],
 )
-def test_healthy_voter_takes_over_at_the_request_of_its_leader_although_all_hear_that(sender, term, damage, stands):
+def test_only_timeout_now_from_the_current_leader_lets_a_healthy_voter_take_over(sender, term, damage, campaigns):
     cluster = led_cluster()
     cluster.lives["F"].update(damage=damage)
     cluster.cores["F"].step(sender, TimeoutNow(term))
     cluster.sync("F")
-    assert cluster.waiting("F", "G") == [RequestVote(2, 2, 1, is_transfer=True)] * stands
-    assert not (stands and cluster.cores["F"].elections.is_leader_fresh)
+    assert cluster.waiting("F", "G") == [RequestVote(2, 2, 1, is_transfer=True)] * campaigns
+    assert not (campaigns and cluster.cores["F"].elections.is_leader_fresh)
     cluster.deliver("F", "G")
     cluster.deliver("G", "F")
-    assert cluster.cores["F"].is_leader() == stands
+    assert cluster.cores["F"].is_leader() == campaigns
 
 
-def test_follower_that_has_refused_a_pre_vote_stands_as_soon_as_it_stops_trusting_the_leader():
+def test_follower_that_has_refused_a_pre_vote_campaigns_as_soon_as_it_stops_trusting_the_leader():
     cluster = led_cluster()
     core = cluster.cores["F"]
     core.step("G", PreVote(1, 1, 2, 1))

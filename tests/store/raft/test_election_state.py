@@ -41,14 +41,18 @@ def test_leader_is_trusted_for_longer_after_a_late_heartbeat_of_its_own(state, c
 
 
 @pytest.mark.parametrize(("delay_s", "trust_s"), [(0, 5), (9, 10), (10, 5)])
-def test_leader_that_was_late_but_not_frozen_is_patient_with_its_successor(state, clock, delay_s, trust_s):
+def test_own_heartbeat_delay_below_the_election_timeout_extends_the_wait_for_the_next_leader(
+    state, clock, delay_s, trust_s
+):
     state.on_own_heartbeat(delay_s)
     state.on_leader_message(2)
     assert state.fresh_until_s == clock.at_s + trust_s
 
 
 @pytest.mark.parametrize(("silence_s", "late_s", "waits"), [(9, 1, True), (9, 0.01, False), (10, 1, False)])
-def test_own_pause_excuses_the_leader_for_less_than_a_timeout(state, clock, silence_s, late_s, waits):
+def test_paused_follower_delays_its_campaign_unless_the_leader_is_silent_for_a_timeout(
+    state, clock, silence_s, late_s, waits
+):
     state.on_leader_message(1)
     clock.at_s += silence_s
     assert state.should_wait_after_own_pause(late_s) == waits

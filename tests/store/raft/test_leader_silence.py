@@ -1,4 +1,4 @@
-"""How long followers bear with a silent leader, at an election timeout of one second."""
+"""How long followers wait for a silent leader, at an election timeout of one second."""
 
 import pytest
 

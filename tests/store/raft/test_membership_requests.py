@@ -109,12 +109,12 @@ def test_learner_needs_nine_tenths_of_the_log_for_its_promotion(kind, has, refus
 
 @pytest.mark.parametrize("first", [LOST, "HandsOver", "ChangeUnderWay", "QuorumAtRisk"])
 @in_virtual_time
-async def test_request_is_repeated_under_a_new_number_after_a_passing_obstacle(first):
+async def test_request_is_repeated_under_a_new_number_after_a_lost_reply_or_a_temporary_refusal(first):
     membership = follower_that_is_told(first, ACCEPTED)
     await membership.change_members("remove", "G")
     requests = [call.args for call in membership.send.call_args_list]
     assert requests == [("L", MembershipChange(number, "remove", "G")) for number in (1, 2)]
-    membership.on_message("L", MembershipChangeReply(1, 2, 1))
+    membership.on_message("L", MembershipChangeReply(1, 2, 1))  # A late reply must not raise an error.
 
 
 @pytest.mark.parametrize(
@@ -213,7 +213,7 @@ async def test_leadership_is_transferred_only_from_the_leader_to_another_connect
 
 
 @in_virtual_time
-async def test_transfer_waits_for_the_log_of_the_heir_and_holds_back_changes_until_the_term_ends():
+async def test_transfer_waits_for_the_log_of_the_transferee_and_holds_back_changes_until_the_term_ends():
     cluster = led_cluster()
     core, membership = cluster.cores["L"], membership_of(cluster)
     core.append(b"x")
@@ -240,9 +240,9 @@ async def test_transfer_fails_if_another_member_becomes_the_leader():
         await transfer
 
 
-@pytest.mark.parametrize(("hand_over_s", "damaged", "heirs"), [(0.1, "", ["G"]), (9, "G", ["F"]), (0, "", [])])
+@pytest.mark.parametrize(("hand_over_s", "damaged", "targets"), [(0.1, "", ["G"]), (9, "G", ["F"]), (0, "", [])])
 @in_virtual_time
-async def test_leader_that_stops_may_hand_over_to_a_healthy_voter_with_the_longest_log(hand_over_s, damaged, heirs):
+async def test_leader_that_stops_may_hand_over_to_a_healthy_voter_with_the_longest_log(hand_over_s, damaged, targets):
     cluster = led_cluster(hand_over_s=hand_over_s)
     membership = membership_of(cluster)
     membership.is_damaged = lambda peer: peer == damaged
@@ -252,7 +252,7 @@ async def test_leader_that_stops_may_hand_over_to_a_healthy_voter_with_the_longe
     cluster.deliver("L", "F")
     cluster.deliver("F", "L")
     await stopping
-    assert [name for name in "FG" if TimeoutNow(1) in cluster.take("L", name)] == heirs
+    assert [name for name in "FG" if TimeoutNow(1) in cluster.take("L", name)] == targets
 
 
 @in_virtual_time

@@ -143,7 +143,7 @@ async def test_write_of_a_follower_waits_during_a_transfer_of_leadership_and_is_
 
 
 @in_virtual_time
-async def test_leader_ignores_batches_of_other_than_its_members_and_steps_down_at_once_if_damaged():
+async def test_leader_ignores_batches_from_non_members_and_steps_down_at_once_if_damaged():
     async with MemoryCluster("a") as cluster:
         await cluster.tell_a(ProposeBatch(1, 1, 1, batch(b"x")))
         assert (cluster.nodes["a"].is_leader, cluster.ledgers["a"].commands) == (True, [])
@@ -197,7 +197,7 @@ async def test_member_that_first_started_as_joining_is_no_voter_until_it_has_cau
 
 @pytest.mark.parametrize("has_changed", [False, True])
 @in_virtual_time
-async def test_follower_serves_after_a_read_until_it_stops_to_apply_what_is_committed(has_changed):
+async def test_follower_serves_after_a_read_until_it_falls_behind_the_commit_index(has_changed):
     async with MemoryCluster("ab", "", read_timeout_s=1, propose_timeout_s=1, election_timeout_s=50) as cluster:
         identity = Identity()
         node = await cluster.start("a", identity=identity)
@@ -262,7 +262,7 @@ async def test_removed_member_ends_when_its_removal_is_on_disk_and_again_after_a
 
 @pytest.mark.parametrize(("names", "joins", "witness"), [("abcd", False, "b"), ("abc", True, "b"), ("abcd", True, "c")])
 @in_virtual_time
-async def test_lost_data_takes_one_witness_or_half_of_the_peers_of_a_joining_member(names, joins, witness):
+async def test_member_stops_when_one_peer_reports_its_data_lost_or_half_of_them_if_it_joins(names, joins, witness):
     async with MemoryCluster(names, "a", joins=joins) as cluster:
         for peer in "bc":
             cluster.nodes["a"].on_data_lost(peer)

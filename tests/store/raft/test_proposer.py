@@ -1,26 +1,23 @@
 """What callers are told, and that nothing is ever proposed twice."""
 
-from pathlib import Path
-
 import pytest
 
-from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import CommandTooLarge, NoLeader, NotStarted, ProposalTimeout, TooManyProposals
 from minik8s.store.raft.messages import CommandBatch, ProposalRefused, ProposeBatch, decode_batch
 from minik8s.store.raft.proposer import Proposer
 from tests.clocks import HandClock
 from tests.factories import scenario
+from tests.store.raft.cores import config_of
 
 
 class Desk:
     """A proposer of member `a`, what it logged and what it sent."""
 
     def __init__(self, **knobs):
-        peers = {name: (name, 1) for name in "abc"}
         self.clock = HandClock()
         self.logged, self.sent = [], []
         self.proposer = Proposer(
-            RaftConfig("a", Path("none"), peers, peers["a"], **knobs),
+            config_of("a", "abc", **knobs),
             self.clock,
             incarnation=7,
             append=self.logged.append,

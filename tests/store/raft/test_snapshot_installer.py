@@ -40,8 +40,7 @@ class Follower:
         return lambda: self.steps.append("replace")
 
     def acknowledged(self, peer="L"):
-        self.cluster.sync("F")
-        return [reply.next_index - 1 for reply in self.cluster.waiting("F", peer)]
+        return [reply.next_index - 1 for reply in self.cluster.take("F", peer)]
 
 
 @pytest.mark.parametrize(

@@ -162,7 +162,7 @@ async def test_only_connections_without_a_handshake_are_limited_and_all_end_with
         a.connect().link.connection_lost(None)
         wires = [a.connect(hello()), a.connect(), a.connect()]
         assert [wire.state for wire in wires] == ["open", "open", "aborted"]
-    a.network.set_peers({"b": ("h", 2), "c": ("h", 3)})
+    a.network.set_peers({"b": ("h", 2), "c": ("h", 3)})  # A stopped network must ignore a new peer.
     assert {wire.state for wire in wires} == {"aborted"}
 
 
@@ -195,6 +195,7 @@ async def test_peer_that_takes_no_data_is_not_writable_and_is_disconnected_above
 async def test_peer_is_dialled_with_back_off_and_only_at_its_current_address(caplog):
     async with wired_member(config_of_a(dial_retry_s=1, dial_retry_max_s=8)) as a:
         await asyncio.sleep(200)
+        assert 200 / 8 <= len(a.dialled_ports) < 200 / 2
         assert caplog.text.count("cannot reach a peer") == 1
         a.is_reachable = True
         wire = await until(lambda: a.dialled_wires and a.dialled_wires.pop())

@@ -12,7 +12,7 @@ from minik8s.store.steps import finish
 from tests.store.state.machines import ADD_USERS, ENABLE_AUTH, auth, delete, machine_after, permit, put, refusal
 
 NEW_PASSWORD = auth("UserChangePassword", name="alice", hashedPassword="new")
-LOSSES_OF_ALICE = {
+REVOCATIONS = {
     "user": auth("UserDelete", name="alice"),
     "role": auth("RoleDelete", role="team"),
     "grant": auth("UserRevokeRole", name="alice", role="team"),
@@ -64,7 +64,7 @@ def test_unknown_change_stops_the_member():
         auth("UserGrantRole", user="root", role="team"),
         auth("AuthDisable"),
         NEW_PASSWORD,
-        *LOSSES_OF_ALICE.values(),
+        *REVOCATIONS.values(),
     ],
 )
 def test_each_change_takes_one_auth_revision_and_starts_a_new_generation(change):
@@ -97,7 +97,7 @@ def test_root_can_lose_its_role_only_while_authentication_is_disabled(change):
     assert not machine.auth.has_role("root", "root")
 
 
-@pytest.mark.parametrize("loss", LOSSES_OF_ALICE.values(), ids=LOSSES_OF_ALICE)
+@pytest.mark.parametrize("loss", REVOCATIONS.values(), ids=REVOCATIONS)
 def test_loss_of_a_permission_takes_effect_with_the_next_write(loss):
     machine = machine_after(*ADD_USERS, permit(WRITE, b"a"), ENABLE_AUTH)
     assert refusal(machine, put(b"a"), "alice") is None
@@ -106,7 +106,7 @@ def test_loss_of_a_permission_takes_effect_with_the_next_write(loss):
 
 
 def test_role_with_the_name_of_a_deleted_one_has_no_permissions_and_no_users():
-    store = machine_after(*ADD_USERS, permit(READ, b"a"), LOSSES_OF_ALICE["role"], auth("RoleAdd", name="team")).auth
+    store = machine_after(*ADD_USERS, permit(READ, b"a"), REVOCATIONS["role"], auth("RoleAdd", name="team")).auth
     assert (store.role("team"), store.user("alice").roles) == ([], set())
 
 
@@ -124,10 +124,10 @@ def test_password_is_changed_unless_the_user_was_added_without_one(no_password, 
         (permit(READ, b"a"), True, True),
         (NEW_PASSWORD, False, True),
         (auth("AuthDisable"), False, True),
-        (LOSSES_OF_ALICE["user"], False, False),
+        (REVOCATIONS["user"], False, False),
     ],
 )
-def test_login_ends_with_its_password_its_user_or_authentication(change, is_earlier_valid, is_later_valid):
+def test_new_password_user_deletion_or_auth_disable_invalidates_a_login(change, is_earlier_valid, is_later_valid):
     machine = machine_after(*ADD_USERS, ENABLE_AUTH)
     revision = machine.auth.records.revision
     assert refusal(machine, change, "root") is None

@@ -1,4 +1,4 @@
-"""A count at a past revision is given if one of the ways to it visits few enough keys or changes."""
+"""`try_count` counts the keys of a past revision only if that visits at most `visits_max` keys or changes."""
 
 import pytest
 
