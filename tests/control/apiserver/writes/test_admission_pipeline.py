@@ -82,7 +82,17 @@ async def test_an_owner_that_a_plugin_repeats_is_dropped_with_a_warning(writes):
     assert "duplicate entries after mutating admission" in writes.response.warnings[0]
 
 
-@pytest.mark.parametrize("damaged", [[], [{"operation": "Guess"}]])
+@pytest.mark.parametrize(
+    "strip", [setting_metadata(managedFields=[]), lambda document: document["metadata"].pop("managedFields")]
+)
+@with_pipeline
+async def test_a_plugin_can_strip_managed_fields(writes, strip):
+    writes.plugin.mutations = [strip]
+    created = await writes.create(CONFIGMAPS, named("a", data={"k": "v"}))
+    assert ("managedFields" in created["metadata"], writes.response.warnings) == (False, ())
+
+
+@pytest.mark.parametrize("damaged", [[{}], [{"operation": "Guess"}]])
 @pytest.mark.parametrize("fields", [{}, {"data": {"k": "v"}}])
 @with_pipeline
 async def test_managed_fields_that_a_plugin_damages_are_restored_with_a_warning(writes, fields, damaged):

@@ -223,10 +223,11 @@ class AdmissionPipeline:
 
 
 def _restore_invalid_managed_fields(document: Document, entries: Any, attributes: AdmissionAttributes) -> None:
-    """Puts back `entries` if mutating admission has removed or damaged the managedFields, as upstream does."""
+    """Puts back `entries` if mutating admission has damaged the managedFields. As upstream, it may remove them."""
     if managed_fields.parse_entries(document["metadata"].get("managedFields")):
         return
-    document["metadata"].pop("managedFields", None)
+    if document["metadata"].pop("managedFields", None) in (None, []):
+        return
     if entries:
         document["metadata"]["managedFields"] = entries
     attributes.warn(_INVALID_MANAGED_FIELDS)
