@@ -51,9 +51,10 @@ async def test_a_create_tries_eight_generated_names(writes):
         return await writes.create(CONFIGMAPS, {"metadata": {"generateName": "a-"}})
 
     for _ in range(8):
-        await create_with_the_same_names()
+        name = (await create_with_the_same_names())["metadata"]["name"]
     error = await refused(create_with_the_same_names())
-    assert (error.reason, error.name, error.retry_after_s) == ("AlreadyExists", "a-", 1)
+    assert (error.reason, error.name, error.retry_after_s) == ("AlreadyExists", name, 1)
+    assert error.message.startswith(f'configmaps "{name}" already exists')
 
 
 @with_pipeline

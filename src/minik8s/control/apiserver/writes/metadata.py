@@ -164,16 +164,17 @@ def missing_resource_version_error(resource: Resource, name: str) -> errors.Stat
     )
 
 
-def generate_name_exhausted_error(resource: Resource, prefix: str) -> errors.StatusError:
+def generate_name_exhausted_error(resource: Resource, prefix: str, *, last_name: str = "") -> errors.StatusError:
     """Returns the 409 error for a generateName for which all tried names exist. The client may retry."""
+    name = last_name or prefix
     what = errors.qualified(resource.plural, resource.group)
     why = "already exists, the server was not able to generate a unique name for the object"
     return errors.StatusError(
         "AlreadyExists",
-        f"{what} {json.dumps(prefix)} {why}",
+        f"{what} {json.dumps(name)} {why}",
         group=resource.group,
         kind=resource.plural,
-        name=prefix,
+        name=name,
         retry_after_s=1,
     )
 

@@ -172,7 +172,8 @@ class WritePipeline:
                 name_attempts += 1
                 if name_attempts == _NAME_ATTEMPTS_MAX:
                     prefix = new.document["metadata"].get("generateName", "")
-                    raise metadata.generate_name_exhausted_error(resource, prefix) from None
+                    name = new.document["metadata"]["name"]
+                    raise metadata.generate_name_exhausted_error(resource, prefix, last_name=name) from None
 
     def _decode_new_object(self, call: WriteCall, decode: Callable[[], ChangedObject], *, is_post: bool) -> _NewObject:
         """Returns the object of a request with its defaults and managedFields, as admission expects it."""
