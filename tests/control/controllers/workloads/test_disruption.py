@@ -94,11 +94,12 @@ def test_terminating_pod_is_not_healthy():
 def test_controller_writes_the_status_once_and_forgets_evictions_one_by_one():
     given = changed(budget({"r0": at(-100), "r1": at(-120), "gone": at(0)}, minAvailable=1), metadata={"generation": 4})
     cluster = SteppedCluster(DisruptionController, given, *pods(3, owner=""))
-    for healthy, disrupted, verdict in [
-        (1, {"r0", "r1"}, ("False", "InsufficientPods")),
-        (2, {"r0"}, ("True", "SufficientPods")),
+    not_deleted = "Warning NotDeleted: Pod was expected by PDB d/b to be deleted but it wasn't"
+    for healthy, disrupted, verdict, events in [
+        (1, {"r0", "r1"}, ("False", "InsufficientPods"), []),
+        (2, {"r0"}, ("True", "SufficientPods"), [not_deleted]),
     ]:
-        assert (cluster.reconcile(), cluster.events) == (["status poddisruptionbudgets b"], [])
+        assert (cluster.reconcile(), cluster.events) == (["status poddisruptionbudgets b"], events)
         status = cluster.only(PODDISRUPTIONBUDGETS).status
         (condition,) = status.conditions
         assert (status.currentHealthy, set(status.disruptedPods), (condition.status, condition.reason)) == (

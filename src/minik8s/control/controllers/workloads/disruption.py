@@ -140,6 +140,7 @@ class DisruptionController:
             again_s: float | None = _RETRY_S
         else:
             self._emit_pod_selection_events(budget, pods)
+            self._emit_expired_eviction_events(budget, pods, counts)
             again_s = counts.again_s
             after = {
                 "currentHealthy": counts.healthy,
@@ -196,6 +197,16 @@ class DisruptionController:
             self._emit_event(
                 budget, WARNING, "UnmanagedPods", _UNMANAGED.format(_format_selector(budget.spec.selector))
             )
+
+    def _emit_expired_eviction_events(
+        self, budget: PodDisruptionBudget, pods: Sequence[Pod], counts: DisruptionBudgetCounts
+    ) -> None:
+        """Emits an event on each pod that was not deleted in time after its eviction."""
+        evicted = (budget.status.disruptedPods if budget.status else None) or {}
+        for pod in pods:
+            if pod.metadata.name in evicted and pod.metadata.name not in counts.disrupted and not is_terminating(pod):
+                message = f"Pod was expected by PDB {key_of(budget)} to be deleted but it wasn't"
+                self._context.events.event(pod, WARNING, "NotDeleted", message, component=_COMPONENT)
 
     def _emit_event(self, budget: PodDisruptionBudget, type_: str, reason: str, message: str) -> None:
         self._context.events.event(budget, type_, reason, message, component=_COMPONENT)
