@@ -161,6 +161,13 @@ async def test_wait_for_a_volume_ends_when_the_pod_or_its_node_is_deleted(change
 
 
 @in_virtual_time
+async def test_failed_volume_binding_is_a_scheduler_error():
+    async with fake_cluster(pod(**WITH_VOLUME), **LATE_VOLUME) as api:
+        await api.change("nodes", "n1", None)
+        assert api.refusal("p").startswith('SchedulerError: running PreBind plugin "VolumeBinding"')
+
+
+@in_virtual_time
 async def test_pod_is_not_bound_again_for_a_change_that_is_older_than_its_binding():
     async with fake_cluster() as api:
         async with api.holding("binding"):

@@ -388,7 +388,7 @@ class SchedulingAttemptRunner:
         self._emit_event(profile, info, WARNING, "FailedScheduling", message)
         plugins = _requeue_triggers(profile, frozenset({error.plugin})) if isinstance(error, PodRejected) else None
         return self._requeue_after_write(
-            self._report_failure(profile, info, error, node), key, plugins, self._queue.wakes
+            self._report_failure(profile, info, error, node, is_rejected=is_rejected), key, plugins, self._queue.wakes
         )
 
     async def _requeue_after_write(
@@ -409,7 +409,9 @@ class SchedulingAttemptRunner:
         else:
             self._queue.mark_unschedulable(key, plugins, since=since)
 
-    async def _report_failure(self, profile: Profile, info: PodInfo, error: Exception, node: str) -> None:
+    async def _report_failure(
+        self, profile: Profile, info: PodInfo, error: Exception, node: str, *, is_rejected: bool
+    ) -> None:
         if profile.user_plugins and node:
             profile.user_plugins.unreserve(info, node)
         await self._devices.unreserve(info)
@@ -417,7 +419,7 @@ class SchedulingAttemptRunner:
             await self._writes.clear_nominated_node(info.pod)
         if isinstance(error, StatusError):
             raise error
-        reason = "Unschedulable" if isinstance(error, PodRejected) else "SchedulerError"
+        reason = "Unschedulable" if is_rejected else "SchedulerError"
         await self._writes.mark_unschedulable(info.pod, str(error), reason=reason)
 
     async def _report_unschedulable(
