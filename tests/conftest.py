@@ -42,7 +42,7 @@ pytest_plugins = ["tests.root", "tests.skips"]
 pytest.register_assert_rewrite("tests.node.disks.driver", "tests.rehearsal.command")
 
 _GUARD: "pytest.StashKey[subprocess.Popen[str]]" = pytest.StashKey()
-_WHOLE_FILE_IS_LONG = re.compile(r"^pytestmark = .*\bpytest\.mark\.long\b", re.MULTILINE)
+_WHOLE_FILE_IS_LONG = re.compile(r"^pytestmark = \[?pytest\.mark\.long(,|$)", re.MULTILINE)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
