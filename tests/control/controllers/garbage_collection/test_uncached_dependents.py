@@ -1,16 +1,22 @@
 """The garbage collector knows every kind, and a kind that cannot be listed holds up no deletion."""
 
+import asyncio
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
 from minik8s.api import errors
 from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
 from minik8s.api.core_v1 import CONFIGMAPS, SECRETS
+from minik8s.api.kind import Kind
+from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.api.rbac_v1 import CLUSTERROLES
 from minik8s.client.client import Client
+from minik8s.client.unstructured import PartialObject
 from minik8s.control.apiserver.bodies import background_processing
 from minik8s.control.controllers.garbage_collection.garbage_collector import GarbageCollector
+from minik8s.control.controllers.garbage_collection.uncached_dependents import list_dependents
 from minik8s.control.controllers.shared.controller_refs import owner_reference
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.extensions.samples import define, definition
@@ -164,3 +170,18 @@ async def test_such_a_dependent_stays_in_a_foreground_deletion_until_its_referen
         assert (await left(client), await left(client, CONFIGMAPS)) == ({"child": ["owner"]}, {"owner": []})
         await client.patch(SECRETS, "child", {"metadata": {"ownerReferences": [owner]}}, **HERE)
         assert (await left(client), await left(client, CONFIGMAPS)) == ({}, {})
+
+
+@in_virtual_time
+async def test_many_kinds_of_a_silent_aggregated_server_delay_a_deletion_no_longer_than_one():
+    client = SimpleNamespace(transport=SimpleNamespace(call=lambda request: asyncio.sleep(600)))
+    loop = asyncio.get_running_loop()
+
+    async def delay_s(count):
+        kinds = [Kind(PartialObject, "metrics.example.com", "v1", f"gauges{number}") for number in range(count)]
+        start_s = loop.time()
+        async with asyncio.timeout(60):
+            assert await list_dependents(client, kinds, ObjectMeta(uid="owner"), failing=kinds) == ([], kinds)
+        return loop.time() - start_s
+
+    assert await delay_s(10) == pytest.approx(await delay_s(1), abs=0.1)
