@@ -53,6 +53,14 @@ def test_chunk_is_stored_only_if_it_is_from_the_leader_and_the_log_lacks_it(peer
     assert follower.acknowledged(peer) == acknowledged
 
 
+def test_chunk_is_stored_if_the_log_has_an_entry_of_another_term_at_its_index():
+    follower = Follower()
+    follower.core.step("L", AppendEntries(2, 0, 2, 2, 1, []))
+    assert follower.acknowledged() == [2]
+    assert follower.installer.accept_chunk("L", SnapshotChunk(2, 3, 2, 0, b"x"))
+    assert follower.acknowledged() == []
+
+
 @pytest.mark.parametrize(("peer", "acknowledged"), [("L", [9]), ("G", [])])
 @in_virtual_time
 async def test_snapshot_is_loaded_with_pauses_and_acknowledged_only_to_the_leader(peer, acknowledged):
