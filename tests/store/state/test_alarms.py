@@ -76,3 +76,9 @@ def test_corrupt_alarm_counts_beside_another_alarm_and_can_be_disarmed():
     assert refusal(machine, DELETE) == CORRUPT
     machine.apply(alarm(rpc.AlarmRequest.DEACTIVATE, rpc.CORRUPT))
     assert refusal(machine, DELETE) is None
+
+
+def test_snapshot_replaces_the_alarms_that_a_member_had():
+    machine = machine_with(rpc.CORRUPT)
+    machine.restore(machine_with(rpc.NOSPACE).snapshot())
+    assert [member.alarm for member in machine.alarms.list_alarms()] == [rpc.NOSPACE]
