@@ -175,13 +175,13 @@ def _overload(results: Results) -> Iterator[Row]:
         ("capacity, creations per second", "capacity_per_s"),
         ("offered rate, times the capacity", "offered_factor"),
         ("successes, % of the capacity", "success_percent"),
-        ("429 within a second, % of the other requests", "refused_percent"),
+        ("429 within a second, % of the unsuccessful requests", "refused_percent"),
         ("timeouts", "timeouts"),
         ("the other user's read, median in ms", "other_p50_ms"),
         ("peak memory of the API servers, MiB", "memory_peak_mib"),
         ("changed leaders", "leaders_changed"),
         ("nodes that became unready", "nodes_changed"),
-        ("seconds from the end until the service is normal", "normal_after_s"),
+        ("seconds to recover after the overload", "normal_after_s"),
     ):
         yield name, *(str(results["overload"][system]["user x2"][key]) for system in ("minik8s", "kube-apiserver"))
 
@@ -192,7 +192,7 @@ def _scheduler(results: Results) -> Iterator[Row]:
     for name, pods in (
         ("pods/s that ask for resources only", "plain"),
         ("pods/s with affinity", "affinity"),
-        ("pods/s that are spread", "spreading"),
+        ("pods/s with topology spread", "spreading"),
         ("pods/s that preempt others", "preemption"),
     ):
         yield _compare(name, rates["minik8s", pods], rates["kube-scheduler", pods])
@@ -236,7 +236,7 @@ def _start(results: Results) -> Iterator[Row]:
     yield _compare("start of the default cluster", clusters["default"]["ready_s"], original_s, "s")
     for name, cluster, key, unit in (
         ("… until its first pod is ready", "default", "first_pod_s", "s"),
-        ("start of the next one in the same program", "the next default", "ready_s", "s"),
+        ("start of another cluster in the same program", "the next default", "ready_s", "s"),
         ("start with one store, API server and node", "one of each", "ready_s", "s"),
         ("memory of the default cluster", "default", "memory_mib", "MiB"),
         ("memory with one store, API server and node", "one of each", "memory_mib", "MiB"),
