@@ -213,7 +213,8 @@ def test_all_volume_lifecycle_calls_are_idempotent(driver, tmp_path, use):
         for _ in range(2):
             driver.NodeUnstageVolume(**staged)
     assert not target.exists() and not any(staging.iterdir())
-    assert str(tmp_path) not in subprocess.run(["losetup", "-a"], capture_output=True, text=True, check=True).stdout
+    # The kernel detaches a device at its last close, and the `losetup` of another test may have it open.
+    wait_until(lambda: str(tmp_path) not in subprocess.check_output(["losetup", "-a"], text=True), "the detachment")
 
 
 @needs_loops
@@ -301,6 +302,6 @@ def test_cluster_cleanup_detaches_only_the_loop_devices_of_that_cluster(driver, 
         leftover_resources.release_mounts_and_cgroups(tmp_path / "other")
         assert loop_devices.find_device(disk)
         leftover_resources.release_mounts_and_cgroups(tmp_path)
-        assert not loop_devices.find_device(disk)
+        wait_until(lambda: not loop_devices.find_device(disk), "the detachment")
     finally:
         loop_devices.detach(disk)

@@ -48,6 +48,7 @@ def test_an_empty_disk_is_formatted_only_if_neither_it_nor_its_source_has_held_d
         assert os.statvfs(place).f_bavail > 0.97 * os.statvfs(place).f_bfree  # No blocks are kept for root.
     taken = driver.CreateSnapshot(name="s", source_volume_id=lost).snapshot.snapshot_id
     machine.unstage(lost)
+    wait_until(lambda: not loop_devices.find_device(machine.disk(lost)))  # A device would cache the old content.
     as_of_an_earlier_release(machine.disks / "snapshots" / taken / "disk")
     for disk in (machine.disk(lost), machine.disks / "snapshots" / taken / "disk"):
         os.truncate(disk, 0)
@@ -87,7 +88,8 @@ def test_a_failed_mount_leaves_no_device(machine):
 def test_a_device_that_was_left_attached_does_not_keep_its_volume(machine):
     id_ = machine.driver.volume().volume_id
     loop_devices.attach(machine.disk(id_))
-    machine.driver.DeleteVolume(volume_id=id_)
+    # The `losetup` of another test may have the device open, so the test retries, as the provisioner does.
+    wait_until(lambda: machine.driver.DeleteVolume(volume_id=id_) is not None, "the deletion", failures=CsiError)
     assert not machine.driver.ListVolumes().entries
 
 
