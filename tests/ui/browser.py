@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from tests.ports import free_port
 from tests.waiting import wait_until
 
 _OPTIONS = (
@@ -138,12 +139,18 @@ def chromium() -> Iterator[Browser]:
             arguments.append("--no-sandbox")  # Chromium does not start as root with it.
         # Chromium writes to these directories also if it has a profile elsewhere.
         environment = os.environ | dict.fromkeys(("HOME", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"), profile)
+        # With --port=0, the driver takes a port that is free for IPv6, and exits if that port is in use for IPv4.
+        port = free_port()
         process = subprocess.Popen(
-            [driver, "--port=0"], env=environment, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
+            [driver, f"--port={port}"], env=environment, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
         )
         try:
             assert process.stdout
-            port = next(line.split()[-1].strip(".") for line in process.stdout if "started successfully" in line)
+            output = ""
+            while "started successfully" not in output:
+                line = process.stdout.readline()
+                assert line, f"chromedriver has exited:\n{output}"
+                output += line
             options = {"binary": program, "args": arguments}
             browser = Browser(
                 f"http://127.0.0.1:{port}",
