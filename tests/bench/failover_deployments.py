@@ -309,7 +309,8 @@ def parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     add = parser.add_argument
     add("--targets", type=partial(some_of, TARGETS), default=TARGETS, help=f"some of {','.join(TARGETS)} (all)")
     add("--faults", type=partial(some_of, FAULTS), default=FAULTS, help=f"some of {','.join(FAULTS)} (all)")
-    add("--seconds", type=float, default=4, help="how long a fault lasts before the late Deployment (4)")
+    # Clients take a shorter fault of an API server for a false alarm, and then fail over later in the next trial.
+    add("--seconds", type=float, default=6, help="how long a fault lasts before the late Deployment (6)")
     add("--tries", type=int, default=1, help="of each fault; cuts in one direction alternate between both (1)")
     add("--delay", type=float, default=0.5, metavar="S", help="of a slow instance's data, in each direction (0.5)")
     add("--give-up", type=float, default=40, metavar="S", help="how long to wait for a Deployment (40)")
