@@ -18,6 +18,7 @@ import pytest
 from minik8s.cluster.clients.health import check_readyz
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.processes.supervisor_state import own_release
 from minik8s.cluster.supervisor_plan import apply_plan
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.node.runtime.images.store import ImageStore
@@ -62,7 +63,9 @@ def kept_objects(cluster: Cluster) -> list[dict]:
 def test_components_restart_after_a_change_of_a_cluster_that_runs_the_last_release(
     cluster: Cluster, tmp_path: Path
 ) -> None:
-    old = released_command(RELEASES[-1], tmp_path, cluster.environment)
+    # Until the version is raised after a release, the newest release is the installed one.
+    earlier = [release for release in RELEASES if release.version != own_release()]
+    old = released_command(earlier[-1], tmp_path, cluster.environment)
     selection = ("--name", cluster.name, "--data-dir", cluster.data_directory)
     old("up", *selection, "--kubeconfig", cluster.kubeconfig, "--stores=1", "--apiservers=1", "--nodes=1")
     shutil.rmtree(tmp_path / "src")  # As after `pip install`, a new interpreter finds today's source.
