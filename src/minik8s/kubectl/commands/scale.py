@@ -1,13 +1,15 @@
 """`kubectl scale`: changes the number of replicas, through the subresource `scale`."""
 
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.rest import MERGE_PATCH
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
-from minik8s.kubectl.resource_arguments import ALL, FILENAME, SELECTOR, fetch_live_objects
+from minik8s.kubectl.resource_arguments import ALL, FILENAME, SELECTOR, ResourceArgument, fetch_live_objects
 from minik8s.kubectl.wait_for_object import Deadline, wait_until
 from minik8s.kubectl.write_requests import write_query_parameters
+
+_CONFLICT_RETRIES = 20
 
 
 def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
@@ -20,17 +22,7 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     errors, report = ErrorCollector(), ObjectPrinter(flags)
     for item in fetch_live_objects(kubectl, words, flags, errors):
         with errors.collect_errors():
-            current = item.document.get("spec", {}).get("replicas", 0)
-            if flags.current_replicas not in (-1, current):
-                raise CommandError(f"Expected replicas to be {flags.current_replicas}, was {current}")
-            version = item.document["metadata"]["resourceVersion"]
-            if flags.resource_version not in ("", version):
-                raise CommandError(f"Expected resource version to be {flags.resource_version}, was {version}")
-            change = {"spec": {"replicas": flags.replicas}}
-            if dry_run_strategy(flags) != "client":
-                kubectl.rest.request_document(
-                    "PATCH", item.url_path("scale"), change, content_type=MERGE_PATCH, **write_query_parameters(flags)
-                )
+            _scale_with_retries(kubectl, item, flags)
             report.print_result(item, "scaled")
             if flags.timeout and dry_run_strategy(flags) == "none":
                 replicas = flags.replicas
@@ -41,6 +33,31 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
                     Deadline(flags.timeout),
                 )
     errors.raise_collected()
+
+
+def _scale_with_retries(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -> None:
+    """After a conflict, the preconditions may still hold, for example if only the status has changed."""
+    for _ in range(_CONFLICT_RETRIES):
+        try:
+            return _scale(kubectl, item, flags)
+        except ServerStatusError as failure:
+            if failure.reason != "Conflict":
+                raise
+    return _scale(kubectl, item, flags)
+
+
+def _scale(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -> None:
+    path, change = item.url_path("scale"), {"spec": {"replicas": flags.replicas}}
+    if flags.current_replicas != -1 or flags.resource_version:
+        scale = kubectl.rest.get(path)
+        current, version = scale.get("spec", {}).get("replicas", 0), scale["metadata"]["resourceVersion"]
+        if flags.current_replicas not in (-1, current):
+            raise CommandError(f"Expected replicas to be {flags.current_replicas}, was {current}")
+        if flags.resource_version not in ("", version):
+            raise CommandError(f"Expected resource version to be {flags.resource_version}, was {version}")
+        change["metadata"] = {"resourceVersion": version}
+    if dry_run_strategy(flags) != "client":
+        kubectl.rest.request_document("PATCH", path, change, content_type=MERGE_PATCH, **write_query_parameters(flags))
 
 
 COMMAND = CommandSpec(
