@@ -2,6 +2,7 @@
 
 from fractions import Fraction
 
+from minik8s.api.compute_resources.resource_lists import pod_requests_or_limits
 from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import format_quantity
 from minik8s.kubectl.connection.errors import ServerStatusError
@@ -121,13 +122,10 @@ def _write_pod_resources(kubectl: CommandContext, page: DescriptionWriter, docum
 
 
 def _pod_resource_amount(pod: Document, kind: str, name: str) -> Fraction:
-    """Returns the request or limit of a pod: the sum of its containers, or of an init container if that is larger."""
-
-    def of(container: Document) -> Fraction:
-        return Fraction(resource_amount((container.get("resources") or {}).get(kind), name))
-
-    first = [of(each) for each in pod["spec"].get("initContainers") or []]
-    return max([sum((of(each) for each in pod["spec"]["containers"]), Fraction()), *first])
+    """Returns the request or limit of a pod with its overhead. A pod without a limit gets none from its overhead."""
+    amount = resource_amount(pod_requests_or_limits(pod["spec"], kind), name)
+    overhead = resource_amount(pod["spec"].get("overhead"), name) if amount or kind == "requests" else 0
+    return Fraction(amount + overhead)
 
 
 def _format_with_percentage(quantity: Fraction, name: str, total: Document) -> str:
