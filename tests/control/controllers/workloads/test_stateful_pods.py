@@ -40,3 +40,9 @@ def test_claim_has_the_labels_of_its_template_and_of_the_selector(selected):
     labeled = CLAIM | {"metadata": {"name": "data", "labels": {"disk": "ssd"}}}
     owner = statefulset(volumeClaimTemplates=[labeled], selector={"matchLabels": selected})
     assert stateful_pods.claims_for(owner, 0)["data"]["metadata"]["labels"] == {"disk": "ssd"} | (selected or {})
+
+
+def test_claim_has_the_finalizers_of_its_template():
+    protected = CLAIM | {"metadata": {"name": "data", "finalizers": ["example.com/backup"]}}
+    claim = stateful_pods.claims_for(statefulset(volumeClaimTemplates=[protected]), 0)["data"]
+    assert claim["metadata"]["finalizers"] == ["example.com/backup"]

@@ -73,6 +73,7 @@ def claims_for(statefulset: StatefulSet, ordinal: int) -> dict[str, dict[str, An
                 "namespace": statefulset.metadata.namespace,
                 "labels": labels,
                 "annotations": meta.get("annotations"),
+                "finalizers": meta.get("finalizers"),
             },
             "spec": claim["spec"],
         }
