@@ -171,6 +171,8 @@ SIDECAR = {"initContainers": [{"name": "i", "restartPolicy": "Always"} | ONE_CPU
         (ONE_CPU, "", 1000),
         (ONE_CPU, "c", 100),
         ({"resources": {"limits": {"cpu": "1"}}}, "", 100),
+        ({"resources": {"requests": {"memory": "1Gi"}}}, "", 100),
+        (ONE_CPU | {"overhead": {"cpu": "50m"}}, "", 1050),
     ],
 )
 def test_request_is_that_of_the_pod_or_else_of_its_containers_and_sidecars(spec, container, expected):

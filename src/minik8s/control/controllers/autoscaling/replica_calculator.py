@@ -5,9 +5,10 @@ from math import ceil, inf
 
 import msgspec
 
+from minik8s.api.compute_resources.resource_lists import add, pod_requests_or_limits
 from minik8s.api.conditions import find_condition, is_ready
 from minik8s.api.core_v1 import Pod
-from minik8s.api.meta_v1 import is_terminating
+from minik8s.api.meta_v1 import document_of, is_terminating
 from minik8s.api.syntax.quantity import milli_value
 from minik8s.control.controllers.shared.context import ReplicaCalculatorSettings
 from minik8s.control.controllers.shared.pod_states import phase
@@ -113,9 +114,10 @@ def pod_resource_request(pod: Pod, resource: str, container: str = "") -> int:
     """Returns the resource request of a pod, or of one of its containers. Raises MetricUnavailable if it has none."""
     name, own = pod.metadata.name, pod.spec.resources
     if own and own.requests and not container:
-        if resource not in own.requests:
+        whole = add(pod_requests_or_limits(document_of(pod.spec), "requests"), pod.spec.overhead or {})
+        if resource not in whole:
             raise MetricUnavailable(f"missing pod-level request for {resource} in Pod {name}")
-        return milli_value(own.requests[resource])
+        return milli_value(whole[resource])
     lasting = [each for each in pod.spec.initContainers or () if each.restartPolicy == "Always"]
     members = [each for each in (*pod.spec.containers, *lasting) if container in ("", each.name)]
     if not members:
