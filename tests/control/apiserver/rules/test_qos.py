@@ -14,6 +14,7 @@ from tests.control.apiserver.resources.kinds import container
         ([{"limits": {"cpu": "1", "memory": "1Gi"}}], "Guaranteed"),
         ([{"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "1", "memory": "1Gi"}}], "Guaranteed"),
         ([{"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "500m"}}], "Burstable"),
+        ([{"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "0"}}], "Burstable"),
         ([{"limits": {"cpu": "1"}}], "Burstable"),
         ([{"limits": {"cpu": "1", "memory": "1Gi"}}, {}], "Burstable"),
         ([{"requests": {"cpu": "1"}}], "Burstable"),

@@ -57,6 +57,7 @@ def test_container_cgroup_limits_fall_back_to_pod_level_limits(requests, limits,
         ({"containers": [container(requests={"memory": "1Gi"})]}, "Burstable", 900),
         ({"containers": [container(requests={"memory": "10Gi"})]}, "Burstable", 3),
         ({"containers": [container(requests={"cpu": "1"})]}, "Burstable", 999),
+        ({"containers": [container(requests={"memory": "0"}, limits={"cpu": "1", "memory": "1Gi"})]}, "Burstable", 999),
         ({"containers": [container(), container("d", requests={"memory": "1Gi"})]}, "Burstable", 999),
         # What the pod wants beyond its containers is theirs in equal parts.
         (

@@ -24,9 +24,11 @@ def qos_class(spec: Document) -> str:
         return "BestEffort"
     if any(len(limits) < len(_COMPUTE) for _, limits in amounts):
         return "Burstable"
-    for requests, limits in amounts:
-        for name, amount in requests.items():
-            if amount != limits[name] and parse(amount) != parse(limits[name]):
+    for item in holders:
+        for name in _COMPUTE:
+            limit = item["limits"][name]
+            request = item.get("requests", {}).get(name, limit)
+            if request != limit and parse(request) != parse(limit):
                 return "Burstable"
     return "Guaranteed"
 

@@ -120,10 +120,10 @@ def qos_class(pod: Pod) -> str:
         return pod.status.qosClass
     parts = [pod.spec] if pod.spec.resources else [*pod.spec.containers, *(pod.spec.initContainers or ())]
     pairs = [(_cpu_and_memory_amounts(part, "requests"), _cpu_and_memory_amounts(part, "limits")) for part in parts]
-    if not any(requests or limits for requests, limits in pairs):
+    if not any(any(amounts.values()) for pair in pairs for amounts in pair):
         return BEST_EFFORT
     # A missing request equals the limit.
-    is_guaranteed = all(len(limits) == len(_COMPUTE) and limits | requests == limits for requests, limits in pairs)
+    is_guaranteed = all(all(map(limits.get, _COMPUTE)) and limits | requests == limits for requests, limits in pairs)
     return GUARANTEED if is_guaranteed else BURSTABLE
 
 
@@ -185,12 +185,11 @@ def declared_requests_or_limits(part: object, kind: str) -> dict[str, str]:
 
 
 def _cpu_and_memory_amounts(part: object, kind: str) -> dict[str, object]:
-    quantities = {
+    return {
         name: quantity.parse(amount)
         for name, amount in declared_requests_or_limits(part, kind).items()
         if name in _COMPUTE
     }
-    return {name: amount for name, amount in quantities.items() if amount}
 
 
 def _memory_request_bytes(container: Container) -> int:
