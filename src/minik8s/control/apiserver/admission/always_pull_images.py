@@ -3,25 +3,44 @@
 from collections.abc import Iterator
 
 from minik8s.api.documents import Document
+from minik8s.control.apiserver.bodies.validation_causes import not_supported
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 
 _PARTS = ("initContainers", "containers", "ephemeralContainers")
 
 
 class AlwaysPullImages(AdmissionPlugin):
-    """Sets the image pull policy of all containers to Always. Disabled by default, as upstream."""
+    """Sets the pull policy of all containers and image volumes to Always. Disabled by default, as upstream."""
 
     on_create = ("pods",)
     on_update = ("pods", "pods/ephemeralcontainers")
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Changes new pods, and updates that set a new image."""
-        old_images = {each.get("image") for each in _all_containers(attributes.old or {})}
-        for container in _all_containers(document):
-            if attributes.old is None or container.get("image") not in old_images:
-                container["imagePullPolicy"] = "Always"
+        for _, holder, key in _policies_of_new_images(document, attributes.old):
+            holder[key] = "Always"
+
+    async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
+        """Refuses another policy, which a webhook can set after this plugin."""
+        for path, holder, key in _policies_of_new_images(document, attributes.old):
+            if holder.get(key) != "Always":
+                cause = not_supported(f"{path}.{key}", holder.get(key, ""), ["Always"])
+                raise attributes.forbidden_error(f"{cause.field}: {cause.message}")
 
 
-def _all_containers(pod: Document) -> Iterator[Document]:
+def _policies_of_new_images(pod: Document, old: Document | None) -> Iterator[tuple[str, Document, str]]:
+    """Yields the path of each container or image volume with a new image, its document, and the key of its policy."""
+    old_images = {container.get("image") for _, container in _all_containers(old or {})}
+    for path, container in _all_containers(pod):
+        if container.get("image") not in old_images:
+            yield path, container, "imagePullPolicy"
+    if old is None:  # An update cannot change volumes.
+        for index, volume in enumerate(pod.get("spec", {}).get("volumes", ())):
+            if "image" in volume:
+                yield f"spec.volumes[{index}].image", volume["image"], "pullPolicy"
+
+
+def _all_containers(pod: Document) -> Iterator[tuple[str, Document]]:
     for part in _PARTS:
-        yield from pod.get("spec", {}).get(part, ())
+        for index, container in enumerate(pod.get("spec", {}).get(part, ())):
+            yield f"spec.{part}[{index}]", container
