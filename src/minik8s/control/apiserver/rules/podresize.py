@@ -54,7 +54,7 @@ def validate_resize(new: Document, old: Document) -> list[Cause]:
         return [forbidden("", "windows pods cannot be resized")]
     status, causes = old.get("status", {}), []
     before = status.get("qosClass") or qos_class(old["spec"])
-    if qos_class(new["spec"]) != before:
+    if qos_class(new["spec"]) not in (before, qos_class(old["spec"])):  # An earlier release may have set the status.
         causes.append(invalid("spec", before, "Pod QOS Class may not change as a result of resizing"))
     running = [each for each in status.get("containerStatuses", ()) if "running" in each.get("state", {})]
     if running and "resources" not in running[0]:
