@@ -250,9 +250,8 @@ def test_client_configured_by_minik8s_env_watches_across_failovers_with_https_pr
         printed = replicated.minik8s("fault kill leader", "--times", "2").stdout.splitlines()
         assert "once and in order, across the failover" in client.stdout.read()
     assert client.returncode == 0
-    assert len(printed) == 4  # with stderr, where each kill is announced
-    assert all(": killing store-" in row for row in printed[::2])
-    assert all("writes went on after" in row for row in printed[1::2])
+    assert len(printed) == 2
+    assert all("writes went on after" in row for row in printed)
 
 
 def test_two_clusters_run_side_by_side_in_one_kubeconfig(replicated: Cluster) -> None:

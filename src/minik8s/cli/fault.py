@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from minik8s.cli.fault_announcement import announce
 from minik8s.cli.fault_api import command as api
 from minik8s.cli.options.cluster_selection import (
     cluster_flags,
@@ -82,8 +83,9 @@ def command() -> None:
     pods (node-1), or `leader`, the current leader of the store. `scheduler`, `controllers` and `cloud` are the first
     instances of their kinds; `scheduler-leader`, `controllers-leader` and `cloud-leader` are those that lead.
 
-    When a fault has begun, a line on the standard error names the cluster, the instance and its role. All faults except
-    `damage` end by themselves, or when you press Ctrl-C or close the terminal.
+    When a fault has begun, a line on the standard error names the cluster, the instance and its role. The line is
+    omitted if both output streams go to the same pipe or file. All faults except `damage` end by themselves, or when
+    you press Ctrl-C or close the terminal.
 
     \b
     minik8s fault kill leader
@@ -117,7 +119,7 @@ def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
                 _announce_lost_quorum(cluster, directory)
             try:
                 function(
-                    faults=ClusterFaultInjector(cluster, directory, announce=_announce), cluster=cluster, **arguments
+                    faults=ClusterFaultInjector(cluster, directory, announce=announce), cluster=cluster, **arguments
                 )
             except FaultError as failure:
                 raise FaultError("\n".join(filter(None, (str(failure), full_disk_message(directory))))) from failure
@@ -145,11 +147,6 @@ def _unwind_on_termination() -> Iterator[None]:
             signal.signal(number, signal.SIG_DFL)
         if received:
             signal.raise_signal(received[0])
-
-
-def _announce(line: str) -> None:
-    with suppress(OSError):  # The reader may have waited only for the first line.
-        click.echo(line, err=True)
 
 
 def _announce_lost_quorum(cluster: Cluster, directory: Path) -> None:

@@ -8,6 +8,7 @@ import click
 
 from minik8s.api.fault_injection.faults import KINDS, Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
+from minik8s.cli.fault_announcement import announce
 from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane, warn_of_other_context
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cli.options.request import request_filter_flags
@@ -97,7 +98,7 @@ def command(
         warn_of_other_context(name, directory)
         with inject_api_fault(cluster, directory, Fault(kind, meant, **numbers)) as struck:
             with suppress(KeyboardInterrupt):
-                click.echo(f"cluster {cluster.name}: injecting the API fault {kind}", err=True)
+                announce(f"cluster {cluster.name}: injecting the API fault {kind}")
                 sleep_interruptibly(lasts_s)
             for hit in struck.hits:
                 click.echo(hit)
