@@ -131,6 +131,18 @@ async def test_token_ends_when_a_snapshot_brings_a_new_password():
 
 
 @scenario
+async def test_permission_ends_when_a_snapshot_brings_its_revocation():
+    world, leader = World(), World()
+    await enable_auth(world.service)
+    await read(world, "alice")
+    leader.machine.restore(world.machine.snapshot())
+    change = rpc.AuthUserRevokeRoleRequest(name="alice", role="team")
+    await AuthService(leader.service).change("UserRevokeRole", change, "root")
+    world.machine.restore(leader.machine.snapshot())
+    assert await error_of(read(world, "alice")) == errors.PERMISSION_DENIED
+
+
+@scenario
 async def test_backup_keeps_users_passwords_and_permissions(tmp_path):
     world, restored = World(), World()
     await world.put(b"dropped", 0)
