@@ -237,6 +237,26 @@ class ClaimOfSurplusPod(SurplusStatefulPod):
         )
 
 
+class ClaimFromTemplate(Scene):
+    """Another client creates the PVC first. The template's finalizers must not replace those of that PVC."""
+
+    row, controllers, kind = "stateful_pods.claims_for", (StatefulSetController,), PERSISTENTVOLUMECLAIMS
+    name, can_cease = "data-web-0", False
+
+    async def provoke(self, client):
+        template = CLAIM_TEMPLATE | named("data", finalizers=["example.com/template"])
+        await client.create(STATEFULSETS, workload(STATEFULSETS, volumeClaimTemplates=[template]))
+
+    async def replace(self, client):
+        await client.create(self.kind, CLAIM_TEMPLATE | named(self.name, finalizers=HOLD), **HERE)
+
+    async def state(self, client):
+        return await super().state(client) or "no PVC"
+
+    def is_action(self, request):
+        return (request.verb, request.resource) == ("create", self.kind.plural)
+
+
 class OldRevision(SurplusPod):
     row, kind = "revision_history.truncate_history", CONTROLLERREVISIONS
     controllers, owner = (DaemonSetController,), DAEMONSETS
