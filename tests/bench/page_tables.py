@@ -130,8 +130,7 @@ def _store(results: Results) -> Iterator[Row]:
         ("start of the members", "start_up_s", "s"),
         ("memory of a member", "memory_mb", "MiB"),
     ):
-        if key in figures["minik8s"]:  # The recorded results can be older than a row.
-            yield _compare(name, figures["minik8s"][key], figures["etcd"][key], unit)
+        yield _compare(name, figures["minik8s"][key], figures["etcd"][key], unit)
 
 
 def _large_store(results: Results) -> Iterator[Row]:
