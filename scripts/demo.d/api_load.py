@@ -136,7 +136,7 @@ class Load:
                 self.reopened += 1
                 time.sleep(0.05)
 
-    def check(self, patience_s: float = 60) -> dict[str, object]:
+    def check(self, patience_s: float = 15) -> dict[str, object]:
         """The proof, as counts; every count under `faults` must be 0. The watch gets `patience_s` to catch up."""
         last = max(self.acknowledged.values(), default=0)
         deadline = time.monotonic() + patience_s

@@ -98,7 +98,7 @@ class Load:
         assert self._process.stdout is not None
         self._process.stdout.readline()  # The script prints «started» when it begins.
 
-    def finish(self, timeout_s: float = 600) -> dict:
+    def finish(self, timeout_s: float = 120) -> dict:
         """Its findings. Raises DemoError if it crashed or hangs; faults it found are in what it returns."""
         try:
             out, _ = self._process.communicate("", timeout=timeout_s)
