@@ -78,7 +78,7 @@ class Proposer:
     _last_batch_commands: int = 0
     _accepted_by_peer: dict[str, AcceptedBatch] = field(default_factory=dict)
 
-    # The way of a command: queued, sent in a batch, logged by the leader, applied.
+    # The life cycle of a command: queued, sent in a batch, logged by the leader, applied.
 
     def queue_command(self, command: bytes) -> asyncio.Future[Any]:
         """Queue a command. Raises a subclass of CommandNotProposed if it cannot be proposed."""
