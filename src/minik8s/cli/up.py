@@ -399,7 +399,7 @@ def command(
         if gateway_api and existing and existing.is_copy:
             raise ClusterError(f"--gateway-api: cluster {name} is a copy, and so has no ingress controller")
         if wait_s is None:
-            wait_s = _default_wait_s(existing, nodes, is_new_copy=is_new_copy)
+            wait_s = _startup_timeout_s(existing, nodes, is_new_copy=is_new_copy)
         new_address = ""  # stays empty unless --force-new-cluster moves the cluster to another address
         if force_new_cluster and advertise_address and existing and existing.advertise_address:
             # Rebuilding the store applies the address, so the start that follows must not take it for a change.
@@ -544,7 +544,7 @@ def _install_operator(installation: "InstallationPlan | None", directory: Path, 
         operator_process.install_operator(directory, installation, progress.print_line)
 
 
-def _default_wait_s(existing: Cluster | None, nodes: int | None, *, is_new_copy: bool) -> float:
+def _startup_timeout_s(existing: Cluster | None, nodes: int | None, *, is_new_copy: bool) -> float:
     """Returns how long to wait for the cluster if the user has set no limit."""
     if is_new_copy or (existing and existing.is_copy):
         return _COPY_STARTUP_S
