@@ -12,9 +12,12 @@ import shutil
 import signal
 import subprocess
 import sys
+import sysconfig
 import tempfile
 import tomllib
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -48,7 +51,8 @@ def main() -> int:
             print("\n".join(selected))
             return 0
         signal.signal(signal.SIGINT, lambda *_: None)  # pytest gets Ctrl-C, too, and needs time to stop its clusters.
-        outcomes = run_tests(folder, options.source, selected, ["-m", options.m, "-n", str(options.n)])
+        with importable_copy(options.source, folder):
+            outcomes = run_tests(folder, options.source, selected, ["-m", options.m, "-n", str(options.n)])
     if not set(outcomes.values()) - {"skipped"}:
         parser.exit(2, "no test has run, or pytest has stopped early\n")
     lines, has_breaks = judge(outcomes, outdated_tests(options.release))
@@ -69,6 +73,21 @@ def select_tests(folder: Path, paths: list[str]) -> list[str]:
     if not selected:
         raise ValueError(f"no test in {', '.join(paths)} uses only the public surface")
     return selected
+
+
+@contextmanager
+def importable_copy(source: Path, folder: Path) -> Iterator[None]:
+    """Copies the source into the folder of a release, where Python finds it if the checkout is hidden.
+
+    Some tests build a machine of namespaces that has only their own folder and the virtual environment.
+    """
+    copy = shutil.copytree(source / "src", folder / "source-under-test")
+    # Python reads .pth files in the order of their names, so the editable installation stays first.
+    with tempfile.NamedTemporaryFile(dir=sysconfig.get_path("purelib"), prefix="old_tests_", suffix=".pth") as file:
+        path_file = Path(file.name)
+        path_file.write_text(f"{copy}\n")
+        path_file.chmod(0o644)
+        yield
 
 
 def run_tests(folder: Path, source: Path, selected: list[str], arguments: list[str]) -> dict[str, str]:
