@@ -10,8 +10,9 @@ import socket
 import subprocess
 import sys
 import sysconfig
+import weakref
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 
 from minik8s.cluster.directory.addresses import network_lock_name
@@ -73,7 +74,6 @@ class Cluster:
         self.kubeconfig = data_directory / f"{name}.kubeconfig"
         self.environment = os.environ | {"HOME": str(data_directory), "KUBECACHEDIR": str(data_directory / "cache")}
         self.environment.pop("KUBECONFIG", None)
-        self._kept = ExitStack()
 
     def minik8s(
         self, command: str, *args: str, check: bool = True, timeout_s: float = UP_TIMEOUT_S
@@ -82,17 +82,20 @@ class Cluster:
         if command == "down" and check:
             crashed = find_crashes(self.directory)
             assert not crashed, "components crashed, and the supervisor restarted them: " + "; ".join(crashed)
-        self._kept.close()
         try:
             return run(line, check=check, environment=self.environment, timeout_s=timeout_s)
         finally:
             self._keep_network()
 
     def _keep_network(self) -> None:
-        """While it is stopped: other tests know nothing of it, and one of their clusters could have its addresses."""
-        with suppress(OSError):  # It runs.
+        """Keep new clusters of other tests off this one's network, for as long as this object lives.
+
+        They have other data directories, so they cannot see a cluster that is stopped, or deleted until its restore.
+        """
+        with suppress(OSError):  # The network is already kept.
             if record := load_cluster(self.directory):
-                self._kept.enter_context(reserve_host_wide_name(network_lock_name(record.network)))
+                promise = reserve_host_wide_name(f"{network_lock_name(record.network)} promised")
+                weakref.finalize(self, promise.close)
 
     def up(self, *args: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         return self.minik8s("up", "--kubeconfig", str(self.kubeconfig), "--wait", "240", *args, check=check)
