@@ -315,6 +315,27 @@ def test_client_of_an_endpoint_on_an_unreachable_node_is_rerouted(networks: Kern
     networks.node.call(lambda: asyncio.run(with_proxy(networks.mode, scenario)))
 
 
+def test_unanswered_connection_to_a_removed_endpoint_reaches_the_next_one(networks: Kernel) -> None:
+    """After a restart of the cluster, a Service leads to a pod's old address for a moment."""
+
+    def ask() -> str:
+        return networks.ask(networks.outside, WEB.ip, WEB.port)[0]
+
+    async def scenario(proxy: KernelProxy) -> None:
+        proxy.apply({WEB: FrontendRule("d/w", (B,))})
+        await until(lambda: not proxy.sync_delay_s())
+        client = asyncio.ensure_future(asyncio.to_thread(ask))
+        await until(lambda: f"src={SECOND} " in networks.run(*conntrack.LIST["TCP"]))
+        proxy.apply({WEB: FrontendRule("d/w", (A,))})
+        assert await client == FIRST
+
+    networks.pods[SECOND].ip(f"rule add from {SECOND} blackhole")
+    try:
+        networks.node.call(lambda: asyncio.run(with_proxy(networks.mode, scenario)))
+    finally:
+        networks.pods[SECOND].ip(f"rule del from {SECOND} blackhole")
+
+
 def test_rules_of_another_proxy_mode_are_removed(networks: Kernel) -> None:
     [(other, words)] = [(mode, words) for mode, words in BACKENDS.items() if mode != networks.mode]
     if not shutil.which(words.LOAD[0]):

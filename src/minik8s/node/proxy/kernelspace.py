@@ -109,6 +109,7 @@ class KernelProxy:
             state.finish()
 
             udp_rules = _changed_udp_rules(loaded, changes)
+            must_reroute = must_reroute or _removes_tcp_endpoint(loaded, changes)
             apply_changes(loaded, changes)
             changes = {}
             if udp_rules:
@@ -174,6 +175,17 @@ def _changed_udp_rules(loaded: Rules, changes: RuleChanges) -> Rules:
         for frontend, rule in changes.items()
         if frontend.protocol == "UDP" and (rule is None or rule != loaded.get(frontend))
     }
+
+
+def _removes_tcp_endpoint(loaded: Rules, changes: RuleChanges) -> bool:
+    """Returns whether a TCP frontend loses an endpoint, for which a client may still be waiting."""
+    for frontend, rule in changes.items():
+        old_rule = loaded.get(frontend)
+        if frontend.protocol == "TCP" and old_rule and rule:
+            old_endpoints = {*old_rule.endpoints, *old_rule.for_pods}
+            if old_endpoints.difference(rule.endpoints, rule.for_pods):
+                return True
+    return False
 
 
 async def _clean_up_other_modes(backends: Iterable[Any]) -> None:
