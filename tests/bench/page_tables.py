@@ -173,11 +173,8 @@ def _api(results: Results) -> Iterator[Row]:
 def _overload(results: Results) -> Iterator[Row]:
     floods = [results["overload"][system]["user x2"] for system in ("minik8s", "kube-apiserver")]
     yield "", "minik8s", "kube-apiserver"
-    yield (
-        "successes per second",
-        *(figure(flood["capacity_per_s"] * flood["success_percent"] / 100) for flood in floods),
-    )
     for name, key in (
+        ("successes per second", "successes_per_s"),
         ("capacity, creations per second", "capacity_per_s"),
         ("offered rate, times the capacity", "offered_factor"),
         ("successes, % of the capacity", "success_percent"),
