@@ -104,16 +104,19 @@ async def test_event_that_blocks_its_connection_is_awaited_and_not_fetched_again
 @scenario
 async def test_member_without_a_leader_is_left_while_a_call_waits_there():
     async def lose_leader(command, propose):
+        # Both relays lead to this service, so it has a leader again as soon as the client has given up the call.
+        require_leader = service.require_leader
         service.require_leader = refuse
-        await asyncio.Event().wait()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            service.require_leader = require_leader
 
     def refuse():
-        if not used.connections[-1].to_server.is_closing():
-            raise EtcdError(NO_LEADER)
+        raise EtcdError(NO_LEADER)
 
-    async with relayed(2, attempt_timeout_s=0.4) as (service, relays, client):
+    async with relayed(2, attempt_timeout_s=0.4) as (service, _, client):
         await client.put("key", "1")
-        used = await relay_in_use(client, relays)
         intercept_writes(service, lose_leader)
         await client.put("key", "2")
         assert (await client.get("key")).version == 2
