@@ -1,6 +1,6 @@
 """The lines of a sweep fit a terminal, and come often."""
 
-from queue import SimpleQueue
+from queue import Queue
 
 import click
 import pytest
@@ -17,7 +17,7 @@ def test_sentences_are_wrapped_but_commands_and_ids_are_not() -> None:
 
 
 def test_a_silence_is_filled(monkeypatch: pytest.MonkeyPatch) -> None:
-    lines: SimpleQueue[str] = SimpleQueue()
+    lines: Queue[str] = Queue()
     monkeypatch.setattr(click, "echo", lambda line, err: lines.put(line))
     with SweepProgress().never_silent(0.01):
         assert lines.get(timeout=60).startswith("still working")

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from http.client import HTTPException, HTTPResponse, HTTPSConnection
 from http.server import BaseHTTPRequestHandler
-from queue import SimpleQueue
+from queue import Queue
 from socketserver import ThreadingTCPServer
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
@@ -59,7 +59,7 @@ class HelmProxy(ThreadingTCPServer):
         self.prefix = f"/{secrets.token_hex(16)}"
         self.kubernetes_version = kubernetes_version
         self.url = f"http://127.0.0.1:{self.server_address[1]}{self.prefix}"
-        self.writes: SimpleQueue[tuple[HelmRequest, SimpleQueue[HelmResponse]]] = SimpleQueue()
+        self.writes: Queue[tuple[HelmRequest, Queue[HelmResponse]]] = Queue()
         """Each write with the queue for its response. There is at most one for each connection of Helm."""
         self.failure: Exception | None = None
         """Why the fork has not answered a read. Helm's result then says nothing about the chart."""
@@ -142,7 +142,7 @@ class _HelmConnection(BaseHTTPRequestHandler):
         if path.startswith(APISERVICES.path()):  # The fork would call their servers.
             return HelmResponse(404) if request.method in ("GET", "DELETE") else HelmResponse(201, request.body)
         if request.method != "GET":
-            response_queue: SimpleQueue[HelmResponse] = SimpleQueue()
+            response_queue: Queue[HelmResponse] = Queue()
             self.server.writes.put((request, response_queue))
             return response_queue.get()
         try:

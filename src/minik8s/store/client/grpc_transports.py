@@ -6,7 +6,7 @@ import sys
 import threading
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from queue import Empty, SimpleQueue
+from queue import SimpleQueue
 from types import ModuleType
 from weakref import WeakSet
 
@@ -142,19 +142,23 @@ class _Flag:
 
 
 class _BlockingSignal(_Flag):
-    """A WakeupSignal for threads. Unlike threading.Event, it holds no lock."""
+    """A WakeupSignal for threads. Unlike with threading.Event, they share no lock: each wait has its own.
+
+    A SimpleQueue would not do. On Python 3.11, its `get` waits for ever if the time runs out just as it begins.
+    """
 
     async def wait(self, timeout_s: float) -> bool:
-        woken: SimpleQueue[None] = SimpleQueue()
+        asleep = threading.Lock()
+        asleep.acquire()
 
         def wake() -> None:
-            woken.put(None)
+            with suppress(RuntimeError):  # Another thread has just released it.
+                asleep.release()
 
         try:
             self._wakers.add(wake)
             if not self._is_set:
-                with suppress(Empty):
-                    woken.get(timeout=min(max(timeout_s, 0), threading.TIMEOUT_MAX / 2))
+                asleep.acquire(timeout=min(max(timeout_s, 0), threading.TIMEOUT_MAX / 2))
         finally:
             self._wakers.discard(wake)
         return self._is_set

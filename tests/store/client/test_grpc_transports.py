@@ -1,0 +1,38 @@
+"""A thread that waits for a signal of the blocking transport wakes when it is set, or when its time is over."""
+
+import threading
+
+from minik8s.store.client.grpc_transports import BlockingTransport
+from minik8s.store.client.transport import run_blocking
+
+
+def test_wait_returns_also_if_its_time_runs_out_as_it_begins():
+    signal = BlockingTransport(None).new_signal()
+    results = []
+
+    def wait_briefly():
+        for nanoseconds in [*range(-100, 3000, 10), *range(3000, 30_000, 100)] * 3:
+            results.append(run_blocking(signal.wait(nanoseconds / 1e9)))
+
+    thread = threading.Thread(target=wait_briefly, daemon=True)
+    thread.start()
+    thread.join(30)
+    assert not thread.is_alive()
+    assert set(results) == {False}
+
+
+def test_signal_that_is_set_repeatedly_wakes_every_waiting_thread():
+    signal = BlockingTransport(None).new_signal()
+    results = []
+
+    def wait_for_ever():
+        results.append(run_blocking(signal.wait(float("inf"))))
+
+    threads = [threading.Thread(target=wait_for_ever, daemon=True) for _ in range(3)]
+    for thread in threads:
+        thread.start()
+    for _ in range(3):
+        signal.set()
+    for thread in threads:
+        thread.join(30)
+    assert results == [True, True, True]
