@@ -370,6 +370,7 @@ def test_time_and_randomness_are_injected():
                     violations.append(f"{place}:{node.lineno}: {dotted}: take a random.Random")
                 # The first is a program of its own, and the second is part of users' programs.
                 readers = ("node/runtime/engines/exact_environment.py", "store/client/settings.py")
+                readers += ("kit/process/python_command.py",)
                 if dotted == "os.environ" and place not in readers:
                     violations.append(f"{place}:{node.lineno}: the environment is read in cli/ and cluster/ only")
     assert violations == []

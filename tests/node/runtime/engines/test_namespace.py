@@ -1,7 +1,12 @@
 """The engine `process` finds its namespaces on machines with other programs than ours."""
 
+import os
 import shutil
+import subprocess
+import sys
 from pathlib import Path
+
+import pytest
 
 from minik8s.node.runtime.engines import namespace, process
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
@@ -9,8 +14,8 @@ from tests.helpers.root import needs_sys_admin
 
 
 @needs_sys_admin
-def test_volumes_need_neither_the_program_hostname_nor_silent_tools(tmp_path, monkeypatch):
-    for name in ("unshare", "umount", "pivot_root", "setpriv"):
+def test_volumes_need_neither_the_programs_hostname_pivot_root_and_umount_nor_silent_tools(tmp_path, monkeypatch):
+    for name in ("unshare", "setpriv"):
         (tmp_path / name).symlink_to(shutil.which(name, path=namespace.TOOLS))
     scripts = {
         "mount": f'echo hint >&2; exec {shutil.which("mount")} "$@"',
@@ -21,6 +26,20 @@ def test_volumes_need_neither_the_program_hostname_nor_silent_tools(tmp_path, mo
         (tmp_path / name).chmod(0o755)
     monkeypatch.setattr(namespace, "TOOLS", str(tmp_path))
     assert isinstance(namespace.detect_namespaces(tmp_path / "probe", has_view=True), namespace.NamespaceSupport)
+
+
+@pytest.mark.long
+@needs_sys_admin
+def test_volumes_work_with_a_python_that_needs_its_library_path(tmp_path):
+    python = tmp_path / "python"
+    python.write_text(f'#!/bin/sh\n[ "$LD_LIBRARY_PATH" = "/my libs" ] && exec {sys.executable} "$@"\n')
+    python.chmod(0o755)
+    script = f"""
+import pathlib, sys
+sys.executable = "{python}"
+from minik8s.node.runtime.engines.namespace import detect_namespaces
+assert detect_namespaces(pathlib.Path("{tmp_path}/probe"), has_view=True).has_view"""
+    subprocess.run([sys.executable, "-c", script], env={**os.environ, "LD_LIBRARY_PATH": "/my libs"}, check=True)
 
 
 def test_directory_on_path_that_cannot_be_searched_is_skipped():

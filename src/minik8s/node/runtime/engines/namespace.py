@@ -15,30 +15,27 @@ from pathlib import Path
 import msgspec
 
 from minik8s.kit.linux.file_trees import delete_tree
-from minik8s.node.runtime.engines import join_pid_namespace, mount_namespace, recursive_readonly
+from minik8s.kit.process.python_command import LIBRARY_PATH
+from minik8s.node.runtime.engines import enter_rootfs, join_pid_namespace, mount_namespace, recursive_readonly
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.shim import TOOLS
 from minik8s.wire.cri.api_pb2 import ContainerConfig, Mount, PodSandboxConfig
 
 PROBE_TIMEOUT_S = 10.0
 
-# Some distributions do not install the program `hostname`, which starts faster than this.
-_SET_HOSTNAME = shlex.join(
-    [sys.executable, "-ISc", "import socket, sys; socket.sethostname(open(sys.argv[1]).read().strip())"]
-)
+_PYTHON = f"LD_LIBRARY_PATH={shlex.quote(LIBRARY_PATH)} {shlex.quote(sys.executable)} -IS"
 
 # The scripts run as the container's first process; $dir is its directory. -n prevents the tools from recording the
 # mounts in the host's /run/mount.
-# This one sets the host name, applies the mounts of mount_namespace.py, and makes them the root directory.
+# This one applies the mounts of mount_namespace.py, makes them the root directory, and sets the host name.
 _VIEW = f"""\
-name_file="$dir/{mount_namespace.HOSTNAME}"
-[ ! -f "$name_file" ] || hostname -F "$name_file" 2>/dev/null || {_SET_HOSTNAME} "$name_file" 2>/dev/null || :
-mount -n -a -T "$dir/{mount_namespace.TABLE}" && cd "$dir/rootfs" && pivot_root . . && umount -n -l . || exit 126
+mount -n -a -T "$dir/{mount_namespace.TABLE}" && cd "$dir/rootfs" || exit 126
+{_PYTHON} {shlex.quote(enter_rootfs.__file__)} "$dir/rootfs" "$dir/{mount_namespace.HOSTNAME}" || exit 126
 """
 # This one prepares the mounts that are read-only together with all mounts below them.
 _RECURSIVE_READONLY = f"""\
 mount -n -a -T "$dir/{mount_namespace.RECURSIVE}/{mount_namespace.TABLE}" || exit 126
-{shlex.join([sys.executable, "-IS", recursive_readonly.__file__])} "$dir/{mount_namespace.RECURSIVE}"/[0-9]* || exit 126
+{_PYTHON} {shlex.quote(recursive_readonly.__file__)} "$dir/{mount_namespace.RECURSIVE}"/[0-9]* || exit 126
 """
 # This one gives a container without a file system view its own /proc.
 _PROC = "mount -n -t proc -o nosuid,nodev,noexec proc /proc || exit 126\n"

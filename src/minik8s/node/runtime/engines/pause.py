@@ -5,7 +5,6 @@ server. The file `pause` in the sandbox's directory identifies it.
 """
 
 import contextlib
-import functools
 import os
 import shutil
 import signal
@@ -18,12 +17,24 @@ from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_p
 from minik8s.node.runtime.engines.shim import TOOLS
 from minik8s.node.runtime.errors import operation_failed
 
-# It prints its /proc/PID/stat, which identifies it, and then becomes `sleep infinity`.
-_PAUSE_SCRIPT = """\
-trap '' CHLD
+# The process is `sleep`, by the name `pause` if that works, so that `pgrep sleep` in the pod does not find it. A
+# program for many commands, as in uutils and BusyBox, refuses that name, each by other rules. So the very file is tried
+# in its very place. A trap cannot replace the option of env, as dash does not let SIGCHLD be ignored.
+CHOOSE_COMMAND = """\
+ignoring='env --ignore-signal=CHLD'
+$ignoring true >/dev/null 2>&1 || { ignoring=; trap '' CHLD; }
+$ignoring "$pause" 0 >/dev/null 2>&1 || pause=sleep
+"""
+"""Shell commands that take a path of `sleep` in $pause. After them, `$ignoring "$pause" infinity` is the command."""
+
+# It prints its /proc/PID/stat, which identifies it, and then becomes the command.
+_PAUSE_SCRIPT = f"""\
+pause=$1
+shift
+{CHOOSE_COMMAND}
 read -r stat </proc/self/stat
 echo "$stat"
-exec "$@" infinity </dev/null >/dev/null 2>&1
+exec "$@" $ignoring "$pause" infinity </dev/null >/dev/null 2>&1
 """
 
 
@@ -34,12 +45,10 @@ def start(home: Path, enter: Sequence[str], drop: Sequence[str]) -> None:
     """
     # In its own session, and not as a child of this process, as another server may be running when it ends.
     setsid = shutil.which("setsid", path=TOOLS) or "setsid"
-    program = "sleep"
-    if sleep := renamable_sleep():
-        (home / "bin").mkdir(exist_ok=True)
-        (home / "bin/pause").symlink_to(sleep)
-        program = str(home / "bin/pause")
-    argv = [setsid, "--fork", *enter, "--fork", "/bin/sh", "-c", _PAUSE_SCRIPT, "pause", *drop, program]
+    link = home / "bin/pause"
+    link.parent.mkdir(exist_ok=True)
+    link.symlink_to(find_sleep())
+    argv = [setsid, "--fork", *enter, "--fork", "/bin/sh", "-c", _PAUSE_SCRIPT, "pause", str(link), *drop]
     env = {"PATH": TOOLS, MARK: str(home)}  # `down` finds it by the mark if its runtime was killed.
 
     with subprocess.Popen(
@@ -52,17 +61,11 @@ def start(home: Path, enter: Sequence[str], drop: Sequence[str]) -> None:
     write_process_identity(home / "pause", stat)
 
 
-@functools.cache
-def renamable_sleep() -> str:
-    """Returns the path of `sleep` if it also works by the name `pause`, which `pgrep sleep` in a pod does not find.
-
-    Returns "" if it is one program for many commands, as in BusyBox. Blocks.
-    """
-    sleep = shutil.which("sleep", path=TOOLS)
-    if not sleep:
-        return ""
-    result = subprocess.run(["pause", "0"], executable=sleep, capture_output=True, check=False)
-    return sleep if result.returncode == 0 else ""
+def find_sleep() -> str:
+    """Returns the path of the machine's program `sleep`. Raises CriCallError."""
+    if path := shutil.which("sleep", path=TOOLS):
+        return path
+    raise operation_failed("sleep not found on the host; a pod cannot share its processes without it")
 
 
 def was_started(home: Path) -> bool:

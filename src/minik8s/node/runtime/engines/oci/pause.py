@@ -11,12 +11,13 @@ from minik8s.api.documents import Document
 from minik8s.kit.linux import kernel
 from minik8s.kit.linux.search_paths import path_with_system_programs, unusual_system_directories
 from minik8s.node.runtime.engines.oci.runc import Runc
-from minik8s.node.runtime.engines.pause import renamable_sleep
+from minik8s.node.runtime.engines.pause import CHOOSE_COMMAND, find_sleep
 from minik8s.node.runtime.engines.process_records import read_process_identity, write_process_identity
 from minik8s.node.runtime.errors import failed_precondition
 
 _PROGRAMS = ("/bin", "/lib", "/lib64", "/usr", "/nix")  # those that exist on the host
 _UNPRIVILEGED_ID = 65535  # of the user and the group that run the process
+_PAUSE_SCRIPT = f'pause=/pause\n{CHOOSE_COMMAND}exec $ignoring "$pause" infinity'
 
 
 def start(runc: Runc, container_id: str, home: Path, cgroup: str) -> None:
@@ -32,7 +33,6 @@ def start(runc: Runc, container_id: str, home: Path, cgroup: str) -> None:
 
 
 def _render_spec(cgroup: str) -> Document:
-    sleep = renamable_sleep()  # The host's program, if it also works under the name `pause`; otherwise "".
     linux: Document = {"namespaces": [{"type": kind} for kind in ("pid", "mount", "ipc", "network")]}
     if cgroup:
         linux["cgroupsPath"] = cgroup
@@ -42,27 +42,26 @@ def _render_spec(cgroup: str) -> Document:
             # A user without subordinate IDs has only the ID 0.
             "user": {kind: min(_UNPRIVILEGED_ID, kernel.mapped_id_count(kind) - 1) for kind in ("uid", "gid")},
             "capabilities": {kind: [] for kind in ("bounding", "effective", "permitted")},
-            "args": ["env", "--ignore-signal=CHLD", "/pause" if sleep else "sleep", "infinity"],
+            "args": ["/bin/sh", "-c", _PAUSE_SCRIPT],
             "env": [f"PATH={path_with_system_programs('/usr/bin:/bin')}"],
             "cwd": "/",
             "noNewPrivileges": True,
         },
         "root": {"path": "rootfs", "readonly": True},
-        "mounts": _render_mounts(sleep),
+        "mounts": _render_mounts(),
         "linux": linux,
     }
 
 
-def _render_mounts(sleep: str) -> list[Document]:
-    """Returns the mounts, with the program `sleep` at /pause unless it is ""."""
+def _render_mounts() -> list[Document]:
+    """Returns the mounts, with the program `sleep` at /pause."""
     mounts: list[Document] = [
         {"destination": "/proc", "type": "proc", "source": "proc", "options": ["nosuid", "noexec", "nodev"]},
         # crun requires /dev in every container.
         {"destination": "/dev", "type": "tmpfs", "source": "tmpfs", "options": ["nosuid", "noexec", "size=64k"]},
     ]
     sources = {path: path for path in (*_PROGRAMS, *unusual_system_directories()) if Path(path).is_dir()}
-    if sleep:
-        sources["/pause"] = sleep
+    sources["/pause"] = find_sleep()
     options = ["rbind", "rprivate", "ro", "nosuid", "nodev"]
     for destination, source in sources.items():
         mounts.append({"destination": destination, "type": "bind", "source": source, "options": options})
