@@ -1,4 +1,4 @@
-"""What `scripts/up` advises, and whether the checks of `scripts/demo` can fail."""
+"""That the scripts find their Python, what `scripts/up` advises, and whether the checks of `scripts/demo` can fail."""
 
 import runpy
 import shutil
@@ -22,6 +22,25 @@ def test_up_says_how_to_get_the_command_that_it_advises(tmp_path: Path, is_on_pa
     environment = {"HOME": str(tmp_path), "PATH": f"{programs if is_on_path else '/bin'}:/usr/bin"}
     up = subprocess.run([tmp_path / "scripts/up"], env=environment, capture_output=True, text=True, check=True)
     assert (".venv/bin/activate" in up.stderr) != is_on_path
+
+
+def is_python(script: Path) -> bool:
+    return script.is_file() and script.read_text().split("\n")[1].startswith('"""')
+
+
+@pytest.mark.parametrize("name", sorted(script.name for script in filter(is_python, SCRIPTS.iterdir())))
+def test_script_runs_in_the_environment_of_its_clone_without_activation(tmp_path: Path, name: str) -> None:
+    clone = tmp_path / "my clone"
+    shutil.copytree(SCRIPTS, clone / "scripts")
+    (clone / "scripts/setup").write_text("#!/bin/sh\n")
+    python = clone / ".venv/bin/python"
+    python.parent.mkdir(parents=True)
+    python.write_text('#!/bin/sh\nprintf "%s\\n" "$@"\n')
+    python.chmod(0o755)
+    script = str(clone / "scripts" / name)
+    environment = {"HOME": str(tmp_path), "PATH": "/usr/bin:/bin"}
+    done = subprocess.run([script, "--help", "a b"], env=environment, capture_output=True, text=True)
+    assert done.stdout.splitlines() == [script, "--help", "a b"], done.stderr
 
 
 class ApiWithStalledWatch:
