@@ -1,16 +1,17 @@
-"""Makes mechanical bugs in the core: a flipped comparison, a dropped condition, a deleted statement, and so on.
+"""Makes mechanical bugs: a flipped comparison, a dropped condition, a deleted statement, and so on.
 
 They are bugs of the same form as the kept ones, so one runner plants both, and a survivor can be kept as it is printed.
 """
 
 import ast
 import copy
+import functools
 import random
 import re
-from collections.abc import Container, Iterator
-from pathlib import Path
+from collections.abc import Iterator, Set
 
-from tests.mutants.catalog import KEPT, SOURCE, Edit, Mutant
+from tests.helpers.selection import ROOT, tests_of
+from tests.mutants.catalog import SOURCE, Edit, Mutant
 
 PARTS = {
     "state": ["store/state/*.py"],
@@ -36,14 +37,21 @@ _WRONG_COMPARISONS: dict[type, type] = {
 _LOG_CALL = re.compile(r"[\w.]*log(ger)?\.(debug|info|warning|error|exception)", re.IGNORECASE)
 
 
-def draw_mutants(count: int, seed: int, parts: list[str], lines: Container[tuple[str, int]] | None) -> list[Mutant]:
-    """Draw bugs from each part in turn. With `lines`, which are pairs of a file and a number, only in those lines."""
+def draw_mutants(count: int, seed: int, parts: list[str], lines: Set[tuple[str, int]] | None) -> list[Mutant]:
+    """Draw bugs from each part in turn, or without `parts` from the whole core.
+
+    `lines` are pairs of a file and a number. With them, bugs are drawn only there, and by default in any file.
+    """
     rng = random.Random(seed)
-    pools = [list(_mutants_of_part(part, lines)) for part in parts]
+    if lines is not None and not parts:
+        changed_files = sorted({file for file, _ in lines if _is_handwritten_module(file)})
+        pools = [list(_mutants_in(changed_files, lines))]
+    else:
+        pools = [list(_mutants_in(_files_of_part(part), lines)) for part in parts or PARTS]
     drawn: list[Mutant] = []
     while len(drawn) < count and any(pools):
         drawn += [pool.pop(rng.randrange(len(pool))) for pool in pools if pool]
-    return drawn[:count]
+    return [mutant._replace(checks=_checks_of(mutant.edits[0].file)) for mutant in drawn[:count]]
 
 
 def changed_lines(diff: str) -> set[tuple[str, int]]:
@@ -73,23 +81,33 @@ def mutations(text: str) -> Iterator[tuple[int, str, str]]:
             yield node.lineno, old, new
 
 
-def _mutants_of_part(part: str, lines: Container[tuple[str, int]] | None) -> Iterator[Mutant]:
-    for pattern in PARTS[part]:
-        for path in sorted(SOURCE.glob(pattern)):
-            file = str(path.relative_to(SOURCE))
-            checks = _tests_of_folder(Path(file))
-            for number, (line, old, new) in enumerate(mutations(path.read_text())):
-                if lines is None or (file, line) in lines:
-                    yield Mutant(f"{part}-{path.stem}-{line}-{number}", [Edit(file, old, new)], checks)
+def _is_handwritten_module(file: str) -> bool:
+    return file.endswith(".py") and not file.startswith("wire/")
 
 
-def _tests_of_folder(file: Path) -> list[str]:
+def _files_of_part(part: str) -> list[str]:
+    return [str(path.relative_to(SOURCE)) for pattern in PARTS[part] for path in sorted(SOURCE.glob(pattern))]
+
+
+def _mutants_in(files: list[str], lines: Set[tuple[str, int]] | None) -> Iterator[Mutant]:
+    for file in files:
+        for number, (line, old, new) in enumerate(mutations((SOURCE / file).read_text())):
+            if lines is None or (file, line) in lines:
+                yield Mutant(f"{file.removesuffix('.py')}-{line}-{number}", [Edit(file, old, new)], [])
+
+
+@functools.cache
+def _checks_of(file: str) -> list[str]:
     """The file's own tests come first, because they find most bugs, and take the least time."""
-    folder = "tests" / file.parent
-    own = folder / f"test_{file.name}"
-    selections = [own, f"{folder} --ignore={own}"] if (KEPT.parents[1] / own).exists() else [folder]
+    own, *others = (test.relative_to(ROOT) for test in tests_of(SOURCE / file))
+    selections = [str(own)]
+    if own.suffix == ".py":
+        selections.append(f"{own.parent} --ignore={own}")
+    folder = own.parent if own.suffix == ".py" else own
+    if further := [str(test) for test in others if not test.is_relative_to(folder)]:
+        selections.append(" ".join(further))
     # Some bugs make a loop endless.
-    return [f"{selection} -m 'not long' --timeout=30" for selection in selections]
+    return [f"{selection} -m 'not long and not installation' --timeout=30" for selection in selections]
 
 
 def _nodes_in_functions(node: ast.AST, is_inside: bool = False) -> Iterator[ast.AST]:

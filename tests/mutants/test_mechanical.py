@@ -36,6 +36,13 @@ def test_bugs_are_drawn_only_in_the_given_lines():
     assert [list(mutant.mutated_files()) for mutant in drawn] == [[file]] * 5
 
 
+def test_changed_lines_outside_the_core_get_bugs_unless_they_are_generated():
+    files = ["kit/process/umask.py", "wire/pool.py", "api/field_facts.txt"]
+    drawn = draw_mutants(1000, 1, [], {(file, line) for file in files for line in range(1000)})
+    assert {mutant.edits[0].file for mutant in drawn} == {"kit/process/umask.py"}
+    assert drawn[0].checks[0].startswith("tests/kit/process")
+
+
 @pytest.mark.parametrize("part", PARTS)
 def test_files_of_a_part_exist(part):
     assert all(any(SOURCE.glob(pattern)) for pattern in PARTS[part])
