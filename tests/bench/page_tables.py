@@ -16,6 +16,7 @@ BENCHMARKS = {
     "faults": "failover --kills 5 --kinds all --clusters 4 --reference DIR --reference-clusters 4",
     "deployments": "failover --clusters 4",
     "store": "store --rounds 1 --seconds 1.5",
+    "store_memory": "store --rounds 5 --memory 100000",
     "large_store": "store --rounds 1 --large 1000000",
     "api": "api --stores minik8s_1 --rounds 3 --seconds 2 --reference DIR"
     " --only create_pods_1,create_pods_64,patch_pods_64,get_pods_64,watch_100",
@@ -143,9 +144,14 @@ def _store(results: Results) -> Iterator[Row]:
         ("time of a put with 10,000 idle watchers, relative to none", "idle_watchers", "times"),
         ("from a killed leader to the next put", "failover", "s"),
         ("start of the members", "start_up_s", "s"),
-        ("memory of a member", "memory_mb", "MiB"),
     ):
         yield _compare(name, _median(rounds, "minik8s", key), _median(rounds, "etcd", key), unit)
+    memory = results["store_memory"]
+    for name, key in (
+        ("memory of an empty member", "memory_empty_mb"),
+        (f"memory of a member after {memory['puts']:,} puts", "memory_mb"),
+    ):
+        yield _compare(name, memory["figures"]["minik8s"][key], memory["figures"]["etcd"][key], "MiB")
 
 
 def _large_store(results: Results) -> Iterator[Row]:

@@ -14,6 +14,7 @@ client_put and async_client_put are the factors by which a put through our clien
     scripts/bench store --etcd /opt/etcd-3.6/etcd
     scripts/bench store --cpu --baseline /tmp/last-release/src
     scripts/bench store --sessions 10000
+    scripts/bench store --memory 100000
     scripts/bench store --large 1000000
     scripts/bench store --large 200000 --fill random-puts --only catch_up,restart,replay,hash,list,delete,backup
     scripts/bench store --keys 1000000
@@ -141,9 +142,6 @@ class Bench:
             if "calm_watch_p50_ms" in self.wanted:
                 p50_ms, _ = await watch_latency_ms(cluster, CALM_PUTS, CALM_PUTS_PER_S)
                 figures.add("calm_watch_p50_ms", p50_ms)
-            figures.add(
-                "memory_mb", max(large.memory_bytes(process.pid) for process in cluster.processes.values()) / (1 << 20)
-            )
             await self._measure_watchers(cluster, figures)
             for name, measure in _CLIENT_ROWS.items():
                 if name in self.wanted:
@@ -329,6 +327,25 @@ async def run(
     return bench.as_json()
 
 
+async def run_memory(rounds: int, puts: int, etcd_program: str = "etcd") -> dict[str, Any]:
+    """The memory of the largest member: when it is empty, and after the same puts for both stores."""
+    bench = Bench((), 0, etcd_program=etcd_program)
+    for number in range(rounds):
+        for kind in bench.kinds(number):
+            with tempfile.TemporaryDirectory(prefix=f"minik8s-bench-{kind}-") as directory:
+                async with Cluster(Path(directory), kind=kind, etcd_program=etcd_program) as cluster:
+                    await cluster.settled()
+                    bench.figures[kind].add("memory_empty_mb", _largest_member_mb(cluster))
+                    await store_clients.put_keys(cluster, puts, clients=100)
+                    await cluster.settled()
+                    bench.figures[kind].add("memory_mb", _largest_member_mb(cluster))
+    return bench.as_json() | {"puts": puts}
+
+
+def _largest_member_mb(cluster: Cluster) -> float:
+    return max(large.memory_bytes(process.pid) for process in cluster.processes.values()) / (1 << 20)
+
+
 async def run_large(
     rounds: int,
     keys: int,
@@ -384,6 +401,7 @@ def main() -> int:
     parser.add_argument("--baseline", metavar="SRC", help="with --cpu or --large, also measure the minik8s there")
     parser.add_argument("--fill", choices=long_requests.FILLS, default="transactions", help="how --large writes keys")
     parser.add_argument("--sessions", type=int, help="instead, measure the memory of so many sessions of 100 writes")
+    parser.add_argument("--memory", type=int, metavar="PUTS", help="instead, measure the memory after so many puts")
     args = parser.parse_args()
     if args.baseline and not Path(args.baseline, "minik8s").is_dir():
         parser.error(f"--baseline: {args.baseline} does not contain the package minik8s")
@@ -415,6 +433,8 @@ def main() -> int:
         found = asyncio.run(
             run_large(args.rounds, args.large, args.etcd or "etcd", rows=rows, fill=args.fill, baseline=args.baseline)
         )
+    elif args.memory:
+        found = asyncio.run(run_memory(args.rounds, args.memory, args.etcd or "etcd"))
     else:
         found = asyncio.run(run(args.rounds, wanted, args.seconds, etcd_program=args.etcd or "etcd"))
     if args.json:

@@ -59,6 +59,19 @@ async def puts_per_s(cluster: Cluster, *, clients: int, value_bytes: int, second
         return sum(map(len, durations)) / (time.monotonic() - begun_s)
 
 
+async def put_keys(cluster: Cluster, count: int, *, clients: int) -> None:
+    """Put so many different keys, one in each request."""
+    keys = (b"bench/%08d" % number for number in range(count))
+
+    async def put_next_keys(channel: Channel) -> None:
+        for key in keys:
+            await _put(channel, key)
+
+    async with AsyncExitStack() as stack:
+        writer = await _connect(stack, cluster)
+        await asyncio.gather(*(put_next_keys(writer) for _ in range(clients)))
+
+
 async def _connect(stack: AsyncExitStack, cluster: Cluster) -> Channel:
     channel = Channel(cluster.address[await cluster.leader()], identity=cluster.client_identity)
     stack.push_async_callback(channel.close)

@@ -29,7 +29,7 @@ from tests.bench import (
     writes,
 )
 from tests.bench.h2load import has_h2load
-from tests.bench.store import ECHOED, OTHERS, UNARY, run, run_large
+from tests.bench.store import ECHOED, OTHERS, UNARY, run, run_large, run_memory
 from tests.chaos.cluster import has_etcd
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.sim.store.virtual_loop import run as run_virtual
@@ -43,6 +43,13 @@ def test_store_benchmark_reports_a_ratio_to_etcd_for_every_workload():
     assert set(found["ratios"]) == {*UNARY, *OTHERS}
     assert set(found["of_echo"]) == set(ECHOED)
     assert all(ratio > 0 for ratio in found["ratios"].values())
+
+
+@pytest.mark.long
+@pytest.mark.release
+def test_memory_benchmark_measures_a_member_before_and_after_its_puts():
+    figures = asyncio.run(run_memory(1, 20_000, "no etcd"))["figures"]["minik8s"]
+    assert figures["memory_mb"] > figures["memory_empty_mb"] > 0
 
 
 @pytest.mark.long
