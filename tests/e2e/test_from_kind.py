@@ -96,6 +96,61 @@ spec:
   - {name: b, hostPath: {path: /shared}}
   - {name: c, hostPath: {path: /html}}
 """
+_NODE_SETUP = """
+apiVersion: v1
+kind: Pod
+metadata: {name: setup}
+spec:
+  restartPolicy: Never
+  hostPID: true
+  containers:
+  - name: c
+    image: web:1
+    command:
+    - sh
+    - -c
+    - |
+      busybox nsenter -t 1 -m touch WORK/entered
+      busybox touch /proc/1/root/WORK/entered /disk/entered
+      busybox grep -c ^Name /proc/1/status
+    securityContext: {privileged: true}
+    volumeMounts: [{name: a, mountPath: /disk}, {name: b, mountPath: /b}]
+  volumes: [{name: a, hostPath: {path: /proc/1/root/WORK}}, {name: b, hostPath: {path: WORK/logs}}]
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: exporter}
+spec:
+  restartPolicy: Never
+  securityContext: {runAsUser: 65534, fsGroup: 2000}
+  containers:
+  - name: c
+    image: web:1
+    command: [busybox, ls, /host/etc, /claimed/index.html]
+    volumeMounts: [{name: a, mountPath: /host}, {name: b, mountPath: /claimed}]
+  volumes: [{name: a, hostPath: {path: /}}, {name: b, persistentVolumeClaim: {claimName: html}}]
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: html}
+spec:
+  accessModes: [ReadWriteOnce]
+  capacity: {storage: 1Gi}
+  local: {path: /html}
+  nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: tier, operator: Exists}]}]}}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: html}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}, storageClassName: "", volumeName: html}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: suite}
+spec:
+  containers: [{name: c, image: "web:1", volumeMounts: [{name: a, mountPath: /a}]}]
+  volumes: [{name: a, hostPath: {path: WORK/shared, type: Directory}}]
+"""
 
 
 class Reader:
@@ -348,6 +403,7 @@ def test_kind_creates_the_configured_cluster_and_deletes_it(reader: Reader) -> N
     web = free_port()
     reader.write("work/kind.yaml", _KIND_CONFIG.replace("PORT", str(port)).replace("WEB", str(web)))
     reader.write("work/controller.yaml", _OWN_CONTROLLER.replace("WORK", str(reader.work)))
+    reader.write("work/setup.yaml", _NODE_SETUP.replace("WORK", str(reader.work)))
     reader.become_runner()
     set_path, create, load, get_nodes, delete = block_with("envtest --kind").splitlines()
 
@@ -383,9 +439,29 @@ def test_kind_creates_the_configured_cluster_and_deletes_it(reader: Reader) -> N
     assert "Hello from the volume" in log.read_text()
     assert (reader.work / "logs/apiserver-0.log").read_text()
 
+    check_files_of_machine(reader)
+
     run(delete)
     assert not (reader.data / "kind-ci").exists()
     reader.check_uninstallation()
+
+
+def check_files_of_machine(reader: Reader) -> None:
+    """Runs pods that take their node for a machine of its own, and one that expects the files of this machine."""
+
+    def owners_and_modes() -> dict[Path, tuple[int, int]]:
+        paths = [*reader.work.iterdir(), reader.work / "html/index.html"]
+        return {path: (path.stat().st_gid, path.stat().st_mode) for path in paths}
+
+    before = owners_and_modes()
+    reader.run("kubectl apply -f setup.yaml")
+    reader.run("kubectl wait pod/setup pod/exporter --for=jsonpath={.status.phase}=Succeeded --timeout=2m")
+    assert owners_and_modes() == before
+    assert "1" in reader.run("kubectl logs setup").splitlines()
+    reader.wait_for("MachineProcessesProtected", "kubectl describe pod setup")
+    reader.wait_for("add that path to the node's extraMounts", "minik8s why pod/setup")
+    reader.wait_for("add that path to the node's extraMounts", "minik8s why pod/suite")
+    assert "extraMounts" not in reader.attempt("minik8s why pod/exporter").partition("Last events")[0]
 
 
 @needs_oci

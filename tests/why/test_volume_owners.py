@@ -44,7 +44,10 @@ def test_neither_pod_nor_claim_is_approved_if_the_data_is_beside_the_claim():
         assert "writes to /data" in diagnosis.cause
 
 
-@pytest.mark.parametrize("reason", ["HostPathShared", "VolumeSharedByNodes", "HostPathDiverged", "HostPathHidden"])
+@pytest.mark.parametrize(
+    "reason",
+    ["HostPathShared", "VolumeSharedByNodes", "HostPathDiverged", "HostPathHidden", "HostPathNotInExtraMounts"],
+)
 def test_warning_about_the_files_of_a_volume_is_a_hint_for_pod_claim_and_workload(reason):
     db = pod("db", MOUNT, VOLUME)
     warning = event(db, reason, "the words of the kubelet") | {"type": "Warning"}

@@ -20,7 +20,7 @@ from minik8s.why.near_misses import nearest_object
 from minik8s.why.nodes import diagnose_node
 from minik8s.why.pod_template import resources_of, template_of
 from minik8s.why.running_containers import diagnose_running_containers
-from minik8s.why.shared_files import diagnose_shared_files
+from minik8s.why.shared_files import EXTRA_MOUNTS_ADVICE, diagnose_shared_files
 from minik8s.why.spec_edits import APPEND, REMOVE, FieldEdit
 from minik8s.why.unscheduled_pods import diagnose_unscheduled
 from minik8s.why.volume_attachments import diagnose_attachments
@@ -234,6 +234,8 @@ def _diagnose_set_up(pod: Document, waiting: list[Document], objects: ClusterObj
             advice += "and create both again unless a controller does."
     if "hostPath type check failed" in failures[0]:
         advice = "Correct the path or its type. With the type DirectoryOrCreate, the node creates a missing directory."
+    if "no extraMounts" in failures[0]:
+        advice = EXTRA_MOUNTS_ADVICE
     return Diagnosis(f"{failures[0]}{_tiny_memory_text(pod)}", advice=advice)
 
 

@@ -5,10 +5,15 @@ from minik8s.why.cluster_objects import ClusterObjects
 from minik8s.why.diagnosis import Diagnosis, hint_diagnosis
 from minik8s.why.event_log import events_of
 
+EXTRA_MOUNTS_ADVICE = (
+    "To give the pod the machine's files, add that path to the node's extraMounts in kind's configuration, as "
+    "hostPath and as containerPath, and create the cluster again."
+)
 # By the reason of the event, the weightiest first.
 _ADVICE = {
     "HostPathDiverged": "Compare the directories, and keep a copy of each before you change one.",
     "HostPathHidden": "Look at the files that the warning names, because the pod does not see them.",
+    "HostPathNotInExtraMounts": EXTRA_MOUNTS_ADVICE,
     "HostPathShared": (
         "Copy the files of one volume to another path. Make sure that this volume has the reclaim policy Retain, "
         "delete it with its claim and its pods, and create them again with the new path."

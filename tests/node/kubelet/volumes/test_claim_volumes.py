@@ -8,8 +8,10 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.api.core_v1 import PodSecurityContext
+from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError, NodeFieldValues
 from minik8s.node.kubelet.volumes import claim_volumes, volumes
+from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 from tests.api.storage import claim, held, volume
 from tests.node.kubelet.factories import api_pod
 
@@ -185,6 +187,21 @@ def test_fs_group_changes_writable_local_volumes_as_its_policy_says(place, polic
     mounted(place, one)
     assert (place.disk / "file").stat().st_mode & 0o7777 == file_mode
     assert place.disk.stat().st_mode & 0o7777 == (0o2770 if kind == "local" else root_mode)
+
+
+@pytest.mark.parametrize(("is_read_only", "modes"), [(True, [0o700, 0o700]), (False, [0o760, 0o700])])
+def test_fs_group_leaves_what_the_node_may_only_read(place, is_read_only, modes):
+    files = [place.disk / "file", place.disk / "keys/file"]
+    (place.disk / "keys").mkdir()
+    for file in files:
+        file.touch(0o700)
+    outer = NodeMount(node_path="/data", machine_path=str(place.disk), is_read_only=is_read_only)
+    inner = NodeMount(node_path="/data/keys", machine_path=f"{place.disk}/keys", is_read_only=True)
+    one = pod_with_claim()
+    one.spec.securityContext = PodSecurityContext(fsGroup=os.getegid())
+    isolation = NodeIsolation(mounts=[outer, inner])
+    volumes.set_up(place.home, one, {}, {}, ADDRESSES, {"v": place.volume}, isolation=isolation)
+    assert [file.stat().st_mode & 0o7777 for file in files] == modes
 
 
 @pytest.mark.parametrize(

@@ -16,6 +16,7 @@ from minik8s.node.kubelet.volumes.read_only_mounts import with_read_only_mounts
 from minik8s.node.kubelet.volumes.shared_host_paths import locate_shared
 from minik8s.node.kubelet.volumes.system_logs import compose_system_logs
 from minik8s.node.kubelet.volumes.volume_placement import PathVolume
+from minik8s.node.kubelet.volumes.volumes import VolumeError
 
 
 @pytest.fixture
@@ -61,6 +62,19 @@ def test_node_has_the_usual_directories(files: NodeFiles) -> None:
     assert locate(files, "/tmp", "Directory").stat().st_mode & 0o7777 == 0o1777
 
 
+def test_every_user_finds_the_usual_directories_in_the_root_of_the_node(files: NodeFiles) -> None:
+    locate(files, "/data")
+    root = locate(files, "/")
+    modes = {name: (root / name).stat().st_mode & 0o7777 for name in ("", "etc", "run", "var/lib", "tmp")}
+    assert modes == {"": 0o755, "etc": 0o755, "run": 0o755, "var/lib": 0o755, "tmp": 0o1777}
+
+
+def test_usual_directories_are_not_created_through_the_link_of_a_pod(files: NodeFiles, machine: Path) -> None:
+    (locate(files, "/data").parent / "var").symlink_to(machine)
+    assert (locate(files, "/") / "etc").is_dir()
+    assert sorted(entry.name for entry in machine.iterdir()) == ["notes", "src"]
+
+
 @pytest.mark.parametrize(
     ("path", "place", "is_read_only"),
     [
@@ -71,6 +85,7 @@ def test_node_has_the_usual_directories(files: NodeFiles) -> None:
         ("/host/proc", "/proc", True),
         ("/dev/null", "/dev/null", False),
         ("/etc/passwd", "/etc/passwd", True),
+        ("/proc/self/root/etc", "/proc/self/root/etc", True),
     ],
 )
 def test_mounts_and_what_describes_the_machine_stay(
@@ -86,6 +101,61 @@ def test_mounts_and_what_describes_the_machine_stay(
 def test_nothing_is_created_in_a_read_only_mount(files: NodeFiles) -> None:
     with pytest.raises(ContainerConfigError, match="read-only"):
         locate(files, "/src/new", "DirectoryOrCreate")
+
+
+def mounts_of(files: NodeFiles, path: str, **fields: str) -> dict[str, tuple[str, bool]]:
+    """Returns the sub-path of each mount that a container gets for a hostPath at /v, and whether it is read-only."""
+    assert files.isolation
+    volume = Volume(name="v", hostPath=HostPathVolumeSource(path=path))
+    mount = VolumeMount(name="v", mountPath="/v", **fields)
+    mounts = with_read_only_mounts([mount], [volume], files.root, files.isolation)
+    return {mount.mountPath: (mount.subPath or "", bool(mount.readOnly)) for mount in mounts}
+
+
+def test_only_an_existing_sub_path_of_a_read_only_mount_is_mounted(files: NodeFiles) -> None:
+    assert mounts_of(files, "/src", subPath="out") == {"/v": ("out", True)}
+    assert mounts_of(files, "/src/build", subPath="new") == {"/v": ("new", False)}
+    with pytest.raises(VolumeError, match="Read-only file system"):
+        mounts_of(files, "/src", subPath="new")
+
+
+@pytest.mark.parametrize(
+    ("fields", "recursion"),
+    [
+        ({}, "IfPossible"),
+        ({"recursiveReadOnly": "Enabled"}, "Enabled"),
+        ({"mountPropagation": "HostToContainer"}, None),
+    ],
+)
+def test_disks_within_a_read_only_mount_are_read_only(files: NodeFiles, fields: dict, recursion: str | None) -> None:
+    assert files.isolation
+    volume = Volume(name="v", hostPath=HostPathVolumeSource(path="/src"))
+    mounts = [VolumeMount(name="v", mountPath="/v", **fields)]
+    (mount,) = with_read_only_mounts(mounts, [volume], files.root, files.isolation)
+    assert mount.recursiveReadOnly == recursion
+
+
+@pytest.mark.parametrize(("inner_path", "is_covered"), [("/home/src/out", True), ("/out", False)])
+def test_read_only_mount_within_a_writable_one_covers_its_files(
+    files: NodeFiles, machine: Path, inner_path: str, is_covered: bool
+) -> None:
+    outer = NodeMount(node_path="/home", machine_path=str(machine))
+    inner = NodeMount(node_path=inner_path, machine_path=f"{machine}/src/out", is_read_only=True)
+    files = replace(files, isolation=NodeIsolation(mounts=[outer, inner]))
+    cover = {"/v/out": ("src/out", True)} if is_covered else {}
+    assert mounts_of(files, "/home", subPath="src") == {"/v": ("src", False)} | cover
+    assert mounts_of(files, "/home", subPath="src/out") == {"/v": ("src/out", is_covered)}
+    assert mounts_of(files, "/home/notes") == {"/v": ("", False)}
+
+
+@pytest.mark.parametrize(("target", "is_read_only"), [("../..", True), (".", False)])
+def test_link_out_of_a_writable_mount_is_only_read(
+    files: NodeFiles, machine: Path, target: str, is_read_only: bool
+) -> None:
+    (machine / "src/out/link").symlink_to(target)
+    assert mounts_of(files, "/src/build/link") == {"/v": ("", is_read_only)}
+    assert files.isolation
+    assert files.isolation.is_read_only_on_machine(machine / "src/out/link") == is_read_only
 
 
 def test_link_of_a_pod_does_not_lead_to_the_machine(files: NodeFiles, machine: Path) -> None:

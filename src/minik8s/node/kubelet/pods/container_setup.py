@@ -15,7 +15,7 @@ from minik8s.api.core_v1 import (
 from minik8s.node.kubelet.devices.device_plugins import ContainerDevices, DevicesUnavailable
 from minik8s.node.kubelet.images.puller import ImagePuller
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
-from minik8s.node.kubelet.pods import cri_configs, host_path_setup, termination_message
+from minik8s.node.kubelet.pods import cri_configs, host_path_setup, machine_processes, termination_message
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
 from minik8s.node.kubelet.runtime.cri import ContainerCommand, image_spec
 from minik8s.node.kubelet.spec import env, security
@@ -94,6 +94,9 @@ async def create_container(
     """Creates a container, and warns of security settings that have no effect. Returns its id. Raises CriError."""
     if security.must_not_be_root(pod, container):
         config.annotations["minik8s.io/run-as-non-root"] = "true"
+    if node.files and node.files.isolation and machine_processes.can_enter(pod, config):
+        config.annotations[machine_processes.WITHOUT_PTRACE] = "true"
+        node.warn(pod, "MachineProcessesProtected", machine_processes.WARNING, container)
     if node.log_bytes_max:  # Our runtime slows a container whose log is overdue for rotation.
         config.annotations["minik8s.io/log-bytes-max"] = str(node.log_bytes_max)
     await _add_image_user(node, container, config.linux.security_context)
@@ -163,8 +166,8 @@ async def _volume_mounts(
 ) -> list[volumes.DirectoryMount]:
     """Returns a container's mounts of volumes. Raises LaunchError, ContainerConfigError, VolumeError and OSError."""
     home = node.pod_directory(pod.metadata.uid)
-    has_recursive_readonly = await node.has_recursive_readonly(pod, container)
     pod, container = await host_path_setup.locate_mounts(node, pod, container, variables)
+    has_recursive_readonly = await node.has_recursive_readonly(pod, container)
     try:
         await asyncio.to_thread(volumes.check_sources, home, pod, container)
     except volumes.VolumeError as error:

@@ -25,6 +25,7 @@ from minik8s.api.volumes.volume_matching import RECYCLED_CLAIM, get_annotation
 from minik8s.client.events import NORMAL
 from minik8s.node.kubelet.peer_roots import peer_roots
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
+from minik8s.node.kubelet.pods.machine_only_paths import report_if_only_on_machine
 from minik8s.node.kubelet.pods.path_sharing_events import sharing_events
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers, event_reference
@@ -104,7 +105,7 @@ async def locate_mounts(
     if node.files and node.files.isolation:
         home = node.pod_directory(pod.metadata.uid)
         mounts = await asyncio.to_thread(
-            with_read_only_mounts, mounts, pod.spec.volumes or (), home, node.files.isolation
+            with_read_only_mounts, mounts, pod.spec.volumes or (), home, node.files.isolation, variables
         )
     logs = system_logs_place(node.files)
     log_volumes = {volume.name for volume in volumes if volume.hostPath and Path(volume.hostPath.path) == logs}
@@ -200,6 +201,8 @@ async def _locate(
     except (ContainerConfigError, OSError, ValueError) as error:
         raise node.report_mount_failure(pod, f'MountVolume.SetUp failed for volume "{name}": {error}') from error
 
+    if files.isolation:
+        await report_if_only_on_machine(node, files, pod, name, use, place.path, is_quiet=is_quiet)
     if volume:  # A running pod learns of a later volume, or of the rule after an upgrade, in a refresh.
         _report_sharing(node, pod, volume, place)
     if not is_quiet:

@@ -85,7 +85,9 @@ async def _set_up_volume(
             # A refresh mounts nothing over files in use: another kubelet may have kept them on disk.
             may_mount = bool(ready.missing([volume], has_memory_volumes=True))
         memory = node.host if may_mount else None
-        volumes.set_up(ready.home, pod, objects, tokens, addresses, persistent_volumes, memory, node.storage_network)
+        isolation = node.files.isolation if node.files else None
+        network = node.storage_network
+        volumes.set_up(ready.home, pod, objects, tokens, addresses, persistent_volumes, memory, network, isolation)
         ready.record(volume)
 
     try:

@@ -5,7 +5,7 @@ Mounts of containers later use only the link, so a container restarts without th
 directory deletes the link, never the data behind it.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -19,6 +19,7 @@ from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.node.kubelet.volumes import csi_paths, nfs
 from minik8s.node.kubelet.volumes.host_paths import check_host_path
 from minik8s.node.kubelet.volumes.mount_points import is_mount_point
+from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 from minik8s.node.kubelet.volumes.ownership import change_group_recursively
 
 Claimed = Mapping[str, PersistentVolume]
@@ -102,7 +103,13 @@ def volume_source_path(volume: PersistentVolume, home: Path, network: Path | Non
 
 
 def symlink_volume_into_pod(
-    place: Path, volume: PersistentVolume, home: Path, network: Path | None = None, *, writer: Pod | None = None
+    place: Path,
+    volume: PersistentVolume,
+    home: Path,
+    network: Path | None = None,
+    *,
+    writer: Pod | None = None,
+    isolation: NodeIsolation | None = None,
 ) -> None:
     """Makes `place` a link to a volume, for the pod with the directory `home`. Blocking. Raises ContainerConfigError or
     OSError.
@@ -113,8 +120,8 @@ def symlink_volume_into_pod(
     target = volume_source_path(volume, home, network)
     if _is_link_to(place, target):
         return
-    if writer is not None:
-        apply_fs_group(target, volume, writer, home)
+    if writer is not None and not (isolation and isolation.is_read_only_on_machine(target)):
+        apply_fs_group(target, volume, writer, home, isolation.read_only_parts() if isolation else ())
     place.parent.mkdir(parents=True, exist_ok=True)
     place.unlink(missing_ok=True)
     place.symlink_to(target)
@@ -127,7 +134,9 @@ def _is_link_to(link: Path, target: Path) -> bool:
         return False
 
 
-def apply_fs_group(target: Path, volume: PersistentVolume, pod: Pod, home: Path) -> None:
+def apply_fs_group(
+    target: Path, volume: PersistentVolume, pod: Pod, home: Path, read_only: Sequence[Path] = ()
+) -> None:
     """Changes the group of a local volume's files to the pod's fsGroup, unless a pod uses the volume already. Blocking.
 
     Volumes of other kinds keep their files as they are, or a driver's rules apply. So do those of the cluster's own
@@ -143,4 +152,4 @@ def apply_fs_group(target: Path, volume: PersistentVolume, pod: Pod, home: Path)
         return
     with suppress(PermissionError):
         is_lazy = security.fsGroupChangePolicy == "OnRootMismatch"
-        change_group_recursively(target, security.fsGroup, only_if_root_differs=is_lazy)
+        change_group_recursively(target, security.fsGroup, only_if_root_differs=is_lazy, read_only=read_only)

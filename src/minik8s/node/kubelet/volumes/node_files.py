@@ -27,7 +27,7 @@ from minik8s.node.kubelet.logs import log_links
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.volumes import host_path_records
 from minik8s.node.kubelet.volumes.host_path_records import HostPathRecords
-from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation, is_usual_directory, is_writable_for_all
+from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation, usual_directories_for
 from minik8s.node.kubelet.volumes.plugin_paths import path_on_node
 
 _ROOT = Path("/")
@@ -143,20 +143,27 @@ class NodeFiles(msgspec.Struct, frozen=True):
             raise ContainerConfigError(f'the node has no "{path}": the directory of its kubelet is {self.root}')
 
         node_path = self.own_path(path)
-        if not node_path.resolve().is_relative_to(self.directory.resolve()):
+        if self._leaves_node(node_path):
             raise ContainerConfigError(f'hostPath "{path}" leads through a link that leaves the files of the node')
+        self._create_usual_directories(path)
         if node_path.exists():
             return node_path
-        for directory in (*reversed(path.parents), path):
-            if is_usual_directory(directory) and not self.own_path(directory).exists():
-                created = self.create_directory(directory)
-                if is_writable_for_all(directory):
-                    created.chmod(0o1777)
         if use.type in ("", "DirectoryOrCreate"):
             self.create_directory(path)
         elif use.type == "FileOrCreate" and node_path.parent.is_dir():
             node_path.touch()
         return node_path  # The caller reports it if it is missing.
+
+    def _leaves_node(self, node_path: Path) -> bool:
+        return not node_path.resolve().is_relative_to(self.directory.resolve())
+
+    def _create_usual_directories(self, path: Path) -> None:
+        for directory, mode in usual_directories_for(path).items():
+            node_path = self.own_path(directory)
+            if not os.path.lexists(node_path) and not self._leaves_node(node_path):
+                self.create_directory(directory).chmod(mode)
+        if path == _ROOT:  # Other steps create it for its owner alone. The cluster's directory keeps other users out.
+            self.directory.chmod(0o755)
 
     def _use_existing_machine_path(self, path: Path, warn: Callable[[str], None]) -> Path:
         records = HostPathRecords(self.root)

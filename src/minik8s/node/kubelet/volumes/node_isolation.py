@@ -6,8 +6,11 @@ node_files.py asks this for the nodes of the executable `kind`. The first rule t
 2. The kernel's file systems, and the cluster's own directory, are the machine's.
 3. Files that describe the machine are the machine's, but read-only.
 4. Every other path is the node's, whether or not the machine has it.
+
+A link of the machine that leads out of the writable paths is followed, but only for reading.
 """
 
+import os
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -47,9 +50,12 @@ class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
 
     def is_read_only(self, path: Path) -> bool:
         """Returns whether pods may only read a normalized path of the node. Blocking."""
+        machine_path = self.machine_path(path)
+        if machine_path is None:
+            return False
         if mount := self._mount_around(path):
-            return mount.is_read_only
-        return _is_within(path, _READ_ONLY_PATHS) and path.exists()
+            return mount.is_read_only or self._leaves_writable_paths(machine_path)
+        return _is_within(path, _READ_ONLY_PATHS) or self._leaves_writable_paths(machine_path)
 
     def is_read_only_on_machine(self, machine_path: Path) -> bool:
         """As `is_read_only`, if only the place is known. Of the mounts that lead there, the innermost one decides."""
@@ -57,8 +63,26 @@ class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
             return False
         around = [mount for mount in self.mounts if machine_path.is_relative_to(mount.machine_path)]
         if around:
-            return max(around, key=lambda mount: (len(mount.machine_path), mount.is_read_only)).is_read_only
-        return _is_within(machine_path, _READ_ONLY_PATHS)
+            innermost = max(around, key=lambda mount: (len(mount.machine_path), mount.is_read_only))
+            return innermost.is_read_only or self._leaves_writable_paths(machine_path)
+        return self.is_read_only(machine_path)
+
+    def read_only_parts(self) -> list[Path]:
+        """Returns the machine's paths at which a read-only mount covers the same files of an outer one. Blocking."""
+        parts = []
+        for mount in self.mounts:
+            node_path = Path(mount.node_path)
+            outer = self.machine_path(node_path.parent)
+            if mount.is_read_only and outer and outer / node_path.name == Path(mount.machine_path):
+                parts.append(Path(mount.machine_path))
+        return parts
+
+    def _leaves_writable_paths(self, machine_path: Path) -> bool:
+        """Whether a path ends where nothing allows writing, as /proc/1/root does, or a link out of a mount."""
+        if _is_within(machine_path, self.cluster_directories):  # The user may have linked a disk there.
+            return False
+        writable = [*_KERNEL_PATHS, *(mount.machine_path for mount in self.mounts if not mount.is_read_only)]
+        return not _is_within(Path(os.path.realpath(machine_path)), [os.path.realpath(path) for path in writable])
 
     def _mount_around(self, path: Path) -> NodeMount | None:
         path = _without_run_link(path)
@@ -71,9 +95,13 @@ def is_usual_directory(path: Path) -> bool:
     return str(path) in _USUAL_DIRECTORIES
 
 
-def is_writable_for_all(path: Path) -> bool:
-    """Returns whether every user of a node may create files in this directory."""
-    return str(path) in _WRITABLE_DIRECTORIES
+def usual_directories_for(path: Path) -> dict[Path, int]:
+    """Returns the modes of the directories that every node has around and within a path, the outer ones first."""
+    modes = {}
+    for directory in sorted(map(Path, _USUAL_DIRECTORIES)):
+        if path.is_relative_to(directory) or directory.is_relative_to(path):
+            modes[directory] = 0o1777 if str(directory) in _WRITABLE_DIRECTORIES else 0o755
+    return modes
 
 
 def _without_run_link(path: Path) -> Path:

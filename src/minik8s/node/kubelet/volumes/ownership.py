@@ -5,6 +5,7 @@ Blocking; called after the volume is mounted.
 
 import os
 import stat
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,16 +15,21 @@ _FILE = 0o660
 _DIRECTORY = stat.S_ISGID | 0o770
 
 
-def change_group_recursively(root: Path, group: int, *, only_if_root_differs: bool = False) -> None:
-    """Changes group and permissions of everything below `root`. Raises OSError.
+def change_group_recursively(
+    root: Path, group: int, *, only_if_root_differs: bool = False, read_only: Sequence[Path] = ()
+) -> None:
+    """Changes group and permissions of everything below `root`, but for the trees `read_only`. Raises OSError.
 
     `root` itself comes last: it shows that the change is complete.
     """
+    kept = [path.relative_to(root).parts for path in read_only if path.is_relative_to(root)]
     root = root.resolve()  # A driver may have published a symbolic link.
     if only_if_root_differs and _has_group_ownership(root, group):
         return
     # Containers of other pods may replace names by links meanwhile, so files are changed through their descriptors.
     for entry in walk_tree(root):
+        if any(entry.parts[: len(parts)] == parts for parts in kept):
+            continue
         with suppress(FileNotFoundError):
             _set_group_ownership(entry.handle, entry.status, group)
     _set_group_ownership(root, root.stat(), group)

@@ -46,6 +46,7 @@ from minik8s.node.kubelet.spec.variable_expansion import expand
 from minik8s.node.kubelet.volumes import claim_volumes, csi_paths, nfs, sub_paths, tmpfs
 from minik8s.node.kubelet.volumes.files import Files, VolumeFile, change_owner, write_files
 from minik8s.node.kubelet.volumes.host_paths import check_host_path
+from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 from minik8s.node.kubelet.volumes.plugin_paths import path_on_node
 
 Tokens = Mapping[tuple[str, str], str]
@@ -125,6 +126,7 @@ def set_up(
     persistent: claim_volumes.Claimed = MappingProxyType({}),
     memory: HostResources | None = None,
     network: Path | None = None,
+    isolation: NodeIsolation | None = None,
 ) -> None:
     """Sets up or refreshes every volume below `home`. Blocking. Raises VolumeError.
 
@@ -153,7 +155,9 @@ def set_up(
             elif volume.name in persistent:
                 is_readonly = volume.persistentVolumeClaim is not None and volume.persistentVolumeClaim.readOnly
                 writer = None if is_readonly else pod
-                claim_volumes.symlink_volume_into_pod(path, persistent[volume.name], home, network, writer=writer)
+                claim_volumes.symlink_volume_into_pod(
+                    path, persistent[volume.name], home, network, writer=writer, isolation=isolation
+                )
             else:
                 write_files(path, volume_files(pod, volume, objects, tokens, addresses), group)
                 _create_nested_mount_points(path, pod, volume.name)

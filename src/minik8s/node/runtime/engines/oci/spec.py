@@ -20,6 +20,7 @@ from minik8s.node.runtime.errors import invalid_argument
 from minik8s.wire.cri.api_pb2 import ContainerConfig
 
 PATH = f"PATH={IMAGE_PATH}"
+_WITHOUT_PTRACE = "minik8s.io/without-ptrace"  # Our kubelet sets it to keep a container out of the machine's processes.
 
 
 class ImageConfig(Protocol):
@@ -96,9 +97,12 @@ def render_spec(
 def granted_capabilities(config: ContainerConfig, host: HostFeatures) -> list[str]:
     """Returns the capabilities of the container."""
     security = config.linux.security_context
-    if security.privileged:
-        return list(host.capabilities)
-    return capabilities.granted_capabilities(security.capabilities, host.capabilities)
+    granted = list(host.capabilities)
+    if not security.privileged:
+        granted = capabilities.granted_capabilities(security.capabilities, host.capabilities)
+    if _WITHOUT_PTRACE in config.annotations:
+        return [name for name in granted if name != "CAP_SYS_PTRACE"]
+    return granted
 
 
 def command_line(config: ContainerConfig, image: ImageConfig) -> list[str]:
