@@ -57,6 +57,14 @@ def test_warning_about_the_files_of_a_volume_is_a_hint_for_pod_claim_and_workloa
         assert "the words of the kubelet" in diagnosis.cause
 
 
+@pytest.mark.parametrize(("shared_claim", "advises_recreate"), [("default/data", True), ("", False)])
+def test_recreate_is_only_advised_for_pods_with_one_claim(shared_claim, advises_recreate):
+    db = pod("db", MOUNT, VOLUME)
+    warning = event(db, "VolumeSharedByNodes", "they share") | {"type": "Warning"}
+    warning["metadata"]["annotations"] = {"minik8s.io/shared-claim": shared_claim}
+    assert ("Recreate" in ask([db, CLAIM, warning]).advice) == advises_recreate
+
+
 def test_volumes_that_are_meant_to_share_their_files_are_approved():
     db = pod("db", MOUNT, VOLUME)
     assert ask([db, CLAIM, event(db, "HostPathShared", "they share") | {"type": "Normal"}]).is_healthy

@@ -1,6 +1,7 @@
 """Quotes the kubelet's warnings that a pod shares the files of a volume, or does not get all of them. Pure."""
 
 from minik8s.api.documents import Document
+from minik8s.api.volumes.holder_annotations import SHARED_CLAIM
 from minik8s.why.cluster_objects import ClusterObjects
 from minik8s.why.diagnosis import Diagnosis, hint_diagnosis
 from minik8s.why.event_log import events_of
@@ -31,5 +32,11 @@ def diagnose_shared_files(pod: Document, objects: ClusterObjects) -> Diagnosis |
     for reason, advice in _ADVICE.items():
         for event in warnings:
             if event.get("reason") == reason:
-                return hint_diagnosis(f"its kubelet has warned ({reason}): {event.get('message')}", advice=advice)
+                cause = f"its kubelet has warned ({reason}): {event.get('message')}"
+                return hint_diagnosis(cause, advice=_ADVICE["HostPathShared"] if _has_two_claims(event) else advice)
     return None
+
+
+def _has_two_claims(event: Document) -> bool:
+    """Returns whether the pods of a warning share files through different claims, so that no strategy helps."""
+    return (event["metadata"].get("annotations") or {}).get(SHARED_CLAIM) == ""

@@ -1,7 +1,7 @@
-"""Keeps a container from starting on a ReadWriteOnce volume while an outdated pod still runs on its files.
+"""Keeps a container from starting to write to a ReadWriteOnce volume while an outdated pod can still do so.
 
 The nodes of a machine share their volumes, so nothing else would keep the database of a node that is cut off from
-writing beside its replacement. A *holder* is another pod that runs or starts a container, and has the same files:
+writing beside its replacement. A *holder* is another pod that runs or starts a container, and can write to the files:
 
     volume_holders.py: who has the files ─▶ runtimes: who runs ─▶ API: is the holder outdated ─▶ start, or FailedMount
 
@@ -9,7 +9,7 @@ The holder's kubelet is never asked, because it may be dead, frozen or cut off.
 """
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from contextlib import ExitStack, asynccontextmanager
 from enum import Enum
 
@@ -17,7 +17,8 @@ import msgspec
 
 from minik8s.api.core_v1 import PODS, Container, PersistentVolumeClaim, Pod
 from minik8s.api.errors import StatusError
-from minik8s.api.volumes.holder_annotations import HOLDER_NODE, HOLDER_POD
+from minik8s.api.volumes.holder_annotations import HOLDER_NODE, HOLDER_POD, SHARED_CLAIM
+from minik8s.api.volumes.volume_matching import pod_volume_claims
 from minik8s.client.events import WARNING
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
@@ -41,6 +42,7 @@ class VolumeHolder(msgspec.Struct, frozen=True):
 
     user: VolumeUser  # with the name that its node has in the API
     key: str  # NAMESPACE/NAME; "" if its runtime has no running container yet
+    claims: frozenset[str] = frozenset()  # NAMESPACE/NAME of each, if it is on another node
 
 
 def is_for_one_node(claim: PersistentVolumeClaim) -> bool:
@@ -49,14 +51,27 @@ def is_for_one_node(claim: PersistentVolumeClaim) -> bool:
     return "ReadWriteMany" not in modes and ("ReadWriteOnce" in modes or "ReadWriteOncePod" in modes)
 
 
+def written_volumes(pod: Pod, containers: Iterable[Container]) -> set[str]:
+    """Returns the names of the pod's volumes to which one of these containers can write."""
+    names: set[str] = set()
+    for container in containers:
+        names.update(mount.name for mount in container.volumeMounts or () if not mount.readOnly)
+        names.update(device.name for device in container.volumeDevices or ())
+    for volume in pod.spec.volumes or ():
+        if volume.persistentVolumeClaim and volume.persistentVolumeClaim.readOnly:
+            names.discard(volume.name)
+    return names
+
+
 async def check_holders(node: LaunchContext, pod: Pod, container: Container) -> list[VolumeHolder]:
     """Returns the holders beside which a container may start. Raises LaunchError if it must wait, and CriError."""
-    holders = await _find_holders(node, pod, container)
-    for holder in holders:
+    holders = []
+    for holder in await _find_holders(node, pod, container):
         if holder.user.node and not holder.key:
             raise _wait_for_start(node, pod, holder.user)
         if holder.user.node:
-            state = await _read_state(node, holder.key, holder.user.uid)
+            state, claims = await _read_pod(node, holder.key, holder.user.uid)
+            holder = msgspec.structs.replace(holder, claims=claims)
         else:
             state = _state_on_own_node(pod, node.find_pod(holder.user.uid))
         if state is not HolderState.LIVING:
@@ -65,11 +80,13 @@ async def check_holders(node: LaunchContext, pod: Pod, container: Container) -> 
                 pod, WARNING, "FailedMount", message, repeat_s=_REPEAT_S, annotations=_annotations(holder)
             )
             raise LaunchError("ContainerCreating", message, is_passing=True)
+        holders.append(holder)
 
     # A kubelet that was frozen or cut off may not know yet that its own pod is the outdated one.
     if any(holder.user.node for holder in holders):
         own_key = f"{pod.metadata.namespace}/{pod.metadata.name}"
-        if await _read_state(node, own_key, pod.metadata.uid) is not HolderState.LIVING:
+        state, _ = await _read_pod(node, own_key, pod.metadata.uid)
+        if state is not HolderState.LIVING:
             raise _try_again()
     if ready := node.ready.get(pod.metadata.uid):
         ready.starts_seen_at_s.clear()
@@ -83,10 +100,10 @@ async def starting_container(node: LaunchContext, pod: Pod, container: Container
     Each kubelet announces its start before it looks for holders a last time, so of two that start at once, at least one
     sees the other. The API is asked before that, because a pod that waits for it must not block others.
     """
-    if not _volumes_for_one_node(node, pod, container):
+    if not _guarded_volumes(node, pod, container):
         yield
         return
-    approved = {holder.user.uid for holder in await check_holders(node, pod, container)}
+    approved = {holder.user.uid: holder for holder in await check_holders(node, pod, container)}
     with ExitStack() as announcement:
         try:
             announcement.enter_context(announcing_start(node.pod_directory(pod.metadata.uid)))
@@ -96,13 +113,13 @@ async def starting_container(node: LaunchContext, pod: Pod, container: Container
         if any(holder.user.node and holder.user.uid not in approved for holder in holders):
             raise _try_again()
         if neighbor := next((holder for holder in holders if holder.user.node and holder.key), None):
-            node.emit_lasting(pod, WARNING, "VolumeSharedByNodes", _sharing_message(neighbor))
+            _warn_of_neighbor(node, pod, neighbor, approved[neighbor.user.uid].claims)
         yield
 
 
 async def _find_holders(node: LaunchContext, pod: Pod, container: Container) -> list[VolumeHolder]:
     """Raises LaunchError and CriError. It reads the locks before the runtimes, so it misses no start that ends."""
-    volumes = _volumes_for_one_node(node, pod, container)
+    volumes = _guarded_volumes(node, pod, container)
     if not volumes:
         return []
     holders = []
@@ -126,24 +143,29 @@ async def _running_pod_key(node: LaunchContext, user: VolumeUser) -> str:
     return f"{view.namespace}/{view.name}" if is_running else ""
 
 
-def _volumes_for_one_node(node: LaunchContext, pod: Pod, container: Container) -> list[str]:
+def _guarded_volumes(node: LaunchContext, pod: Pod, container: Container) -> list[str]:
+    """Returns the volumes with a ReadWriteOnce claim to which a container can write."""
     ready = node.ready.get(pod.metadata.uid)
     if ready is None:
         return []
-    names = {mount.name for mount in container.volumeMounts or ()}
-    names.update(device.name for device in container.volumeDevices or ())
-    return sorted(names & ready.for_one_node)
+    return sorted(written_volumes(pod, [container]) & ready.for_one_node)
 
 
-async def _read_state(node: LaunchContext, key: str, uid: str) -> HolderState:
+async def _read_pod(node: LaunchContext, key: str, uid: str) -> tuple[HolderState, frozenset[str]]:
+    """Returns the state of a pod, and its claims."""
     namespace, _, name = key.partition("/")
     try:
         pod = await (node.volume_reader or node.client).get(PODS, name, namespace=namespace)
     except StatusError as error:
-        return HolderState.DELETED if error.reason == "NotFound" else HolderState.UNKNOWN
+        return HolderState.DELETED if error.reason == "NotFound" else HolderState.UNKNOWN, frozenset()
     if pod.metadata.uid != uid:
-        return HolderState.DELETED
-    return HolderState.TERMINATING if pod.metadata.deletionTimestamp else HolderState.LIVING
+        return HolderState.DELETED, frozenset()
+    state = HolderState.TERMINATING if pod.metadata.deletionTimestamp else HolderState.LIVING
+    return state, frozenset(_claims_by_volume(pod).values())
+
+
+def _claims_by_volume(pod: Pod) -> dict[str, str]:
+    return {volume: f"{pod.metadata.namespace}/{claim}" for volume, claim, _ in pod_volume_claims(pod)}
 
 
 def _state_on_own_node(pod: Pod, holder: Pod | None) -> HolderState:
@@ -191,9 +213,15 @@ def _waiting_message(holder: VolumeHolder, state: HolderState) -> str:
     return message if user.node else f"{message}. Kubernetes would let both write at the same time"
 
 
-def _sharing_message(holder: VolumeHolder) -> str:
-    return (
+def _warn_of_neighbor(node: LaunchContext, pod: Pod, holder: VolumeHolder, its_claims: frozenset[str]) -> None:
+    """Warns of a living holder on another node. No strategy keeps the pods of different claims apart."""
+    claim = _claims_by_volume(pod)[holder.user.volume]
+    is_shared = claim in its_claims
+    advice = "use one replica, and the strategy Recreate" if is_shared else "give each volume its own path"
+    message = (
         f'The ReadWriteOnce volume "{holder.user.volume}" has the same files as in the pod {holder.key} on the node '
         f"{holder.user.node}. Nodes on separate machines would not share it. If both pods run a database, they can "
-        "damage it: use one replica, and the strategy Recreate"
+        f"damage it: {advice}"
     )
+    annotations = {SHARED_CLAIM: claim if is_shared else ""}
+    node.emit_lasting(pod, WARNING, "VolumeSharedByNodes", message, annotations=annotations)

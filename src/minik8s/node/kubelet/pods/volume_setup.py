@@ -23,7 +23,8 @@ from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods import holder_wait, host_path_setup
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
-from minik8s.node.kubelet.volumes import claim_volumes, sub_paths, volumes
+from minik8s.node.kubelet.spec.pod_containers import all_containers
+from minik8s.node.kubelet.volumes import claim_volumes, sub_paths, volume_holders, volumes
 from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
 from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume
 from minik8s.node.kubelet.volumes.ready_volumes import ReadyVolumes, is_persistent
@@ -80,6 +81,9 @@ async def _set_up_volume(
     addresses = node.field_ref_addresses(pod_ips)
 
     def write_and_mount() -> None:
+        if claims:
+            is_read_only = volume.name not in holder_wait.written_volumes(pod, all_containers(pod))
+            volume_holders.record_access(ready.home, volume.name, is_read_only=is_read_only)
         may_mount = node.has_memory_volumes
         if may_mount and is_refresh:
             # A refresh mounts nothing over files in use: another kubelet may have kept them on disk.

@@ -1,8 +1,8 @@
-"""Finds the other pods of a machine that have the files of a pod's claims, for holder_wait.py.
+"""Finds the other pods of a machine that can write to the files of a pod's claims, for holder_wait.py.
 
 A pod's directory has a link to the files of each claim (claim_volumes.py), whichever release has started the pod. So no
 record can be missing or outdated. A kubelet locks that directory while it starts a container, and the kernel ends the
-lock with the kubelet. All functions block.
+lock with the kubelet. A pod can write unless its directory has a mark that says otherwise. All functions block.
 """
 
 import fcntl
@@ -16,6 +16,8 @@ import msgspec
 from minik8s.node.kubelet.peer_roots import peer_roots
 from minik8s.node.kubelet.volumes.claim_volumes import LINKS, claim_link
 
+_READ_ONLY_MARKS = "read-only-claims"  # in a pod's directory: an empty file for each volume that it only reads
+
 
 class VolumeUser(msgspec.Struct, frozen=True, kw_only=True):
     """Another pod for which the files of a volume are set up. It need not have a container."""
@@ -27,7 +29,7 @@ class VolumeUser(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def find_volume_users(home: Path, volumes: Collection[str]) -> list[VolumeUser]:
-    """Returns the other users of these volumes of the pod with the directory `home`. Raises OSError."""
+    """Returns the other writers of these volumes of the pod with the directory `home`. Raises OSError."""
     own_files = {volume: _files_behind(claim_link(home, volume), home) for volume in volumes}
     own_root = home.parent.parent
     users = []
@@ -40,6 +42,17 @@ def find_volume_users(home: Path, volumes: Collection[str]) -> list[VolumeUser]:
                 is_starting = _is_locked(other_home)
                 users.append(VolumeUser(uid=other_home.name, node=node, volume=shared[0], is_starting=is_starting))
     return users
+
+
+def record_access(home: Path, volume: str, *, is_read_only: bool) -> None:
+    """Records whether the pod with the directory `home` only reads one of its volumes. Raises OSError."""
+    mark = home / _READ_ONLY_MARKS / volume
+    if not is_read_only:
+        mark.unlink(missing_ok=True)
+    elif not mark.exists():
+        with suppress(OSError):  # On a full disk, it counts as a writer.
+            mark.parent.mkdir(parents=True, exist_ok=True)
+            mark.touch()
 
 
 @contextmanager
@@ -71,7 +84,7 @@ def _files_of_pod(home: Path) -> list[Path]:
     files = []
     with suppress(FileNotFoundError, NotADirectoryError):  # The pod has no claims, or its kubelet is removing it.
         for link in (home / LINKS).iterdir():
-            if link.is_symlink():
+            if link.is_symlink() and not (home / _READ_ONLY_MARKS / link.name).exists():
                 files.append(_files_behind(link, home))
     return files
 
