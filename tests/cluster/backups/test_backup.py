@@ -217,8 +217,12 @@ def test_backups_from_before_the_clock_was_set_back_are_deleted_first():
     assert backup.backups_to_delete(names, "a", 1, newest=names[-1], numbers=numbers) == names[:3]
 
 
-def test_host_paths_of_a_node_are_saved_restored_and_deleted_as_volumes(tmp_path):
-    rows = "volumes/host-paths-node-1/no/such/disk/rows"
+@pytest.mark.parametrize(
+    ("home", "description"),
+    [("node-1", "the hostPath volumes that belong to node-1"), ("volume_files_1", "the hostPath volume files")],
+)
+def test_host_paths_of_a_node_are_saved_restored_and_deleted_as_volumes(tmp_path, home, description):
+    rows = f"volumes/host-paths-{home}/no/such/disk/rows"
     saved(tmp_path)
     (tmp_path / "a" / rows).mkdir(parents=True)
     of_node = volume("files", "")
@@ -228,4 +232,4 @@ def test_host_paths_of_a_node_are_saved_restored_and_deleted_as_volumes(tmp_path
     restore_cluster(tmp_path / "a.backup", tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
     assert (tmp_path / "b" / rows).exists()
     assert HostPathRecords(tmp_path / "b/kubelet-node-1").are_incomplete()
-    assert deletion.delete(tmp_path / "b") == ["deleted the hostPath volumes that belong to node-1"]
+    assert deletion.delete(tmp_path / "b") == [f"deleted {description}"]

@@ -4,6 +4,7 @@ A container is a flag, and the API is two dictionaries. The releases 0.7.0 and 0
 they gave to a pod.
 """
 
+import asyncio
 import hashlib
 import os
 import shutil
@@ -40,18 +41,25 @@ class Claim:
     release: str  # under which it was created
     created_s: int
     only_node: str = ""  # of its nodeAffinity
+    is_on_linux: bool = False  # Its nodeAffinity matches all nodes.
+    other_modes: tuple[str, ...] = ()  # that its volume also lists
+    is_released: bool = False
+    bindings: int = 1  # how many claims its volume has had
 
     def volume(self) -> PersistentVolume:
         created = datetime.fromtimestamp(self.created_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        spec: dict[str, Any] = {"hostPath": {"path": str(self.path)}, "accessModes": [self.mode]}
-        spec["claimRef"] = {"namespace": "default", "name": self.name, "uid": self.uid}
-        if self.only_node:
-            spec["nodeAffinity"] = {}
+        spec: dict[str, Any] = {"hostPath": {"path": str(self.path)}, "accessModes": [self.mode, *self.other_modes]}
+        spec["claimRef"] = {"namespace": "default", "name": self.name, "uid": f"{self.uid}-{self.bindings}"}
+        if self.only_node or self.is_on_linux:
+            key, value = ("hostname", self.only_node) if self.only_node else ("os", "linux")
+            term = {"matchExpressions": [{"key": f"kubernetes.io/{key}", "operator": "In", "values": [value]}]}
+            spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
+        status = {"phase": "Released" if self.is_released else "Bound"}
         metadata = {"name": self.name, "uid": f"volume-{self.uid}", "creationTimestamp": created}
-        return msgspec.convert({"metadata": metadata, "spec": spec, "status": {"phase": "Bound"}}, PersistentVolume)
+        return msgspec.convert({"metadata": metadata, "spec": spec, "status": status}, PersistentVolume)
 
     def claim(self) -> PersistentVolumeClaim:
-        metadata = {"name": self.name, "namespace": "default", "uid": self.uid}
+        metadata = {"name": self.name, "namespace": "default", "uid": f"{self.uid}-{self.bindings}"}
         document = {
             "metadata": metadata | {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}},
             "spec": {"accessModes": [self.mode], "volumeName": self.name},
@@ -72,17 +80,32 @@ class Writer:
     is_running: bool = False
     directory: Path | None = None  # that its container has, or has last had
     release: str = ""  # that has last started its container
+    is_read_only: bool = False
+    generation: int = 0  # Pods of a StatefulSet use a name again.
+
+    @property
+    def uid(self) -> str:
+        return f"{self.name}.{self.generation}"
 
     def pod(self, state: str) -> Pod | None:
         if state in ("", "deleted"):
             return None
         owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "db", "uid": self.claim.uid, "controller": True}
-        metadata: dict[str, Any] = {"uid": self.name, "ownerReferences": [owner]}
+        metadata: dict[str, Any] = {"uid": self.uid, "ownerReferences": [owner]}
         if state == "terminating":
             metadata["deletionTimestamp"] = "2030-01-01T00:00:00Z"
         volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": self.claim.name}}]
-        container = {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}
+        container = {"volumeMounts": [{"name": "v", "mountPath": "/v", "readOnly": self.is_read_only}]}
         return make_pod(self.name, container=container, metadata=metadata, spec={"volumes": volumes})
+
+
+@dataclass
+class Pause:
+    """Freezes a kubelet after some steps, while it has the answer of the last one in hand."""
+
+    steps_left: int
+    has_begun: asyncio.Event = field(default_factory=asyncio.Event)
+    has_ended: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 @dataclass
@@ -94,11 +117,12 @@ class Machine:
     now_s: int = 1000
     claims: dict[str, Claim] = field(default_factory=dict)
     writers: list[Writer] = field(default_factory=list)
-    events: list[tuple[str, str, str]] = field(default_factory=list)  # the pod's name, the reason and the message
+    events: list[tuple[str, str, str]] = field(default_factory=list)  # the pod's UID, the reason and the message
     annotations: dict[str, str] | None = None  # of the last event
     kubelets: dict[str, LaunchContext] = field(default_factory=dict)  # those that run
     lists: int = 0  # how often the kubelets have listed the volumes
     cut_nodes: set[str] = field(default_factory=set)
+    pauses: dict[str, "Pause"] = field(default_factory=dict)  # by node
 
     def start_kubelet(self, node: str) -> None:
         """Starts a kubelet, which remembers nothing of the one before it."""
@@ -136,6 +160,7 @@ class Machine:
             try:
                 await volume_setup.ensure_mounted(kubelet, pod, pod.spec.containers[0], ())
                 async with holder_wait.starting_container(kubelet, pod, pod.spec.containers[0]):
+                    await self.take_step(writer.node)
                     writer.is_running = True
             except LaunchError:
                 return False
@@ -152,12 +177,25 @@ class Machine:
         if self.release == "current" and pod:
             await volume_setup.set_up_volumes(self.kubelets[writer.node], pod, pod.spec.volumes, (), is_refresh=True)
 
-    def find_writer(self, name: str) -> Writer | None:
-        return next((writer for writer in self.writers if writer.name == name), None)
+    async def take_step(self, node: str) -> None:
+        """Waits if the node's kubelet is paused at this step."""
+        if pause := self.pauses.get(node):
+            pause.steps_left -= 1
+            if pause.steps_left == 0:
+                pause.has_begun.set()
+                await pause.has_ended.wait()
+
+    def linked_directory(self, writer: Writer) -> Path | None:
+        """Returns the directory that the kubelet has set up for a pod."""
+        link = claim_link(self._home(writer), "v")
+        return link.readlink() if link.is_symlink() else None
+
+    def find_writer(self, uid: str) -> Writer | None:
+        return next((writer for writer in self.writers if writer.uid == uid), None)
 
     def find_running_pod(self, node: str, uid: str) -> str:
         writer = self.find_writer(uid)
-        return f"default/{uid}" if writer and writer.is_running and writer.node == node else ""
+        return f"default/{writer.name}" if writer and writer.is_running and writer.node == node else ""
 
     def _find_known_pod(self, uid: str) -> Pod | None:
         writer = self.find_writer(uid)
@@ -167,13 +205,13 @@ class Machine:
         return NodeFiles(self.directory / f"kubelet-{node}", self.directory / f"volumes/host-paths-{node}")
 
     def _home(self, writer: Writer) -> Path:
-        return self._files(writer.node).root / "pods" / writer.name
+        return self._files(writer.node).root / "pods" / writer.uid
 
     def _directory_in_earlier_release(self, writer: Writer) -> Path:
         path = writer.claim.path
         use = HostPathUse(path=str(path), type="DirectoryOrCreate", volume_created_s=writer.claim.created_s)
         own = self._files(writer.node)
-        if self.release == "0.7.0" or writer.claim.only_node or path.exists():
+        if self.release == "0.7.0" or writer.claim.only_node or writer.claim.is_on_linux or path.exists():
             return own.locate(use, print)
 
         nodes = [self._files(node) for node in NODES]
@@ -206,11 +244,12 @@ class _Api:
     async def get(self, kind: Any, name: str, *, namespace: str = "") -> Any:
         self._check_connection()
         if kind is PODS:
-            writer = self._machine.find_writer(name)
-            found = writer and writer.pod(writer.state)
+            pods = (writer.pod(writer.state) for writer in self._machine.writers if writer.name == name)
+            found = next(filter(None, pods), None)
         else:
             claim = self._machine.claims.get(name)
             found = claim and (claim.claim() if kind is PERSISTENTVOLUMECLAIMS else claim.volume())
+        await self._machine.take_step(self._node)
         if not found:
             raise errors.not_found(kind.plural, "", name)
         return found
@@ -218,16 +257,20 @@ class _Api:
     async def list(self, kind: Any) -> Any:
         self._check_connection()
         self._machine.lists += 1
-        return SimpleNamespace(items=[claim.volume() for claim in self._machine.claims.values()])
+        volumes = [claim.volume() for claim in self._machine.claims.values()]
+        await self._machine.take_step(self._node)
+        return SimpleNamespace(items=volumes)
 
     async def pod_view(self, uid: str) -> Any:
-        state = "running" if self._machine.find_running_pod(self._node, uid) else "exited"
-        return SimpleNamespace(namespace="default", name=uid, containers=[SimpleNamespace(state=state)])
+        _, _, name = self._machine.find_running_pod(self._node, uid).partition("/")
+        await self._machine.take_step(self._node)
+        container = SimpleNamespace(state="running" if name else "exited")
+        return SimpleNamespace(namespace="default", name=name, containers=[container])
 
     def event(
         self, pod: Any, type_: str, reason: str, message: str, *, field_path: str = "", annotations: Any = None
     ) -> None:
-        self._machine.events.append((pod.metadata.name, reason, message))
+        self._machine.events.append((pod.metadata.uid, reason, message))
         self._machine.annotations = annotations
 
     def _check_connection(self) -> None:

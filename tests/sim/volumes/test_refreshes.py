@@ -35,14 +35,14 @@ async def start(machine: Machine, name: str, path: Path, node: str = "node-0") -
 
 
 def reasons(machine: Machine, writer: Writer) -> set[str]:
-    return {reason for pod, reason, _ in machine.events if pod == writer.name}
+    return {reason for pod, reason, _ in machine.events if pod == writer.uid}
 
 
 @in_virtual_time
 async def test_refresh_neither_lists_the_volumes_nor_reads_the_records_of_others(machine, locked):
     writers = [await start(machine, f"db-{number}", locked / f"data-{number}") for number in range(5)]
     (record,) = [file for file in machine.directory.glob("volumes/*/.volumes/*") if '"db-4"' in file.read_text()]
-    record.write_text('{"format": 2}')  # Whoever reads it fails.
+    record.write_text('{"format": 3}')  # Whoever reads it fails.
     machine.lists = 0
     for writer in writers[:4]:
         await machine.refresh_volumes(writer)
@@ -74,7 +74,7 @@ async def test_refresh_does_not_place_a_volume_on_the_files_of_one_that_its_list
     await start(machine, "two", locked / "data", "node-1")
     shutil.rmtree(machine.directory / "volumes/host-paths-node-0/.volumes")  # A full disk has left it without a record.
     await machine.refresh_volumes(first)
-    (link,) = machine.directory.glob("kubelet-node-0/pods/one/volumes/*/v")
+    (link,) = machine.directory.glob("kubelet-node-0/pods/one.0/volumes/*/v")
     assert link.readlink() == first.directory
 
 

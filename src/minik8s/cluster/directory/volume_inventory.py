@@ -9,6 +9,7 @@ import msgspec
 VOLUME_FOLDERS = ("volumes", "disks")
 HOST_PATHS = "host-paths-"
 """With the name of a node, the folder in `volumes` that has the hostPaths which belong to that node."""
+_OWN_HOME = f"{HOST_PATHS}volume_"  # with NAME_NUMBER: the folder of a hostPath volume that belongs to no node
 
 
 class LocalVolume(msgspec.Struct, frozen=True):
@@ -24,6 +25,8 @@ class LocalVolume(msgspec.Struct, frozen=True):
         return self.path.name.startswith(HOST_PATHS)
 
     def __str__(self) -> str:
+        if self.name.startswith(_OWN_HOME):
+            return f"the hostPath volume {self.name.removeprefix(_OWN_HOME).rpartition('_')[0]}"
         if self.has_host_paths:
             return f"the hostPath volumes that belong to {self.name.removeprefix(HOST_PATHS)}"
         return f"the volume of the PVC {self.claim}" if self.claim else f"the volume {self.name}"

@@ -1,27 +1,198 @@
-"""Of two kubelets that start containers on one volume at the same time, one sees the other."""
+"""A container that can write waits for an outdated pod that can write to the same files, and for no other."""
 
 import asyncio
+from pathlib import Path
 
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from minik8s.api.core_v1 import PersistentVolumeClaim
+from minik8s.node.kubelet.pods import holder_wait
 from minik8s.node.kubelet.volumes.volume_holders import announcing_start
+from tests.helpers.factories import make_pod
 from tests.sim.control.steered import in_virtual_time
-from tests.sim.volumes.machine import Claim, Machine, Writer
+from tests.sim.volumes.machine import Claim, Machine, Pause, Writer
+
+
+@pytest.fixture
+def machine(tmp_path) -> Machine:
+    """Two nodes, and the claims `data` and `other`, whose volumes have the same files."""
+    machine = Machine(tmp_path, "current")
+    (tmp_path / "files").mkdir()
+    for name in ("data", "other"):
+        machine.claims[name] = Claim(name, name, tmp_path / "files", "ReadWriteOnce", "current", machine.now_s)
+    for node in ("node-0", "node-1"):
+        machine.start_kubelet(node)
+    return machine
+
+
+def add_pod(machine: Machine, name: str, node: str, claim: str = "data", **fields) -> Writer:
+    machine.writers.append(Writer(name, machine.claims[claim], node, known_state="living", **fields))
+    return machine.writers[-1]
+
+
+async def holder(machine: Machine, state: str, **fields) -> Writer:
+    """Returns the pod `old`, which runs on node-0, and has a state in the API and for its kubelet."""
+    old = add_pod(machine, "old", "node-0", **fields)
+    assert await machine.start_container(old)
+    old.state = old.known_state = state
+    return old
+
+
+def messages(machine: Machine, reason: str) -> list[str]:
+    return [message for _, its_reason, message in machine.events if its_reason == reason]
+
+
+@pytest.mark.parametrize("node", ["node-0", "node-1"])
+@pytest.mark.parametrize("state", ["terminating", "deleted"])
+@in_virtual_time
+async def test_replacement_waits_until_its_predecessor_has_stopped(machine, node, state):
+    old = await holder(machine, state)
+    new = add_pod(machine, "new", node)
+    assert not await machine.start_container(new)
+    (message,) = messages(machine, "FailedMount")
+    assert f"is {state}" in message
+    assert ("Kubernetes would let both write" in message) == (node == old.node)
+    old.is_running = False
+    assert await machine.start_container(new)
 
 
 @in_virtual_time
-async def test_pod_waits_for_a_kubelet_that_is_frozen_while_it_starts_a_container(tmp_path):
-    machine = Machine(tmp_path, "current")
-    claim = machine.claims["data"] = Claim("data", "uid", tmp_path, "ReadWriteOnce", "current", machine.now_s)
-    old, new = machine.writers = [Writer(f"pod-{number}", claim, f"node-{number}") for number in range(2)]
-    for writer in machine.writers:
-        writer.known_state = "living"
-        machine.start_kubelet(writer.node)
-    assert await machine.start_container(old)
-    old.is_running = False
+async def test_replacement_waits_for_a_deleted_pod_with_its_own_name(machine):
+    await holder(machine, "deleted")
+    assert not await machine.start_container(add_pod(machine, "old", "node-1", generation=1))
 
-    with announcing_start(tmp_path / "kubelet-node-0/pods/pod-0"):
+
+@in_virtual_time
+async def test_pod_waits_if_it_cannot_read_whether_the_holder_is_outdated(machine):
+    new = add_pod(machine, "new", "node-1")
+    assert await machine.start_container(new)
+    new.is_running = False
+    await holder(machine, "living")
+    machine.cut_nodes.add("node-1")
+    assert not await machine.start_container(new)
+    assert "cannot read from the API" in messages(machine, "FailedMount")[0]
+
+
+@pytest.mark.parametrize("own_state", ["terminating", "deleted"])
+@in_virtual_time
+async def test_pod_does_not_start_if_only_its_kubelet_takes_it_for_living(machine, own_state):
+    await holder(machine, "living")
+    assert not await machine.start_container(add_pod(machine, "new", "node-1", state=own_state))
+
+
+@pytest.mark.parametrize(("state", "claim"), [("living", "data"), ("terminating", "other")])
+@in_virtual_time
+async def test_pod_starts_beside_one_of_its_node_that_it_does_not_replace(machine, state, claim):
+    await holder(machine, state)
+    assert await machine.start_container(add_pod(machine, "new", "node-0", claim))  # Each claim has its controller.
+    assert messages(machine, "VolumeSharedByNodes") == []
+
+
+@pytest.mark.parametrize(("claim", "shared_claim"), [("data", "default/data"), ("other", "")])
+@in_virtual_time
+async def test_warning_of_a_living_pod_on_another_node_advises_recreate_only_for_one_claim(
+    machine, claim, shared_claim
+):
+    await holder(machine, "living")
+    assert await machine.start_container(add_pod(machine, "new", "node-1", claim))
+    (message,) = messages(machine, "VolumeSharedByNodes")
+    assert ("Recreate" in message) == bool(shared_claim)
+    assert machine.annotations == {"minik8s.io/shared-claim": shared_claim}
+
+
+@pytest.mark.parametrize("node", ["node-0", "node-1"])
+@pytest.mark.parametrize(("is_old_reader", "is_new_reader"), [(True, True), (True, False), (False, True)])
+@in_virtual_time
+async def test_reader_neither_waits_nor_is_waited_for(machine, node, is_old_reader, is_new_reader):
+    await holder(machine, "deleted", is_read_only=is_old_reader)
+    assert await machine.start_container(add_pod(machine, "new", node, is_read_only=is_new_reader))
+
+
+@in_virtual_time
+async def test_reader_becomes_a_holder_when_it_gets_a_container_that_writes(machine):
+    old = await holder(machine, "living", is_read_only=True)
+    old.is_read_only = False
+    await machine.refresh_volumes(old)
+    old.state = "deleted"
+    assert not await machine.start_container(add_pod(machine, "new", "node-1"))
+
+
+@pytest.mark.parametrize(
+    ("source", "container", "is_written"),
+    [
+        ({}, {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}, True),
+        ({}, {"volumeMounts": [{"name": "v", "mountPath": "/v", "readOnly": True}]}, False),
+        ({"readOnly": True}, {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}, False),
+        ({}, {"volumeDevices": [{"name": "v", "devicePath": "/dev/v"}]}, True),
+        ({"readOnly": True}, {"volumeDevices": [{"name": "v", "devicePath": "/dev/v"}]}, False),
+        ({}, {}, False),
+    ],
+)
+def test_container_writes_unless_its_mount_or_the_volume_is_read_only(source, container, is_written):
+    volume = {"name": "v", "persistentVolumeClaim": {"claimName": "data", **source}}
+    pod = make_pod(container=container, spec={"volumes": [volume]})
+    assert holder_wait.written_volumes(pod, pod.spec.containers) == ({"v"} if is_written else set())
+
+
+@pytest.mark.parametrize(
+    ("modes", "is_for_one_node"),
+    [
+        (["ReadWriteOnce"], True),
+        (["ReadWriteOncePod"], True),
+        (["ReadWriteOnce", "ReadOnlyMany"], True),
+        (["ReadWriteOnce", "ReadWriteMany"], False),
+        (["ReadOnlyMany"], False),
+    ],
+)
+def test_claim_is_for_one_node_unless_several_may_write_or_none(modes, is_for_one_node):
+    claim = msgspec.convert({"spec": {"accessModes": modes}}, PersistentVolumeClaim)
+    assert holder_wait.is_for_one_node(claim) == is_for_one_node
+
+
+@in_virtual_time
+async def test_pod_of_a_claim_for_several_nodes_does_not_wait(machine):
+    machine.claims["data"].mode = "ReadWriteMany"
+    await holder(machine, "deleted")
+    assert await machine.start_container(add_pod(machine, "new", "node-1"))
+
+
+@in_virtual_time
+async def test_paused_kubelet_does_not_start_beside_a_pod_that_has_started_since_it_asked(machine):
+    await holder(machine, "living")
+    late = add_pod(machine, "late", "node-1")
+    assert await machine.start_container(late)
+    late.is_running = False
+    pause = machine.pauses["node-1"] = Pause(steps_left=2)  # It has read the holder and its own pod.
+    start = asyncio.create_task(machine.start_container(late))
+    await pause.has_begun.wait()
+
+    late.state = "deleted"
+    assert await machine.start_container(add_pod(machine, "new", "node-0"))
+    pause.has_ended.set()
+    assert not await start
+
+
+@in_virtual_time
+async def test_pod_waits_for_a_kubelet_that_is_frozen_while_it_starts_a_container(machine, tmp_path: Path):
+    old = await holder(machine, "living")
+    old.is_running = False
+    new = add_pod(machine, "new", "node-1")
+
+    with announcing_start(tmp_path / "kubelet-node-0/pods" / old.uid):
         assert not await machine.start_container(new)
-        assert machine.events == []
+        assert messages(machine, "FailedMount") == []
         await asyncio.sleep(60)
         assert not await machine.start_container(new)
-        assert "node-0 has begun to start" in machine.events[-1][2]
+        assert "node-0 has begun to start" in messages(machine, "FailedMount")[0]
     assert await machine.start_container(new)
+
+
+@in_virtual_time
+async def test_holder_is_named_by_its_registered_node(machine):
+    machine.kubelets["node-1"] = replace(machine.kubelets["node-1"], registered_names={"node-0": "ci-worker"})
+    await holder(machine, "terminating")
+    assert not await machine.start_container(add_pod(machine, "new", "node-1"))
+    assert "the pod default/old on the node ci-worker still runs" in messages(machine, "FailedMount")[0]
+    assert machine.annotations == {"minik8s.io/holder-pod": "default/old", "minik8s.io/holder-node": "ci-worker"}

@@ -8,15 +8,16 @@ from msgspec.structs import replace
 from minik8s.api.core_v1 import HostPathVolumeSource, Volume, VolumeMount
 from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
-from minik8s.node.kubelet.volumes.bound_volumes import BoundVolumes
 from minik8s.node.kubelet.volumes.claim_volumes import claim_link
 from minik8s.node.kubelet.volumes.node_files import HostPathUse, NodeFiles
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
+from minik8s.node.kubelet.volumes.placement_plan import ListAge
 from minik8s.node.kubelet.volumes.read_only_mounts import with_read_only_mounts
-from minik8s.node.kubelet.volumes.shared_host_paths import locate_shared
+from minik8s.node.kubelet.volumes.shared_host_paths import MountingPod, locate_shared
 from minik8s.node.kubelet.volumes.system_logs import compose_system_logs
 from minik8s.node.kubelet.volumes.volume_placement import PathVolume
 from minik8s.node.kubelet.volumes.volumes import VolumeError
+from minik8s.node.kubelet.volumes.volumes_by_path import VolumesByPath
 
 
 @pytest.fixture
@@ -170,9 +171,9 @@ def test_volume_on_a_path_that_the_machine_has_follows_its_pods(files: NodeFiles
     )
     other.root.mkdir()
     use = HostPathUse(path=str(machine), volume_created_s=2**40)
-    volume = PathVolume(name="data", uid="1", path=machine)
+    volume = PathVolume(name="data", uid="1", path=machine, created_s=2**40)
     places = [
-        locate_shared(node, use, volume, BoundVolumes([volume]), mounted=None, warn=pytest.fail).path
+        locate_shared(node, use, volume, VolumesByPath([volume]), MountingPod(), ListAge(), pytest.fail).path
         for node in (files, other)
     ]
     assert places == [files.own_path(machine)] * 2

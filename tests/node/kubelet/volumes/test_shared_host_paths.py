@@ -1,7 +1,9 @@
 """A PersistentVolume has the same files on all nodes, and files that nodes already have stay where they are."""
 
 import asyncio
+import json
 import os
+import re
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -62,8 +64,11 @@ class TwoKindsOfHostPath:
 
     def mount(self, number: int, inner: str = "", **spec: Any) -> Path:
         volume = self.volume(inner, **spec)
+        is_for_one_node = volume.spec.accessModes != FOR_SEVERAL_NODES
         located = asyncio.run(
-            locate_persistent_volume(self.node(number), make_pod("db"), "v", volume, is_refresh=False)
+            locate_persistent_volume(
+                self.node(number), make_pod("db"), "v", volume, is_for_one_node=is_for_one_node, is_refresh=False
+            )
         )
         return Path(located.spec.hostPath.path)
 
@@ -136,6 +141,14 @@ def test_new_volume_takes_over_the_files_of_a_released_one(data):
     (place / "rows").touch()
     data.volume(name="one", phase="Released")
     assert data.mount(0, name="two") == place
+    assert 'the released volume "one"' in data.warnings["HostPathTakenOver"]
+
+
+def test_new_volume_does_not_take_over_files_that_are_about_to_be_recycled(data):
+    place = data.mount(1, name="one")
+    (place / "rows").touch()
+    data.volume(name="one", phase="Released", persistentVolumeReclaimPolicy="Recycle")
+    assert data.mount(0, name="two") != place
 
 
 def test_two_volumes_of_an_earlier_release_keep_their_files_and_nobody_is_told_to_give_one_up(data):
@@ -150,8 +163,8 @@ def test_two_volumes_of_an_earlier_release_keep_their_files_and_nobody_is_told_t
 def test_record_of_a_newer_format_is_refused(data):
     data.mount(0)
     (record,) = data.cluster.glob("volumes/*/.volumes/*")
-    record.write_text('{"format": 2}')
-    with pytest.raises(OSError, match="has the format 2"):
+    record.write_text('{"format": 3}')
+    with pytest.raises(OSError, match="has the format 3"):
         data.mount(1)
 
 
@@ -209,8 +222,11 @@ def test_every_node_warns_if_the_machine_hides_the_files(data):
     assert data.mount(0) == data.path
     assert str(place) in data.warnings["HostPathHidden"]
     data.path.rmdir()
-    with pytest.raises(OSError, match="does not exist"):
+    with pytest.raises(OSError, match="does not exist") as refusal:
         data.mount(0)
+    advice = re.search(f"delete (.+) to return to the earlier files in {place}", str(refusal.value))
+    Path(advice[1]).unlink()
+    assert data.mount(0) == place
 
 
 def test_recycler_on_another_node_gets_the_files_of_its_volume(data):
@@ -218,6 +234,62 @@ def test_recycler_on_another_node_gets_the_files_of_its_volume(data):
     volume = data.volume(persistentVolumeReclaimPolicy="Recycle", phase="Released")
     pod = msgspec.convert(plan_recycling(volume, None).pod, Pod)
     assert asyncio.run(locate_volume(data.node(0), pod, pod.spec.volumes[0])).hostPath.path == str(place)
+
+
+def test_recycler_of_a_volume_that_no_pod_has_mounted_empties_nothing(data):
+    (data.mount(1, name="retained") / "rows").touch()
+    data.volume(name="retained", phase="Released")
+    volume = data.volume(persistentVolumeReclaimPolicy="Recycle", phase="Released")
+    pod = msgspec.convert(plan_recycling(volume, None).pod, Pod)
+    for number in (0, 1):
+        located = asyncio.run(locate_volume(data.node(number), pod, pod.spec.volumes[0]))
+        assert list(Path(located.hostPath.path).iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("type_", "is_right"),
+    [
+        ("", Path.is_dir),
+        ("Directory", Path.is_dir),
+        ("DirectoryOrCreate", Path.is_dir),
+        ("FileOrCreate", Path.is_file),
+        ("File", Path.is_file),
+    ],
+)
+def test_directory_of_its_own_has_what_the_node_has_at_the_path(data, type_, is_right):
+    creating = {"path": str(data.path), "type": "FileOrCreate" if is_right is Path.is_file else ""}
+    moved = data.mount(0, name="one", hostPath=creating)
+    data.mount(1, name="one", hostPath=creating)
+    place = data.mount(0, name="two", hostPath=creating | {"type": type_})
+    assert place != moved
+    assert is_right(place)
+
+
+def test_directory_of_its_own_has_the_new_format_and_is_neither_replaced_nor_hidden_in_silence(data):
+    for number in (0, 1):
+        data.mount(number, name="one")
+    place = data.mount(0, name="two")
+    records = [json.loads(file.read_text()) for file in data.cluster.glob("volumes/*/.volumes/*")]
+    assert {record["name"]: record["format"] for record in records} == {"one": 1, "two": 2}
+    place.rmdir()
+    with pytest.raises(OSError, match=f"does not exist.*mkdir -p {place}"):
+        data.mount(0, name="two")
+    place.mkdir()
+    data.path.mkdir()
+    data.mount(1, name="two")
+    assert str(place) in data.warnings["HostPathHidden"]
+
+
+def test_volume_whose_first_record_cannot_be_written_is_refused(data):
+    data.mount_own(0)
+    (data.node(0).files.directory / ".volumes").symlink_to("nowhere")
+    with pytest.raises(OSError, match=r"\.volumes"):
+        data.mount(0)
+
+
+def test_only_volume_gets_the_files_that_a_pod_has_prepared_on_another_node(data):
+    place = data.mount_own(1, write="rows")
+    assert data.mount(0) == place
 
 
 def test_volume_keeps_the_files_that_it_had_with_a_node_affinity(data):

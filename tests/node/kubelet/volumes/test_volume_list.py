@@ -3,8 +3,12 @@
 import asyncio
 from types import SimpleNamespace
 
+import msgspec
+import pytest
+
 from minik8s.api import errors
-from minik8s.node.kubelet.volumes.volume_list import VolumeLister
+from minik8s.api.core_v1 import PersistentVolume
+from minik8s.node.kubelet.volumes.volume_list import VolumeLister, path_volume_of
 from tests.sim.control.steered import in_virtual_time
 
 
@@ -37,3 +41,26 @@ async def test_pods_that_wait_for_a_request_share_its_failure_and_later_ones_ask
     assert server.requests == 1
     server.is_down = False
     assert await lister.read(server, age_s_max=60) is not None
+
+
+def term(*values: str, key: str = "kubernetes.io/hostname", operator: str = "In") -> dict:
+    field = "matchFields" if key == "metadata.name" else "matchExpressions"
+    return {field: [{"key": key, "operator": operator, "values": values}]}
+
+
+@pytest.mark.parametrize(
+    ("source", "terms", "only_node"),
+    [
+        ("hostPath", [term("a")], "a"),
+        ("hostPath", [term("a", key="metadata.name"), term("a")], "a"),
+        ("hostPath", [term("a", "b")], ""),
+        ("hostPath", [term("a"), term("b")], ""),
+        ("hostPath", [term("a"), term("ssd", key="disk")], ""),
+        ("hostPath", [term("a", operator="NotIn")], ""),
+        ("local", [term("a")], ""),
+    ],
+)
+def test_volume_has_files_per_node_unless_it_is_a_host_path_for_one_host(source, terms, only_node):
+    spec = {source: {"path": "/data"}, "nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}
+    volume = path_volume_of(msgspec.convert({"metadata": {"name": "data"}, "spec": spec}, PersistentVolume))
+    assert (volume.only_node, volume.is_per_node) == (only_node, not only_node)

@@ -6,8 +6,8 @@ of the machine.
 
 import asyncio
 import os
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path, PurePosixPath
 
 from msgspec.structs import replace
@@ -31,10 +31,12 @@ from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers, event_reference
 from minik8s.node.kubelet.volumes.claim_volumes import claim_link
 from minik8s.node.kubelet.volumes.node_files import HostPathUse, NodeFiles
+from minik8s.node.kubelet.volumes.path_locks import PathLockedError
+from minik8s.node.kubelet.volumes.placement_plan import ListAge, OutdatedListError
 from minik8s.node.kubelet.volumes.read_only_mounts import with_read_only_mounts
 from minik8s.node.kubelet.volumes.shared_host_paths import (
     HostPathPlace,
-    OutdatedListError,
+    MountingPod,
     locate_shared,
     place_on_machine,
 )
@@ -42,6 +44,9 @@ from minik8s.node.kubelet.volumes.system_logs import SYSTEM_LOGS, compose_system
 from minik8s.node.kubelet.volumes.volume_list import VolumeList, path_volume_of
 from minik8s.node.kubelet.volumes.volume_placement import PathVolume
 from minik8s.node.kubelet.volumes.volumes import sub_path_of
+
+_PLACEMENT_TRIES = 50
+_LOCK_RETRY_S = 0.1
 
 
 async def locate_volume(node: LaunchContext, pod: Pod, volume: Volume, *, is_quiet: bool = False) -> Volume:
@@ -51,7 +56,6 @@ async def locate_volume(node: LaunchContext, pod: Pod, volume: Volume, *, is_qui
         return volume
     use = HostPathUse(path=source.path, type=source.type or "", was_mounted=_was_mounted(pod, volume.name))
     recycled = None
-    listed = None
     if claim_uid := get_annotation(pod, RECYCLED_CLAIM):  # The pod empties a PersistentVolume, and must get its files.
         listed = await _list_volumes(node, pod, volume.name)
         recycled = listed.by_claim_uid.get(claim_uid) if listed else None
@@ -59,36 +63,46 @@ async def locate_volume(node: LaunchContext, pod: Pod, volume: Volume, *, is_qui
         if recycled is None and peers:
             message = f'MountVolume.SetUp failed for volume "{volume.name}": cannot find the volume to recycle'
             raise node.report_mount_failure(pod, message)  # This node's directory may be that of another volume.
-    place = await _locate(node, node.files, pod, volume.name, use, recycled, listed, is_quiet=is_quiet)
+    if recycled:
+        empty = node.pod_directory(pod.metadata.uid) / "never-mounted"
+        mounting = MountingPod(empty_directory=empty)
+        place = await _locate_claimed(node, node.files, pod, volume.name, use, recycled, mounting, is_quiet=is_quiet)
+    else:
+        locate = partial(_locate_on_node, node.files, use)
+        place = await _locate(node, node.files, pod, volume.name, use, None, locate, is_quiet=is_quiet)
     return replace(volume, hostPath=replace(source, path=str(place)))
 
 
 async def locate_persistent_volume(
-    node: LaunchContext, pod: Pod, name: str, volume: PersistentVolume, *, is_refresh: bool
+    node: LaunchContext, pod: Pod, name: str, volume: PersistentVolume, *, is_for_one_node: bool, is_refresh: bool
 ) -> PersistentVolume:
-    """Returns the PersistentVolume behind the pod's volume `name` with its hostPath's place. Raises LaunchError."""
+    """Returns the PersistentVolume behind the pod's volume `name` with its hostPath's place. Raises LaunchError.
+
+    `is_for_one_node` is what its claim asks for.
+    """
     path_volume = path_volume_of(volume)
     if path_volume is None or node.files is None:
         return volume
+    path_volume = replace(path_volume, is_for_one_node=is_for_one_node)
+    mounting = MountingPod(link=claim_link(node.pod_directory(pod.metadata.uid), name), is_refresh=is_refresh)
     source = volume.spec.hostPath
     if volume.spec.local and node.files.isolation:
         use = HostPathUse(path=volume.spec.local.path, type="Directory")  # A local volume is never created.
-        path = await _locate_claimed(node, node.files, pod, name, use, path_volume, is_refresh=is_refresh)
+        path = await _locate_claimed(node, node.files, pod, name, use, path_volume, mounting, is_quiet=is_refresh)
         return replace(volume, spec=replace(volume.spec, local=replace(volume.spec.local, path=str(path))))
     if source is None:  # The path of a local volume is otherwise the machine's.
         listed = await _list_volumes(node, pod, name, age_s_max=node.refresh_s if is_refresh else 0)
-        place = await asyncio.to_thread(place_on_machine, node.files, path_volume, listed.bound if listed else None)
+        place = await asyncio.to_thread(place_on_machine, node.files, path_volume, listed.by_path if listed else None)
         _report_sharing(node, pod, path_volume, place)
         return volume
 
-    created = volume.metadata.creationTimestamp
     use = HostPathUse(
         path=source.path,
         type=source.type or "",
-        volume_created_s=created.timestamp() if created else 0,
+        volume_created_s=path_volume.created_s,
         was_mounted=_was_mounted(pod, name),
     )
-    path = await _locate_claimed(node, node.files, pod, name, use, path_volume, is_refresh=is_refresh)
+    path = await _locate_claimed(node, node.files, pod, name, use, path_volume, mounting, is_quiet=is_refresh)
     return replace(volume, spec=replace(volume.spec, hostPath=replace(source, path=str(path))))
 
 
@@ -156,16 +170,28 @@ async def _locate_claimed(
     name: str,
     use: HostPathUse,
     volume: PathVolume,
+    mounting: MountingPod,
     *,
-    is_refresh: bool,
+    is_quiet: bool,
 ) -> Path:
     """Returns where the files of a claim are. The refreshes of a node share one list a period. Raises LaunchError."""
-    if is_refresh:
-        listed = await _list_volumes(node, pod, name, age_s_max=node.refresh_s)
-        with suppress(OutdatedListError):
-            return await _locate(node, files, pod, name, use, volume, listed, is_quiet=True, is_list_current=False)
-    listed = await _list_volumes(node, pod, name)
-    return await _locate(node, files, pod, name, use, volume, listed, is_quiet=is_refresh)
+    listed = await _list_volumes(node, pod, name, age_s_max=node.refresh_s if mounting.is_refresh else 0)
+    age = ListAge(is_current=not mounting.is_refresh)
+    for _ in range(_PLACEMENT_TRIES):
+        locate = partial(locate_shared, files, use, volume, listed.by_path if listed else None, mounting, age)
+        try:
+            return await _locate(node, files, pod, name, use, volume, locate, is_quiet=is_quiet)
+        except OutdatedListError as error:
+            age = error.next_age
+            listed = await _list_volumes(node, pod, name)
+        except PathLockedError:
+            await asyncio.sleep(_LOCK_RETRY_S)
+    cause = f'another node has begun to mount a volume at "{use.path}". Check whether a node is paused'
+    raise node.report_mount_failure(pod, f'MountVolume.SetUp failed for volume "{name}": {cause}')
+
+
+def _locate_on_node(files: NodeFiles, use: HostPathUse, warn: Callable[[str], None]) -> HostPathPlace:
+    return HostPathPlace(path=files.locate(use, warn), node=files)
 
 
 async def _locate(
@@ -175,29 +201,17 @@ async def _locate(
     name: str,
     use: HostPathUse,
     volume: PathVolume | None,
-    listed: VolumeList | None,
+    locate: Callable[[Callable[[str], None]], HostPathPlace],
     *,
     is_quiet: bool,
-    is_list_current: bool = True,
 ) -> Path:
-    """Returns where the files of the pod's volume `name` are. Raises LaunchError and OutdatedListError.
+    """Returns where the files of the pod's volume `name` are, and emits the events about that. Raises LaunchError.
 
-    `volume` is None for a hostPath in the pod itself. `listed` is the result of `_list_volumes`.
+    `volume` is None for a hostPath in the pod itself. `locate` blocks, and gets a function that takes its warnings.
     """
     warnings: list[str] = []
-
-    def locate() -> HostPathPlace:
-        if volume is None:
-            return HostPathPlace(path=files.locate(use, warnings.append), node=files)
-        link = claim_link(node.pod_directory(pod.metadata.uid), name)
-        mounted = link.readlink() if link.is_symlink() else None
-        bound = listed.bound if listed else None
-        return locate_shared(
-            files, use, volume, bound, mounted=mounted, warn=warnings.append, is_list_current=is_list_current
-        )
-
     try:
-        place = await asyncio.to_thread(locate)
+        place = await asyncio.to_thread(locate, warnings.append)
     except (ContainerConfigError, OSError, ValueError) as error:
         raise node.report_mount_failure(pod, f'MountVolume.SetUp failed for volume "{name}": {error}') from error
 
@@ -209,7 +223,7 @@ async def _locate(
         for warning in warnings:
             node.warn(pod, "HostPathHidden", warning)
         if place.path.is_relative_to(place.node.directory):
-            keeper = "this node" if place.node == files else "another node"
+            keeper = "this node" if place.node == files else "the cluster" if place.is_own_home else "another node"
             reason = f'No extraMounts name "{use.path}"' if files.isolation else f'The machine has no "{use.path}"'
             message = f"{reason}, so {keeper} keeps that hostPath in {place.path}"
             node.events.event(event_reference(pod), NORMAL, "HostPathOnNode", message)

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.node.kubelet.volumes.shared_host_paths import HostPathPlace
-from minik8s.node.kubelet.volumes.volume_placement import PathVolume, Sharing
+from minik8s.node.kubelet.volumes.volume_placement import PathVolume, Sharing, ask_to_share
 
 _NAMES_MAX = 5  # in one message
 
@@ -25,20 +25,27 @@ def sharing_events(volume: PathVolume, place: HostPathPlace) -> Iterator[tuple[s
         yield WARNING, "HostPathHidden", f"{message}{place.path}"
 
     subject = f'The volume "{volume.name}" at "{volume.path}"'
+    for former in place.taken_over:
+        type_, state = (WARNING, "released") if former.is_released else (NORMAL, "deleted")
+        message = f'{subject} takes over the files in {place.path}, which the {state} volume "{former.name}" at '
+        yield type_, "HostPathTakenOver", f'{message}"{former.path}" has left'
+    if place.copies_of_other_nodes:
+        message = f"{subject} has a nodeAffinity for several nodes, so this node does not get the files in "
+        yield NORMAL, "HostPathOnOtherNodes", message + ", ".join(map(str, place.copies_of_other_nodes))
     if place.doubtful_copies:
         message = f"{subject} stays in {place.path}. The files in {', '.join(map(str, place.doubtful_copies))} are "
         message += "taken for those of other volumes, as earlier releases have not recorded whose they are"
         yield NORMAL, "HostPathOnOtherNodes", message
     if shared := _volumes_with(Sharing.SHARED, place):
         message = f"{subject} shares its files in {place.path} with {_describe_volumes(shared)}"
-        if any(other.stays_on_node for other in shared):  # Its nodes can be those of another machine.
+        if any(other.has_affinity for other in shared):  # Its nodes can be those of another machine.
             message += ", wherever both are used on this machine"
-        if all(each.allows_several_nodes for each in (volume, *shared)):
+        if all(ask_to_share(volume, other) for other in shared):
             yield NORMAL, "HostPathShared", message
         else:
             yield WARNING, "HostPathShared", f"{message}. To keep their data apart, give each volume its own path"
     if apart := _volumes_with(Sharing.APART, place):
-        message = f"{subject} shares no files with {_describe_volumes(apart)}, because each node has its own directory"
+        message = f"{subject} shares no files with {_describe_volumes(apart)}, because their directories differ"
         yield NORMAL, "HostPathNotShared", message
     if undecided := _volumes_with(Sharing.UNDECIDED, place):
         message = f"{subject} can share files with {_describe_volumes(undecided)}. The next pod that mounts such a "

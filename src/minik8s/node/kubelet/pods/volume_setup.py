@@ -73,11 +73,14 @@ async def _set_up_volume(
     tokens = await request_volume_tokens(node, pod)
     claims = await read_claims(node, pod, was_mounted=lambda: volumes.host_path(ready.home, volume).is_symlink())
     await _set_up_csi_volumes(node, pod, claims, is_refresh=is_refresh)
-    persistent_volumes = {
-        name: await host_path_setup.locate_persistent_volume(node, pod, name, claim.volume, is_refresh=is_refresh)
-        for name, claim in claims.items()
-    }
-    ready.for_one_node.update(name for name, claim in claims.items() if holder_wait.is_for_one_node(claim.claim))
+    persistent_volumes = {}
+    for name, claim in claims.items():
+        is_for_one_node = holder_wait.is_for_one_node(claim.claim)
+        persistent_volumes[name] = await host_path_setup.locate_persistent_volume(
+            node, pod, name, claim.volume, is_for_one_node=is_for_one_node, is_refresh=is_refresh
+        )
+        if is_for_one_node:
+            ready.for_one_node.add(name)
     addresses = node.field_ref_addresses(pod_ips)
 
     def write_and_mount() -> None:

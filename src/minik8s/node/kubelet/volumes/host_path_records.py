@@ -4,6 +4,7 @@
     ROOT/host-paths/placements   when the records of placement_records.py began
     ROOT/host-paths/incomplete   pods ran before that: the cluster was upgraded or restored
     ROOT/host-paths/USE-HASH     an empty file for each use of a path
+    ROOT/host-paths/lock-HASH    an empty file for path_locks.py
 
 All methods block.
 """
@@ -63,7 +64,7 @@ class HostPathRecords(msgspec.Struct, frozen=True):
 
     def add(self, use: PathUse, paths: Iterable[Path]) -> None:
         """Records a use of these paths."""
-        files = [self.root / DIRECTORY / _file_name(use, path) for path in paths]
+        files = [self.file_of(use, path) for path in paths]
         if new_files := [file for file in files if not file.exists()]:
             with suppress(OSError):  # A full disk must not keep a pod from a volume on another one.
                 for file in new_files:
@@ -75,6 +76,10 @@ class HostPathRecords(msgspec.Struct, frozen=True):
         name = _file_name(use, path)
         files = self._files_of_machine(name) if use == "machine" else [self.root / DIRECTORY / name]
         return any(file.exists() for file in files)
+
+    def file_of(self, use: PathUse, path: Path) -> Path:
+        """Returns the file that records a use on this node."""
+        return self.root / DIRECTORY / _file_name(use, path)
 
     def _earliest_time_s(self, name: str) -> float:
         times = [math.inf]

@@ -11,7 +11,7 @@ rule that applies decides:
 
 A node with an `isolation` has only the first rule, and those of node_isolation.py.
 
-For a PersistentVolume, shared_host_paths.py first chooses the node. All functions block.
+For a PersistentVolume, shared_host_paths.py first chooses the home. All functions block.
 """
 
 import hashlib
@@ -193,7 +193,8 @@ class NodeFiles(msgspec.Struct, frozen=True):
         if any(path.is_relative_to(kept) or Path(kept).parent == path for kept in _MACHINE_ONLY_PATHS):
             return path
         if records.has("hidden", path):
-            raise _vanished(path, path)
+            way_back = f"delete {records.file_of('hidden', path)} to return to the earlier files in {node_path}, "
+            raise _vanished(path, path, way_back)
         if records.has("node", path):
             if use.must_last:
                 raise _vanished(node_path, node_path)
@@ -242,9 +243,9 @@ def _is_missing_medium(missing: Path) -> bool:
     return False
 
 
-def _vanished(path: Path, replacement: Path) -> ContainerConfigError:
+def _vanished(path: Path, replacement: Path, other_way: str = "") -> ContainerConfigError:
     """Returns the error of rule 4. `replacement` is the directory that the user can create to start afresh."""
     return ContainerConfigError(
         f'hostPath "{path}" does not exist, and is not created, because it may be on a disk that is missing. Bring it '
-        f"back, or start with an empty directory: mkdir -p {shlex.quote(str(replacement))}"
+        f"back, {other_way}or start with an empty directory: mkdir -p {shlex.quote(str(replacement))}"
     )

@@ -10,18 +10,20 @@ from minik8s.api.core_v1 import PERSISTENTVOLUMES, PersistentVolume
 from minik8s.api.errors import StatusError
 from minik8s.api.volumes.volume_matching import LOCAL_DIRECTORY, PROVISIONED_BY, get_annotation
 from minik8s.client.client import Client
-from minik8s.node.kubelet.volumes.bound_volumes import BoundVolumes
 from minik8s.node.kubelet.volumes.node_files import HostPathUse
 from minik8s.node.kubelet.volumes.volume_placement import PathVolume
+from minik8s.node.kubelet.volumes.volumes_by_path import VolumesByPath
 
 _MODES_FOR_SEVERAL_NODES = frozenset({"ReadWriteMany", "ReadOnlyMany"})
+_MODES_FOR_ONE_NODE = frozenset({"ReadWriteOnce", "ReadWriteOncePod"})
+_HOST_KEYS = ("kubernetes.io/hostname", "metadata.name")
 _RELEASED_PHASES = ("Released", "Failed")
 
 
 class VolumeList(msgspec.Struct, frozen=True, kw_only=True):
-    """The PersistentVolumes with a path that have or had a claim."""
+    """The PersistentVolumes with a path."""
 
-    bound: BoundVolumes
+    by_path: VolumesByPath
     by_claim_uid: dict[str, PathVolume]  # also the released ones
 
 
@@ -68,13 +70,37 @@ def path_volume_of(volume: PersistentVolume) -> PathVolume | None:
     source = spec.hostPath or (spec.local if get_annotation(volume, PROVISIONED_BY) != LOCAL_DIRECTORY else None)
     if source is None or spec.volumeMode == "Block" or "\0" in source.path:
         return None
+    created = volume.metadata.creationTimestamp
+    modes = spec.accessModes or ()
+    is_released = volume.status is not None and volume.status.phase in _RELEASED_PHASES
+    only_node = _only_node(volume) if spec.hostPath else ""  # A local volume is a disk of its node, and never moves.
     return PathVolume(
         name=volume.metadata.name,
         uid=volume.metadata.uid,
         path=HostPathUse(path=source.path).normalized_path,
-        allows_several_nodes=not _MODES_FOR_SEVERAL_NODES.isdisjoint(spec.accessModes or ()),
-        stays_on_node=spec.nodeAffinity is not None,
+        created_s=created.timestamp() if created else 0,
+        claim_uid=(spec.claimRef.uid or "") if spec.claimRef else "",
+        # Nobody may take over files that are about to be emptied.
+        is_released=is_released and spec.persistentVolumeReclaimPolicy != "Recycle",
+        allows_several_nodes=not _MODES_FOR_SEVERAL_NODES.isdisjoint(modes),
+        is_for_one_node=not _MODES_FOR_ONE_NODE.isdisjoint(modes),
+        only_node=only_node,
+        is_per_node=spec.nodeAffinity is not None and not only_node,
     )
+
+
+def _only_node(volume: PersistentVolume) -> str:
+    """Returns the host that each term of a volume's nodeAffinity names; "" if it has none, or can match several."""
+    affinity = volume.spec.nodeAffinity
+    hosts = set()
+    for term in affinity.required.nodeSelectorTerms if affinity and affinity.required else ():
+        host = ""
+        for requirement in [*(term.matchExpressions or []), *(term.matchFields or [])]:
+            values = requirement.values or []
+            if requirement.key in _HOST_KEYS and requirement.operator == "In" and len(values) == 1:
+                host = values[0]
+        hosts.add(host)
+    return hosts.pop() if len(hosts) == 1 else ""
 
 
 async def _request(reader: Client) -> VolumeList | None:
@@ -88,15 +114,6 @@ async def _request(reader: Client) -> VolumeList | None:
 
 
 def _index(volumes: Sequence[PersistentVolume]) -> VolumeList:
-    bound = []
-    by_claim_uid = {}
-    for volume in volumes:
-        claim_uid = volume.spec.claimRef.uid if volume.spec.claimRef else None
-        path_volume = path_volume_of(volume)
-        if not claim_uid or path_volume is None:
-            continue
-        by_claim_uid[claim_uid] = path_volume
-        # A volume has its claim a moment before it has the phase Bound.
-        if not (volume.status and volume.status.phase in _RELEASED_PHASES):
-            bound.append(path_volume)
-    return VolumeList(bound=BoundVolumes(bound), by_claim_uid=by_claim_uid)
+    with_path = [path_volume for volume in volumes if (path_volume := path_volume_of(volume))]
+    by_claim_uid = {volume.claim_uid: volume for volume in with_path if volume.claim_uid}
+    return VolumeList(by_path=VolumesByPath(with_path), by_claim_uid=by_claim_uid)

@@ -1,21 +1,29 @@
-"""The rule that decides which node's directory holds the files of a PersistentVolume with a hostPath. Pure.
+"""The rule that decides which directory holds the files of a PersistentVolume with a hostPath. Pure.
 
-Without root, each node of a machine has its own directory for a path such as /mnt/data (node_files.py): its *copy*.
+Without root, each node of a machine has a directory that stands for its `/` (node_files.py). A volume's *home* is the
+directory that has its files: that of a node, or one that was created for the volume. The rule keeps three promises,
+which tests/sim/volumes/test_short_histories.py checks:
 
-- A volume's files stay in the copy where it was first mounted, and its pods on other nodes get that copy.
-- While another bound volume has the same path, a new volume gets the copy of its own node, as in Kubernetes. Two
-  volumes that allow several nodes share instead. A path within the other one counts as the same.
-- Otherwise a new volume takes over the files that are at its path.
-- No copy is moved or merged. If an earlier release has left a volume with several, each of their nodes keeps its own.
+1. A volume stays with its files. Its record decides, also if it is created again with its name and path.
+2. Two volumes share files only if they ask for it, or if the other one was last mounted on this node.
+3. While nothing moves or is deleted, each other volume has the directory of its node, as in Kubernetes.
 
-shared_host_paths.py reads the copies, and records the result.
+A path within another one counts as the same path. No file is ever moved. shared_host_paths.py reads the directories,
+and writes the records. earlier_placements.py supplies the records that earlier releases have not written.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from enum import Enum, auto
+from itertools import count
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
+
+OWN_HOME_PREFIX = "volume_"
+"""Begins the name of a home that was created for a volume. The name of a node has no underscore."""
+
+_NAME_CHARS_MAX = 100  # of a volume in the name of its home
 
 
 class PathVolume(msgspec.Struct, frozen=True, kw_only=True):
@@ -24,27 +32,54 @@ class PathVolume(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     uid: str
     path: Path
+    created_s: float = 0
+    claim_uid: str = ""
+    is_released: bool = False  # Its claim is deleted, and it gets no other one by itself.
     allows_several_nodes: bool = False  # by its access modes
-    stays_on_node: bool = False  # Each node has its own files for it, as with a nodeAffinity.
+    is_for_one_node: bool = True  # Its claim asks for one node, or may do so as far as is known.
+    only_node: str = ""  # if its nodeAffinity names one host
+    is_per_node: bool = False  # It has a nodeAffinity that can match several nodes.
 
-    def overlaps(self, other: "PathVolume") -> bool:
-        """Returns whether the two paths are equal, or one is within the other."""
-        return self.path.is_relative_to(other.path) or other.path.is_relative_to(self.path)
+    @property
+    def has_affinity(self) -> bool:
+        """Whether it has a nodeAffinity."""
+        return bool(self.only_node) or self.is_per_node
+
+
+class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """Says that a volume has files in a home. It outlasts the volume, until another one takes these files over."""
+
+    name: str
+    uid: str
+    path: Path
+    home: str
+    node: str = ""  # on which these files were last mounted; "": unknown
+    claim_uid: str = ""  # of that mount
+    is_for_one_node: bool = True  # of that claim
+    is_per_node: bool = False  # The files are only for `node`, as the volume had such an affinity from the start.
+
+    def belongs_to(self, volume: PathVolume) -> bool:
+        """Returns whether it is the record of a volume, or of a deleted one with the same name and path."""
+        return self.name == volume.name and self.path == volume.path
 
 
 class HostPathCopy(msgspec.Struct, frozen=True, kw_only=True):
-    """What one node has at the path of a volume."""
+    """What one home has at the path of a volume."""
 
-    node: str
+    home: str
     has_files: bool = False
     changed_at_ns: int | None = None  # None: it does not exist
     was_used: bool = False  # A pod has had it, so it should exist.
-    volumes: Sequence[PathVolume] = ()  # those with an overlapping path that have or had their files on this node
-    is_marked: bool = False  # Release 0.8.0 has counted it among the copies of a volume, without recording which.
 
-    def holds(self, volume: PathVolume) -> bool:
-        """Returns whether a volume has files on this node."""
-        return any(recorded.uid == volume.uid for recorded in self.volumes)
+    @property
+    def exists(self) -> bool:
+        """Whether the home has the path."""
+        return self.changed_at_ns is not None
+
+    @property
+    def has_vanished(self) -> bool:
+        """Whether it can be on a disk that is missing."""
+        return self.was_used and not self.exists
 
 
 class MountRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -52,20 +87,23 @@ class MountRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     volume: PathVolume
     node: str  # of the pod
-    copies: Sequence[HostPathCopy]  # one for each node that the machine has or had, in the order of their names
-    others: Sequence[PathVolume] = ()  # the other bound volumes with an overlapping path
-    is_old: bool = False  # An earlier release may have mounted the volume, and has not recorded where.
-    mounted_from: str = ""  # the node whose copy the pod has had so far
+    copies: Sequence[HostPathCopy]  # one for each home that the machine has, in the order of their names
+    records: Sequence[VolumeRecord] = ()  # those with an overlapping path
+    others: Sequence[PathVolume] = ()  # the other volumes with an overlapping path
+    mounted_from: str = ""  # the home that the pod has had so far
+    is_mount: bool = True  # False for the refresh of a running pod, and for the pod that empties the volume
 
 
 class Placement(msgspec.Struct, frozen=True, kw_only=True):
-    """The copy that a pod gets. All fields are names of nodes."""
+    """The home that a pod gets."""
 
-    node: str
-    homes: Sequence[str]  # whose copies belong to the volume from now on; `node` is among them
-    diverged: Sequence[str] = ()  # with further files of the volume, which the pod does not see
-    unclaimed: Sequence[str] = ()  # with files of no bound volume, while the pod's copy is empty
-    doubtful: Sequence[str] = ()  # with files that an earlier release has written for this volume, or for another
+    home: str
+    records: Sequence[VolumeRecord]  # all that the volume has from now on
+    taken_over: Sequence[VolumeRecord] = ()  # of deleted or released volumes, whose files the volume gets
+    replaced: Sequence[VolumeRecord] = ()  # of such volumes with the very same path; they lose their files
+    diverged: Sequence[str] = ()  # homes with further files of the volume, which the pod does not see
+    of_other_nodes: Sequence[str] = ()  # homes of a volume with files per node, when a further node mounts it
+    unclaimed: Sequence[str] = ()  # homes with files of no volume, while the pod's copy is empty
 
 
 class Sharing(Enum):
@@ -77,99 +115,176 @@ class Sharing(Enum):
 
 
 def place_volume(request: MountRequest) -> Placement:
-    """Returns the copy for a pod, and those that belong to its volume."""
+    """Returns the home for a pod, and the records of its volume."""
+    if usable := usable_records(request):
+        return _confirm_home(request, usable)
+
     volume = request.volume
-    if volume.stays_on_node:
-        return Placement(node=request.node, homes=[request.node])
-
-    known = [copy for copy in request.copies if copy.holds(volume)]
-    in_use = [copy for copy in request.copies if copy.node == request.mounted_from and copy.has_files]
-    candidates = known or _candidates_for_first_mount(request)
-    chosen = _choose_copy(in_use or candidates, request.node)
-
-    # Even an empty copy may be in use, by a pod that runs since before an upgrade.
-    keeps_all = bool(known) or (request.is_old and not _rivals(request))
-    kept = [copy for copy in candidates if keeps_all and copy.changed_at_ns is not None and copy != chosen]
-    unowned = [copy for copy in request.copies if not any(map(copy.holds, request.others))]
-    left_out = [copy for copy in request.copies if copy.has_files and copy != chosen and copy not in kept]
+    home = _first_home(request)
+    record = VolumeRecord(
+        name=volume.name, uid=volume.uid, path=volume.path, home=home, node=request.node, is_per_node=volume.is_per_node
+    )
+    earlier = records_of(volume, request.records)
+    left = [record for record in left_behind(request) if record.home == home]
     return Placement(
-        node=chosen.node,
-        homes=[chosen.node, *(copy.node for copy in kept)],
-        diverged=[copy.node for copy in kept if copy.has_files],
-        unclaimed=[copy.node for copy in unowned if copy.has_files and not chosen.has_files],
-        doubtful=[copy.node for copy in left_out if request.is_old and request.others and not known],
+        home=home,
+        records=[_with_claim(record, volume) for record in (*earlier, record)],
+        taken_over=left if home in _homes_with_files(request) else [],
+        replaced=[record for record in left if record.path == volume.path],
+        of_other_nodes=[record.home for record in earlier],
+        unclaimed=_unclaimed_homes(request, home),
     )
 
 
-def needs_current_list(request: MountRequest) -> bool:
-    """Returns whether a volume that `request.others` lacks could change the copy, or the advice about other copies."""
-    if not any(copy.holds(request.volume) for copy in request.copies):
-        return True
-    placement = place_volume(request)
-    return bool(placement.diverged or placement.unclaimed)
+def usable_records(request: MountRequest) -> list[VolumeRecord]:
+    """Returns the records of the volume that apply on the pod's node. Without one, it is the volume's first mount."""
+    records = records_of(request.volume, request.records)
+    if _keeps_files_per_node(request):
+        return [record for record in records if record.node == request.node]
+    return records
 
 
-def sharing_with(other: PathVolume, node: str, copies: Sequence[HostPathCopy]) -> Sharing:
-    """Returns whether another volume has its files in the copy of `node`."""
-    homes = [copy.node for copy in copies if copy.holds(other)]
+def records_of(volume: PathVolume, records: Iterable[VolumeRecord]) -> list[VolumeRecord]:
+    """Returns the records of one volume."""
+    return [record for record in records if record.belongs_to(volume)]
+
+
+def left_behind(request: MountRequest) -> list[VolumeRecord]:
+    """Returns the records of deleted and released volumes."""
+    living = [request.volume, *(other for other in request.others if not other.is_released)]
+    return [record for record in request.records if not any(map(record.belongs_to, living))]
+
+
+def bound_others(request: MountRequest) -> list[PathVolume]:
+    """Returns the other volumes that have a claim, with what their records say of that claim."""
+    bound = [other for other in request.others if other.claim_uid and not other.is_released]
+    return [_with_recorded_claim(other, request.records) for other in bound]
+
+
+def rivals(request: MountRequest) -> list[PathVolume]:
+    """Returns the other bound volumes that must not get this one's files from another node."""
+    return [other for other in bound_others(request) if not _share_on_all_nodes(request.volume, other)]
+
+
+def ask_to_share(volume: PathVolume, other: PathVolume) -> bool:
+    """Returns whether the access modes of two volumes with the same path say that they are meant to share files."""
+    if volume.is_for_one_node and other.is_for_one_node:
+        return False
+    return volume.allows_several_nodes and other.allows_several_nodes
+
+
+def sharing_with(other: PathVolume, home: str, records: Iterable[VolumeRecord]) -> Sharing:
+    """Returns whether another volume has its files in a home."""
+    homes = [record.home for record in records_of(other, records)]
     if not homes:
         return Sharing.UNDECIDED
-    return Sharing.SHARED if node in homes else Sharing.APART
+    return Sharing.SHARED if home in homes else Sharing.APART
 
 
-def are_meant_to_share(volume: PathVolume, other: PathVolume) -> bool:
-    """Returns whether two volumes with the same path get the same files on whichever nodes their pods run."""
-    return all(each.allows_several_nodes and not each.stays_on_node for each in (volume, other))
-
-
-def _candidates_for_first_mount(request: MountRequest) -> Sequence[HostPathCopy]:
-    """Returns the copies that can be those of a volume which has no record yet. The list is not empty."""
-    copies = request.copies
-    own = next(copy for copy in copies if copy.node == request.node)
-    rivals = _rivals(request)
-    if request.is_old:  # It gets what its release has given to it on this node.
-        if marked := [copy for copy in copies if copy.is_marked]:
-            return marked
-        if own.has_files:
-            return [own] if rivals else copies
-
-    partners = [other for other in request.others if other not in rivals]
-    if of_partners := [copy for copy in copies if any(map(copy.holds, partners))]:
-        return of_partners
-
-    free = [copy for copy in copies if not any(map(copy.holds, rivals))]
-    if of_namesake := [copy for copy in free if copy.has_files and _had_namesake(copy, request.volume)]:
-        return of_namesake
-    if rivals:
-        return [own]
-    if request.is_old:
-        return copies
-
-    left_behind = [copy for copy in copies if copy.has_files or _has_vanished(copy)]
-    of_volumes = [copy for copy in left_behind if copy.volumes or copy.is_marked]  # not those of a pod's own hostPath
-    return of_volumes or left_behind or [own]
-
-
-def _choose_copy(copies: Sequence[HostPathCopy], node: str) -> HostPathCopy:
-    """Returns the copy for the pods of a node, if each of these can be the volume's."""
-    own_first = sorted(copies, key=lambda copy: copy.node != node)
-    if with_files := [copy for copy in own_first if copy.has_files]:
+def choose_copy(copies: Sequence[HostPathCopy], preferred: str) -> HostPathCopy:
+    """Returns the copy for a pod, if each of these can be the volume's. `preferred` is the home of the pod's node."""
+    preferred_first = sorted(copies, key=lambda copy: copy.home != preferred)
+    if with_files := [copy for copy in preferred_first if copy.has_files]:
         return with_files[0]
-    if vanished := [copy for copy in copies if _has_vanished(copy)]:
+    if vanished := [copy for copy in copies if copy.has_vanished]:
         return vanished[0]  # The rules of its node decide whether the path is created again.
     # A volume stays where it is when its pods delete their last file.
-    return max(own_first, key=lambda copy: copy.changed_at_ns or 0)
+    return max(preferred_first, key=lambda copy: copy.changed_at_ns or 0)
 
 
-def _rivals(request: MountRequest) -> list[PathVolume]:
-    """Returns the other volumes that must not get this one's files from another node."""
-    return [other for other in request.others if not are_meant_to_share(request.volume, other)]
+def _confirm_home(request: MountRequest, usable: Sequence[VolumeRecord]) -> Placement:
+    """Places a volume by its records. It has several if nodes have had files of their own for it."""
+    homes = [record.home for record in usable]
+    copies = [copy for copy in request.copies if copy.home in homes]
+    of_node = next((record.home for record in usable if record.is_per_node and record.node == request.node), "")
+    in_use = [copy for copy in copies if copy.home == request.mounted_from and copy.has_files]
+    chosen = choose_copy(in_use or copies, of_node or request.node)
+
+    given_up = [copy.home for copy in copies if copy != chosen and not copy.exists]  # The user has renamed them.
+    records = []
+    for record in records_of(request.volume, request.records):
+        if record.home == chosen.home and (request.is_mount or not record.node):
+            record = replace(record, node=request.node)
+        if record.home not in given_up:
+            records.append(_with_claim(record, request.volume))
+    return Placement(
+        home=chosen.home,
+        records=records,
+        diverged=[copy.home for copy in copies if copy.has_files and copy != chosen],
+        unclaimed=_unclaimed_homes(request, chosen.home),
+    )
 
 
-def _had_namesake(copy: HostPathCopy, volume: PathVolume) -> bool:
-    """Returns whether the copy was that of a volume which has been deleted, and created again as `volume`."""
-    return any((recorded.name, recorded.path) == (volume.name, volume.path) for recorded in copy.volumes)
+def _first_home(request: MountRequest) -> str:
+    """Returns the first home that the volume wants, and that has no files of a volume which it must not share."""
+    wanted = []
+    barred = {record.home for record in records_of(request.volume, request.records)}  # those for its other nodes
+    for other in request.others:
+        for record in () if other.is_released else records_of(other, request.records):
+            is_asked = _share_on_all_nodes(request.volume, _with_recorded_claim(other, [record]))
+            if is_asked or record.node == request.node:
+                wanted.append(record.home)
+            else:
+                barred.add(record.home)
+    wanted += _homes_left_behind(request)
+    wanted += _homes_with_unrecorded_files(request)
+    wanted.append(request.node)
+    return next((home for home in wanted if home not in barred), "") or _new_home(request)
 
 
-def _has_vanished(copy: HostPathCopy) -> bool:
-    return copy.was_used and copy.changed_at_ns is None
+def _homes_left_behind(request: MountRequest) -> list[str]:
+    """Returns the homes in which deleted and released volumes have left files, those of the pod's node first."""
+    with_data = [copy.home for copy in request.copies if copy.has_files or copy.has_vanished]
+    records = [record for record in left_behind(request) if record.home in with_data]
+    if request.volume.has_affinity:
+        records = [record for record in records if request.node in (record.node, record.home)]
+    records.sort(key=lambda record: (record.node != request.node, record.home != request.node))
+    return [record.home for record in records]
+
+
+def _homes_with_unrecorded_files(request: MountRequest) -> list[str]:
+    """Returns the home in which a pod's own hostPath has prepared files for the only volume at this path, if any."""
+    copies = [copy for copy in request.copies if copy.has_files or copy.has_vanished]
+    if not copies or request.volume.has_affinity or rivals(request):
+        return []
+    return [choose_copy(copies, request.node).home]
+
+
+def _new_home(request: MountRequest) -> str:
+    homes = {copy.home for copy in request.copies}
+    names = (f"{OWN_HOME_PREFIX}{request.volume.name[:_NAME_CHARS_MAX]}_{number}" for number in count(1))
+    return next(name for name in names if name not in homes)
+
+
+def _unclaimed_homes(request: MountRequest, home: str) -> list[str]:
+    with_files = _homes_with_files(request)
+    if home in with_files or _keeps_files_per_node(request):
+        return []
+    left = left_behind(request)
+    claimed = {record.home for record in request.records if record not in left}
+    return [other for other in with_files if other not in claimed]
+
+
+def _homes_with_files(request: MountRequest) -> list[str]:
+    return [copy.home for copy in request.copies if copy.has_files]
+
+
+def _keeps_files_per_node(request: MountRequest) -> bool:
+    records = records_of(request.volume, request.records)
+    return request.volume.is_per_node and all(record.is_per_node for record in records)
+
+
+def _share_on_all_nodes(volume: PathVolume, other: PathVolume) -> bool:
+    return ask_to_share(volume, other) and not volume.has_affinity and not other.has_affinity
+
+
+def _with_claim(record: VolumeRecord, volume: PathVolume) -> VolumeRecord:
+    return replace(record, uid=volume.uid, claim_uid=volume.claim_uid, is_for_one_node=volume.is_for_one_node)
+
+
+def _with_recorded_claim(volume: PathVolume, records: Iterable[VolumeRecord]) -> PathVolume:
+    """A kubelet may not read the claims of other nodes' pods, so a mount records what its claim asks for."""
+    for record in records_of(volume, records):
+        if record.claim_uid and record.claim_uid == volume.claim_uid:
+            return replace(volume, is_for_one_node=record.is_for_one_node)
+    return volume

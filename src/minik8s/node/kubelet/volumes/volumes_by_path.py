@@ -1,4 +1,4 @@
-"""Finds the bound PersistentVolumes with the same path as a given one, without looking at all the others."""
+"""Finds the PersistentVolumes with the same path as a given one, without looking at all the others."""
 
 import os
 from collections import defaultdict
@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from minik8s.node.kubelet.volumes.volume_placement import PathVolume
 
 
-class BoundVolumes:
+class VolumesByPath:
     """The volumes of one list from the API, by their real paths. Creating it blocks."""
 
     def __init__(self, volumes: Iterable[PathVolume]) -> None:
@@ -26,7 +26,7 @@ class BoundVolumes:
         volumes = list(self._within.get(volume.path, ()))
         for path in (volume.path, *volume.path.parents):
             volumes += self._at.get(path, ())
-        return [other for other in volumes if other.uid != volume.uid]
+        return [other for other in volumes if (other.name, other.path) != (volume.name, volume.path)]
 
 
 def with_real_path(volume: PathVolume) -> PathVolume:
