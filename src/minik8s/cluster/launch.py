@@ -18,9 +18,9 @@ from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.certificate_renewal import clock_error, renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.context_namespace import add_context
-from minik8s.cluster.directory.kind_contexts import KindContext
 from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
@@ -388,7 +388,7 @@ class ClusterLauncher:
         url = self._url_for_users(certificates)
         entries = kubeconfig.admin_kubeconfig(self.cluster.context, url, certificates.admin_identity())
         if self.cluster.kind_name:
-            add = partial(KindContext.read(self.cluster, self._directory).add, report=self._progress.print_line)
+            add = partial(ClusterContext.read(self.cluster, self._directory).add, report=self._progress.print_line)
             add_context(self._kubeconfig, entries, self._directory, add)
         else:
             add_context(self._kubeconfig, entries, self._directory)

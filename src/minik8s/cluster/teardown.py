@@ -9,8 +9,8 @@ import msgspec
 
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import RECORD, Cluster
+from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.context_namespace import remember_namespace
-from minik8s.cluster.directory.kind_contexts import KindContext
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import unmount_custom_root_volumes
 from minik8s.cluster.processes.component_locks import injected_faults_directory, lock_data_directory
@@ -62,7 +62,7 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
 
         file = kubeconfig_path(self.cluster, self.directory)
         is_foreign = self._is_context_foreign(file, was_running=was_running)
-        kind_context = KindContext.read(self.cluster, self.directory) if self.cluster.kind_name else None
+        kind_context = ClusterContext.read(self.cluster, self.directory) if self.cluster.kind_name else None
         outcome = "stopped"
         try:
             if delete:  # First, as the kubeconfig may be on the same full disk.
@@ -87,7 +87,7 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
             return kubeconfig.has_other_entries(file, entries, compares_users=not was_running)
         return False
 
-    def _remove_context(self, file: Path, outcome: str, kind_context: KindContext | None) -> None:
+    def _remove_context(self, file: Path, outcome: str, kind_context: ClusterContext | None) -> None:
         original = self.directory.with_name(self.cluster.name)
         if original != self.directory and (original / RECORD).exists():
             return  # The directory is a copy that was never started, so the context is that of the original.

@@ -24,8 +24,8 @@ from minik8s.cluster.directory.cluster import (
     list_cluster_names,
     load_cluster,
 )
+from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.cluster_lock import lock_cluster
-from minik8s.cluster.directory.kind_contexts import KindContext
 from minik8s.cluster.directory.kind_names import cluster_name_for_kind
 from minik8s.cluster.directory.latest_start import forget_latest_start, forget_other_start, record_latest_start
 from minik8s.cluster.directory.ownership import read_deleted_record
@@ -78,7 +78,7 @@ def admin_kubeconfig(name: str) -> Document:
 def export_context(name: str, file: Path, progress: StartupProgress) -> None:
     """Adds the cluster's context to a kubeconfig, as the current one. Raises ClusterError, KubeconfigError, OSError."""
     entries = admin_kubeconfig(name)
-    KindContext.read(find_cluster(name), cluster_directory(name)).add(file, entries, progress.print_line)
+    ClusterContext.read(find_cluster(name), cluster_directory(name)).add(file, entries, progress.print_line)
 
 
 def create_cluster(plan: KindClusterPlan, progress: StartupProgress, *, wait_s: float, retain: bool) -> None:
@@ -123,7 +123,7 @@ def delete_cluster(name: str, kubeconfig_file: Path, progress: StartupProgress) 
         _check_was_created_by_kind(cluster, name)
         existing_files = [file for file in (kubeconfig_file, Path(cluster.kubeconfig)) if file.is_file()]
         for file in existing_files:  # First, because only the cluster's certificates identify its entries.
-            _remove_context(KindContext.read(cluster, directory), file, progress)
+            _remove_context(ClusterContext.read(cluster, directory), file, progress)
         forget_latest_start(directory.parent, directory.name)
         ClusterTeardown(cluster, directory).run(delete=True, report=progress.print_line)
     for file in existing_files:
@@ -158,7 +158,7 @@ def _api_version_warnings(api: ApiClient, plan: KindClusterPlan) -> Iterator[str
             yield f"runtimeConfig: {version} has no effect: the cluster {'serves' if is_served else 'lacks'} this API"
 
 
-def _remove_context(context: KindContext, file: Path, progress: StartupProgress) -> None:
+def _remove_context(context: ClusterContext, file: Path, progress: StartupProgress) -> None:
     try:
         context.remove(file)
     except kubeconfig.KubeconfigError as error:

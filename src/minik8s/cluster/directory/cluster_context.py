@@ -12,7 +12,7 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.kubectl.connection import displaced_entries, kubeconfig
 
 
-class KindContext(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterContext(msgspec.Struct, frozen=True, kw_only=True):
     """What tells a cluster's entries in a kubeconfig from those of another cluster with the same name."""
 
     name: str
@@ -20,7 +20,7 @@ class KindContext(msgspec.Struct, frozen=True, kw_only=True):
     client_certificate: str  # that of the administrator, in the same form
 
     @classmethod
-    def read(cls, cluster: Cluster, directory: Path) -> "KindContext":
+    def read(cls, cluster: Cluster, directory: Path) -> "ClusterContext":
         """Return the context of the cluster in `directory`."""
         return cls(
             name=cluster.context,
