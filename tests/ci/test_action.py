@@ -107,7 +107,7 @@ def test_kind_action_creates_the_cluster_of_its_inputs(
     assert code == 0
     assert calls.index("-m venv") < calls.index("pip install")
     assert calls.endswith(f"kind create|cluster|{flags}\n")
-    assert (home / "path").read_text() == f"{home}/programs\n"
+    assert (home / "path").read_text().splitlines() == [f"{home}/programs", f"{home}/minik8s-programs/minik8s"]
     assert "::warning" not in capfd.readouterr().out
 
 
@@ -124,6 +124,17 @@ def test_kind_action_gives_a_runner_without_kubectl_that_of_minik8s(home: Path) 
     kubectl = Path((home / "path").read_text().splitlines()[-1], "kubectl")
     subprocess.run([kubectl, "version"], env={"HOME": str(home), "PATH": str(home / "bin")}, check=True)
     assert (home / "work/changes").read_text().endswith("minik8s.cli.entry kubectl version\n")
+
+
+@pytest.mark.parametrize(("has_own", "call"), [(False, "-m minik8s.cli.entry status"), (True, "own status")])
+def test_next_step_finds_minik8s_after_the_kind_action(home: Path, has_own: bool, call: str) -> None:
+    if has_own:
+        (home / "bin/minik8s").write_text('#!/bin/bash\necho "own $*" >>~/work/changes\n')
+        (home / "bin/minik8s").chmod(0o755)
+    run_action(home, KIND_ACTION)
+    path = ":".join([*reversed((home / "path").read_text().splitlines()), str(home / "bin")])
+    subprocess.run(["bash", "-c", "minik8s status"], env={"HOME": str(home), "PATH": path}, check=True)
+    assert (home / "work/changes").read_text().endswith(f"{call}\n")
 
 
 def test_kind_action_refuses_the_registry_before_it_changes_anything(home: Path) -> None:

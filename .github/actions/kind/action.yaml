@@ -17,7 +17,7 @@ inputs:
     description: Time limit of the start, if it is above two minutes.
     default: 60s
   install_only:
-    description: With `true`, the Action only puts `kind` on the PATH.
+    description: With `true`, the Action only puts `kind` and `minik8s` on the PATH.
     default: "false"
   cloud_provider:
     description: Services of the type LoadBalancer get an address with either value.

@@ -33,12 +33,12 @@ create_environment() {
     fail "minik8s needs Python 3.11 or newer: add actions/setup-python before this step."
 }
 
-provide_kubectl() {
-    local folder=$RUNNER_TEMP/minik8s-kubectl
-    warn "the runner has no kubectl, so the job gets that of minik8s."
+# Each program has a folder of its own, because that of the environment would also replace the job's Python.
+provide() {
+    local name=$1 subcommand=${2:-} folder=$RUNNER_TEMP/minik8s-programs/$1
     mkdir -p "$folder"
-    printf '#!/usr/bin/env bash\nexec %q -P -m minik8s.cli.entry kubectl "$@"\n' "$PYTHON" >"$folder/kubectl"
-    chmod +x "$folder/kubectl"
+    printf '#!/usr/bin/env bash\nexec %q -P -m minik8s.cli.entry %s "$@"\n' "$PYTHON" "$subcommand" >"$folder/$name"
+    chmod +x "$folder/$name"
     echo "$folder" >>"$GITHUB_PATH"
 }
 
@@ -46,7 +46,11 @@ check_inputs
 is_usable_python "${PYTHON:-}" || create_environment # A workflow may have that variable for something else.
 kind_folder=$("$checkout/scripts/prepare-ci" kind)
 echo "$kind_folder" >>"$GITHUB_PATH"
-command -v kubectl >/dev/null || provide_kubectl
+command -v minik8s >/dev/null || provide minik8s
+if ! command -v kubectl >/dev/null; then
+    warn "the runner has no kubectl, so the job gets that of minik8s."
+    provide kubectl kubectl
+fi
 [ "${INPUT_INSTALL_ONLY:-false}" = false ] || exit 0
 
 flags=("--name=${INPUT_CLUSTER_NAME:-chart-testing}" "--wait=${INPUT_WAIT:-60s}")
