@@ -23,6 +23,7 @@ from minik8s.cluster.directory.cluster import (
     load_cluster,
     save_cluster,
 )
+from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.deletion import delete_files
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
@@ -212,7 +213,8 @@ def _register_fork(directory: Path, kubeconfig_file: Path | None) -> tuple[Clust
         save_cluster(cluster, directory)
     file = kubeconfig_path(cluster, directory)
     admin = ClusterCertificates(cluster, directory / "pki").admin_identity()
-    kubeconfig.add_entries(file, kubeconfig.admin_kubeconfig(cluster.context, cluster.api_url, admin))
+    entries = kubeconfig.admin_kubeconfig(cluster.context, cluster.api_url, admin)
+    ClusterContext.read(cluster, directory).add(file, entries, lambda line: click.echo(line, err=True))
     return cluster, file
 
 

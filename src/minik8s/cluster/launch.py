@@ -387,11 +387,8 @@ class ClusterLauncher:
     def _add_context(self, certificates: ClusterCertificates) -> None:
         url = self._url_for_users(certificates)
         entries = kubeconfig.admin_kubeconfig(self.cluster.context, url, certificates.admin_identity())
-        if self.cluster.kind_name:
-            add = partial(ClusterContext.read(self.cluster, self._directory).add, report=self._progress.print_line)
-            add_context(self._kubeconfig, entries, self._directory, add)
-        else:
-            add_context(self._kubeconfig, entries, self._directory)
+        add = partial(ClusterContext.read(self.cluster, self._directory).add, report=self._progress.print_line)
+        add_context(self._kubeconfig, entries, self._directory, add)
 
     def _write_kubeconfig_and_report(self, certificates: ClusterCertificates) -> None:
         self._add_context(certificates)

@@ -62,7 +62,7 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
 
         file = kubeconfig_path(self.cluster, self.directory)
         is_foreign = self._is_context_foreign(file, was_running=was_running)
-        kind_context = ClusterContext.read(self.cluster, self.directory) if self.cluster.kind_name else None
+        context = ClusterContext.read(self.cluster, self.directory)
         outcome = "stopped"
         try:
             if delete:  # First, as the kubeconfig may be on the same full disk.
@@ -71,8 +71,9 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
                         report(note)
                 outcome = "deleted"
         finally:
-            if not is_foreign:
-                self._remove_context(file, outcome, kind_context)
+            is_taken_by_restored_cluster = is_foreign and context.has_name(file)
+            if not is_taken_by_restored_cluster:
+                self._remove_context(file, outcome, context, is_foreign=is_foreign)
         return killed
 
     def _is_context_foreign(self, file: Path, *, was_running: bool) -> bool:
@@ -87,15 +88,16 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
             return kubeconfig.has_other_entries(file, entries, compares_users=not was_running)
         return False
 
-    def _remove_context(self, file: Path, outcome: str, kind_context: ClusterContext | None) -> None:
+    def _remove_context(self, file: Path, outcome: str, context: ClusterContext, *, is_foreign: bool) -> None:
         original = self.directory.with_name(self.cluster.name)
         if original != self.directory and (original / RECORD).exists():
             return  # The directory is a copy that was never started, so the context is that of the original.
-        remember_namespace(file, self.cluster.context, self.directory)
+        if not is_foreign:
+            remember_namespace(file, self.cluster.context, self.directory)
         try:
-            if kind_context:
-                kind_context.remove(file)
-            else:
+            if context.shares_name(file):
+                context.remove([file], is_everywhere=outcome == "deleted")
+            elif not is_foreign:
                 kubeconfig.remove_entries(file, self.cluster.context)
         except kubeconfig.KubeconfigError as error:
             message = f"cluster {self.cluster.name} is {outcome}, but its context was not removed: {error}"

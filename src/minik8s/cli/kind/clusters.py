@@ -3,6 +3,7 @@
 They are ordinary clusters whose record has a `kind_name`. Nothing here lists or changes a cluster without it.
 """
 
+import os
 from collections.abc import Iterator
 from contextlib import suppress
 from http import HTTPStatus
@@ -34,6 +35,7 @@ from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.teardown import ClusterTeardown
 from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.kubectl.connection import kubeconfig
+from minik8s.kubectl.connection.clientconfig import kubeconfig_paths
 
 _LOCK_TIMEOUT_S = 120.0  # how long to wait for another command that works on the same cluster
 _CONFLICTS_MAX = 10
@@ -112,8 +114,8 @@ def create_cluster(plan: KindClusterPlan, progress: StartupProgress, *, wait_s: 
 def delete_cluster(name: str, kubeconfig_file: Path, progress: StartupProgress) -> None:
     """Deletes a cluster if it exists.
 
-    Its context is removed from `kubeconfig_file`, and from the kubeconfig that the cluster was created with. Entries
-    that it has displaced there get their names back.
+    Its context is removed from `kubeconfig_file`, and from each kubeconfig that has got it. Entries that it has
+    displaced get their names back.
     """
     directory = cluster_directory(name)
     with lock_cluster(directory, _LOCK_TIMEOUT_S, may_create=True):
@@ -121,13 +123,18 @@ def delete_cluster(name: str, kubeconfig_file: Path, progress: StartupProgress) 
         if not isinstance(cluster, Cluster):
             return
         _check_was_created_by_kind(cluster, name)
-        existing_files = [file for file in (kubeconfig_file, Path(cluster.kubeconfig)) if file.is_file()]
-        for file in existing_files:  # First, because only the cluster's certificates identify its entries.
-            _remove_context(ClusterContext.read(cluster, directory), file, progress)
+        context = ClusterContext.read(cluster, directory)
+        files = [kubeconfig_file, Path(cluster.kubeconfig)]
+        existing_files = list(filter(os.path.isfile, [*files, *context.recorded_files, *kubeconfig_paths()]))
+        try:  # First, because only the cluster's certificates identify its entries.
+            context.remove(files, is_everywhere=True)
+        except kubeconfig.KubeconfigError as error:
+            progress.print_line(f"warning: a kubeconfig may still have the cluster's context: {error}")
         forget_latest_start(directory.parent, directory.name)
         ClusterTeardown(cluster, directory).run(delete=True, report=progress.print_line)
     for file in existing_files:
-        if not file.exists():  # minik8s deletes a kubeconfig that is empty, but suites expect to delete it themselves.
+        # minik8s deletes a kubeconfig that is empty, but suites expect to delete it themselves.
+        if not file.exists() and not file.is_relative_to(directory):
             write_private_file(file, _EMPTY_KUBECONFIG)
     progress.print_line(f'deleted cluster "{name}"')
 
@@ -156,13 +163,6 @@ def _api_version_warnings(api: ApiClient, plan: KindClusterPlan) -> Iterator[str
         is_served = code == HTTPStatus.OK
         if is_served != is_wanted:
             yield f"runtimeConfig: {version} has no effect: the cluster {'serves' if is_served else 'lacks'} this API"
-
-
-def _remove_context(context: ClusterContext, file: Path, progress: StartupProgress) -> None:
-    try:
-        context.remove(file)
-    except kubeconfig.KubeconfigError as error:
-        progress.print_line(f"warning: {file} may still have the cluster's context: {error}")
 
 
 def _label_and_taint(api: ApiClient, name: str, plan: KindNodePlan) -> None:

@@ -12,7 +12,7 @@ from minik8s.node.kubelet.volumes.mount_points import is_mount_point
 def kubeconfig_path(cluster: Cluster, directory: Path) -> Path:
     """Return the requested file, or one in the cluster's directory if that is read-only. Raises KubeconfigError."""
     requested = requested_kubeconfig_path(cluster)
-    return directory / "kubeconfig" if _is_read_only(requested) else requested
+    return directory / "kubeconfig" if is_read_only(requested) else requested
 
 
 def kubeconfig_flag(cluster: Cluster, directory: Path) -> str:
@@ -26,7 +26,7 @@ def requested_kubeconfig_path(cluster: Cluster) -> Path:
     return Path(cluster.kubeconfig) if cluster.kubeconfig else user_kubeconfig_path()
 
 
-def _is_read_only(file: Path) -> bool:
+def is_read_only(file: Path) -> bool:
     """Whether a file must not be replaced, or cannot, as it is mounted. Its mode counts for root, too."""
     try:
         mode = file.stat().st_mode
