@@ -37,7 +37,23 @@ def test_writing_to_a_missing_fault_log_directory_raises_no_error(tmp_path: Path
 
 
 def test_next_fault_is_one_that_began_after_writes_went_on() -> None:
-    first = fault_log.LoggedFault("a", 10.0, "killed store-0", writes_after_s=0.05)
-    second = fault_log.LoggedFault("b", 10.3, "killed store-1", writes_after_s=15.0)
-    assert fault_log.next_fault_text(first, [first, second]) == "killed store-1"
-    assert fault_log.next_fault_text(second, [first, second]) == ""
+    first = fault_log.LoggedFault("a", 10.0, "killed store-0", writes_after_s=0.05, until_s=30.0)
+    second = fault_log.LoggedFault("b", 10.5, "killed store-1", writes_after_s=15.0)
+    assert fault_log.find_overlap(first, [first, second]) == fault_log.FaultOverlap((), "killed store-1", 0.5)
+    assert fault_log.find_overlap(second, [first, second]) == fault_log.FaultOverlap(("killed store-0",))
+
+
+@pytest.mark.parametrize("writes_after_s", [15.0, None])
+def test_faults_that_last_before_writes_go_on_share_the_outage(writes_after_s: float | None) -> None:
+    held = fault_log.LoggedFault("a", 1.0, "held")
+    held.hold()
+    fault = fault_log.LoggedFault("e", 10.0, "killed store-0", writes_after_s=writes_after_s)
+    faults = [
+        held,
+        fault_log.LoggedFault("b", 2.0, "ended", until_s=9.0),
+        fault_log.LoggedFault("c", 3.0, "abandoned"),
+        fault,
+        fault_log.LoggedFault("f", 10.1, moved_s=60.0),
+        fault_log.LoggedFault("g", 10.2, "at once", until_s=20.0),
+    ]
+    assert fault_log.find_overlap(fault, faults) == fault_log.FaultOverlap(("held", "at once"))

@@ -1,11 +1,13 @@
 """Which write ends an outage, and how soon a probe finds a member that has returned."""
 
 import socket
+import threading
 from concurrent.futures import Future
 
 import pytest
 
 from minik8s.cluster.clients.store_members import open_channel
+from minik8s.cluster.faults.fault_log import FaultOverlap
 from minik8s.cluster.faults.outage import FaultError, Outage
 
 
@@ -31,6 +33,48 @@ def test_client_that_waits_for_the_fault_ends_if_the_fault_never_begins():
     outage = Outage("delayed dns", [Future], lambda gap_s: None)
     outage.add_client(HealthyApi(), "probe", waits_for_fault=True)
     assert outage.end() is None
+
+
+class ApiThatStops(HealthyApi):
+    """Accepts the write that sets up a client, and one more. It refuses the others once the outage is measured."""
+
+    def __init__(self):
+        self.is_measured = threading.Event()
+        self.has_refused = threading.Event()
+        self.writes = 0
+
+    def apply(self, *arguments, **options):
+        self.writes += 1
+        if self.writes > 2:
+            self.is_measured.wait()
+            self.has_refused.set()
+            raise TimeoutError("no quorum")
+
+
+def test_wait_of_a_client_after_the_next_fault_is_not_given_to_the_first_one():
+    api = ApiThatStops()
+    outage = Outage(
+        "killed store-0",
+        [Future],
+        lambda gap_s: gap_s is None or api.is_measured.set(),
+        has_cluster_stopped=api.has_refused.is_set,
+        find_overlap=lambda: FaultOverlap(next_text="killed store-1", next_after_s=3600.0),
+    )
+    outage.add_client(api, "probe", waits_for_fault=True)
+    outage.begin()
+    outage.end()
+    assert outage.longest_wait_s <= 3600
+    assert str(outage).endswith("which killed store-1; with both faults, an API client got no write through: no quorum")
+
+
+def test_report_names_the_fault_that_has_a_part_in_its_outage():
+    together = ["killed store-1"]
+    outage = Outage("killed store-0", [Future], lambda gap_s: None, find_overlap=lambda: FaultOverlap(tuple(together)))
+    outage.add_client(HealthyApi(), "probe")
+    outage.begin()
+    outage.end()
+    together.append("began after the end")
+    assert str(outage).endswith(" s; this was together with another fault, which killed store-1")
 
 
 def test_measurement_ends_when_the_cluster_has_stopped():

@@ -8,6 +8,7 @@ acknowledged. The Leases are deleted at the end.
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from math import inf
 from time import sleep
 
 from minik8s.api.coordination_v1 import LEASES
@@ -45,7 +46,7 @@ class WriteLatencyProbe:
         self._is_over = is_over
         self._patience_s = patience_s
         self._clock = MachineClock()
-        self._longest_s: float | None = None
+        self._waits: list[tuple[float, float]] = []  # the monotonic start and end of each write; inf if it was given up
         self._has_written = False
         self._starts_after: threading.Event | None = None
         self.last_error = ""
@@ -60,24 +61,28 @@ class WriteLatencyProbe:
         self._renew_lease(_SETUP_TIMEOUT_S)
         self._thread.start()
 
-    def longest_wait_s(self) -> float | None:
-        """Wait for the end. Returns the seconds of the longest write, or None if one was never acknowledged."""
+    def longest_wait_s(self, until_s: float = inf) -> float | None:
+        """Wait for the end. Returns the seconds of the longest write, or None if one was never acknowledged.
+
+        Only the waiting before the monotonic time `until_s` counts.
+        """
         if self._thread.ident:  # It has been started.
             self._thread.join()
-        return self._longest_s
+        waits_s = [min(ended_s, until_s) - started_s for started_s, ended_s in self._waits if started_s < until_s]
+        longest_s = max(waits_s, default=inf)
+        return None if longest_s == inf else longest_s
 
     def _run(self) -> None:
         if self._starts_after:
             self._starts_after.wait()
         try:
-            self._longest_s = self._measure_longest_wait()
+            self._measure_waits()
             with suppress(*API_FAILURES):
                 self._api.delete(LEASES.path(self._name, namespace="kube-system"), _SETUP_TIMEOUT_S)
         finally:
             self._api.close()
 
-    def _measure_longest_wait(self) -> float | None:
-        longest_s = 0.0
+    def _measure_waits(self) -> None:
         is_last = False
         while not is_last:
             is_last = self._is_over()
@@ -86,12 +91,12 @@ class WriteLatencyProbe:
                 is_too_slow = self._clock.monotonic_s() - started_s > self._patience_s
                 # If no write has ever succeeded, another fault keeps the API down. Do not wait for its end.
                 if is_too_slow or (is_last and not self._has_written) or self._has_cluster_stopped():
-                    return None
+                    self._waits.append((started_s, inf))
+                    return
                 is_last = self._is_over()
                 sleep(_RETRY_S)
-            longest_s = max(longest_s, self._clock.monotonic_s() - started_s)
+            self._waits.append((started_s, self._clock.monotonic_s()))
             sleep(_PAUSE_S)
-        return longest_s
 
     def _renew_lease(self, timeout_s: float) -> bool:
         lease = {

@@ -6,6 +6,7 @@ Each fault has a line when it begins, and another one when it has ended. The fil
 import contextlib
 import os
 from collections.abc import Iterable, Iterator
+from math import inf
 from pathlib import Path
 
 import msgspec
@@ -90,12 +91,26 @@ def record_fault(directory: Path, text: str, component: str = "") -> Iterator[Lo
         append_fault(directory, fault)
 
 
-def next_fault_text(fault: LoggedFault, faults: Iterable[LoggedFault]) -> str:
-    """Return the text of the first fault that began after writes had gone on during `fault`; "" if there is none."""
-    if fault.writes_after_s is None:
-        return ""
-    measured_s = fault.at_s + fault.writes_after_s
-    return next((other.text for other in faults if other.text and other.at_s > measured_s), "")
+class FaultOverlap(msgspec.Struct, frozen=True):
+    """The other faults that have a part in what was measured during one."""
+
+    together: tuple[str, ...] = ()  # the texts of those that lasted before writes went on
+    next_text: str = ""  # of the first one that began later
+    next_after_s: float = inf  # from the beginning of the measured fault to that of the next one
+
+
+def find_overlap(fault: LoggedFault, faults: Iterable[LoggedFault]) -> FaultOverlap:
+    """Return how the faults of a log, in the order of their times, overlap with the measurement of one of them."""
+    measured_s = inf if fault.writes_after_s is None else fault.at_s + fault.writes_after_s
+    together: list[str] = []
+    for other in faults:
+        if other.id == fault.id or not other.text:
+            continue
+        if other.at_s > measured_s:
+            return FaultOverlap(tuple(together), other.text, other.at_s - fault.at_s)
+        if other.holder or (other.until_s or other.at_s) > fault.at_s:
+            together.append(other.text)
+    return FaultOverlap(tuple(together))
 
 
 def read_faults(directory: Path) -> list[LoggedFault]:

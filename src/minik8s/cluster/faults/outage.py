@@ -85,20 +85,21 @@ class Outage:
         *,
         has_cluster_stopped: Callable[[], bool] = lambda: False,
         interval_max_s: float = WRITE_EVERY_S,
+        find_overlap: Callable[[], fault_log.FaultOverlap] = fault_log.FaultOverlap,
     ) -> None:
         """`what` describes the fault, and each of the `ways` starts one write.
 
         `record` is called twice: with None when the fault takes effect, and with the seconds without writes when they
         are known. There are no `ways` if another fault has stopped all writes. `interval_max_s` limits the time
-        between two writes.
+        between two writes. `find_overlap` returns the other faults that have begun so far.
         """
         self._description = what
         self._writers = ways
         self._record = record
         self.has_cluster_stopped = has_cluster_stopped
         """Returns whether the cluster has stopped since the fault began, which has ended the fault."""
-        self.next_fault = ""
-        """Another fault that began during this one, after the measurement. It may have stopped the writes."""
+        self._find_overlap = find_overlap
+        self._final_overlap: fault_log.FaultOverlap | None = None
         self.has_given_up = False  # No write succeeded while it measured.
         self._takeover: TakeoverProbe | None = None
         self._remarks: list[str] = []
@@ -122,9 +123,12 @@ class Outage:
         parts += self._remarks
         if self._takeover:
             parts.append(str(self._takeover))
-        if self.next_fault:
-            parts.append(f"this was before the next fault, which {self.next_fault}")
-        return "; ".join(parts)
+        return "; ".join([*parts, *self._describe_overlap(), *self._describe_next_fault()])
+
+    @property
+    def next_fault(self) -> str:
+        """Another fault that began during this one, after writes had gone on. It may have stopped them again."""
+        return self._overlap().next_text
 
     @property
     def takeover_after_s(self) -> float:
@@ -142,7 +146,8 @@ class Outage:
     @property
     def longest_wait_s(self) -> float:
         """The longest time that a client of the API waited for a write, with its retries, from just before the fault
-        until writes succeeded again. Waits for it. Raises FaultError if a client got no write through."""
+        until writes succeeded again. Waiting after the beginning of `next_fault` does not count. Waits for it. Raises
+        FaultError if a client got no write through."""
         if (wait_s := self._longest_client_wait_s()) is None:
             raise FaultError(f"{self._description}; {self._client_failure()}")
         return wait_s
@@ -157,9 +162,8 @@ class Outage:
         if self._gap_s is None and not self.has_given_up and self.has_cluster_stopped():
             raise ClusterStoppedError
         if self._gap_s is None:
-            raise FaultError(
-                "; ".join([self._description, f"no write was acknowledged within {SETTLE_S:g} s", *self._remarks])
-            )
+            failure = f"no write was acknowledged within {SETTLE_S:g} s"
+            raise FaultError("; ".join([self._description, failure, *self._remarks, *self._describe_overlap()]))
         return self._gap_s
 
     def add_client(self, api: ApiClient, name: str, *, waits_for_fault: bool = False) -> None:
@@ -201,7 +205,8 @@ class Outage:
             self._thread.join()
         self._is_over.set()
         self._has_begun.set()  # A client may still wait for a fault that could not begin.
-        self._longest_client_wait_s()  # This waits until the clients have ended.
+        self._longest_wait_until(inf)  # This waits until the clients have ended.
+        self._final_overlap = self._find_overlap()
         return self._gap_s if self._writers else None
 
     def _wait_for_takeover(self) -> tuple[str, float]:
@@ -212,11 +217,32 @@ class Outage:
         return result
 
     def _longest_client_wait_s(self) -> float | None:
+        """Wait for the clients, and return their longest wait before the next fault."""
+        self._longest_wait_until(inf)  # The next fault can begin while they wait.
+        return self._longest_wait_until(self._began_s + self._overlap().next_after_s)
+
+    def _longest_wait_until(self, until_s: float) -> float | None:
         """Wait for the clients, and return their longest wait; None if one got no write through, or there is none."""
-        waits_s = [client.longest_wait_s() for client in self._clients]
+        waits_s = [client.longest_wait_s(until_s) for client in self._clients]
         if None in waits_s:
             return None
         return max(filter(None, waits_s), default=None)
+
+    def _overlap(self) -> fault_log.FaultOverlap:
+        return self._final_overlap or self._find_overlap()
+
+    def _describe_overlap(self) -> list[str]:
+        return [f"this was together with another fault, which {text}" for text in self._overlap().together]
+
+    def _describe_next_fault(self) -> list[str]:
+        if not self.next_fault:
+            return []
+        parts = [f"this was before the next fault, which {self.next_fault}"]
+        wait_s = self._longest_wait_until(inf)
+        if wait_s != self._longest_client_wait_s():
+            result = self._client_failure() if wait_s is None else f"a client waited {wait_s:.2f} s"
+            parts.append(f"with both faults, {result}")
+        return parts
 
     def _client_failure(self) -> str:
         errors = [client.last_error for client in self._clients if client.longest_wait_s() is None]
@@ -341,7 +367,12 @@ class OutageProbe:
             record = partial(self._log_fault_outcome, fault)
             interval_max_s = WRITE_EVERY_S if self._has_store_member(hit) else _API_INTERVAL_MAX_S
             outage = Outage(
-                what, writers, record, has_cluster_stopped=has_cluster_stopped, interval_max_s=interval_max_s
+                what,
+                writers,
+                record,
+                has_cluster_stopped=has_cluster_stopped,
+                interval_max_s=interval_max_s,
+                find_overlap=lambda: fault_log.find_overlap(fault, fault_log.read_faults(self._directory)),
             )
             # The load balancer gives new connections to the API servers in turn.
             client_count = len(self._cluster.apiserver_names) if can_write else 0
@@ -358,7 +389,6 @@ class OutageProbe:
                 fault.writes_after_s = outage.end()
                 fault.no_writes_for_s = SETTLE_S if outage.has_given_up else None
                 fault.end()
-                outage.next_fault = fault_log.next_fault_text(fault, fault_log.read_faults(self._directory))
                 fault_log.append_fault(self._directory, fault)
 
     @contextmanager
