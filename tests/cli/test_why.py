@@ -50,7 +50,14 @@ def test_control_characters_in_table_cells_are_replaced_by_spaces() -> None:
         (TriedRequest(("curl", "http://a/?b"), status=200), False, "the status 200:\ncurl 'http://a/?b'"),
         (TriedRequest(("curl", "http://a"), error="timed out"), True, "(timed out):\ncurl --noproxy '*' http://a"),
         (TriedRequest(("kubectl", "get"), status=200), True, ":\nkubectl --context=c get"),
-        (TriedRequest((), "a:5432"), False, "connection to a:5432 is accepted. Its port is not one of HTTP."),
+        (TriedRequest(("curl", "--head"), status=404), False, "404, but its path is only a guess:\ncurl --head"),
+        (TriedRequest(("curl", "a"), status=404), False, "the status 404:\ncurl a"),
+        (TriedRequest(("curl", "a"), status=501), False, "the status 501, so only its method is refused:\ncurl a"),
+        (
+            TriedRequest(("curl", "a"), "a:7", is_connection_only=True),
+            False,
+            "to a:7 is accepted. No more was tried, because its server may not speak HTTP. If it does, try:\ncurl a",
+        ),
     ],
 )
 def test_answer_ends_with_the_request_that_was_tried(tried: TriedRequest, has_proxy: bool, ending: str) -> None:

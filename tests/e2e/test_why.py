@@ -7,8 +7,20 @@ import pytest
 
 from tests.e2e.harness import MINIK8S, Cluster, run
 from tests.helpers.ports import free_port
+from tests.helpers.waiting import wait_until
 from tests.why.live_run import play
-from tests.why.manifests import ADVICE, COMMAND, CONDITIONAL, WEB, deployment, manifest, single_pod, situation
+from tests.why.manifests import (
+    ADVICE,
+    COMMAND,
+    CONDITIONAL,
+    HEALTHY,
+    WEB,
+    deployment,
+    manifest,
+    service,
+    single_pod,
+    situation,
+)
 
 pytestmark = pytest.mark.long
 SLEEP = ", command: [sleep, '3600']"
@@ -61,3 +73,28 @@ def test_commands_suggested_by_minik8s_why_fix_failing_containers_probes_and_hoo
     output = run(line, environment=cluster.environment).stdout
     assert "exit code 1" in json.loads(output)["cause"] and MARK not in output
     cluster.kubectl("delete", "namespace", *(f"why-{each.name}" for each in situations), "--wait=false")
+
+
+WANTS_TOKEN = """
+import http.server, os, sys
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_HEAD(self):
+        print("ERROR no token", file=sys.stderr)
+        self.send_error(401)
+http.server.ThreadingHTTPServer((os.environ["POD_IP"], int(sys.argv[1])), Handler).serve_forever()
+"""
+
+
+def test_errors_about_a_request_that_has_not_failed_change_no_later_answer(cluster: Cluster) -> None:
+    port = free_port()
+    command = json.dumps(["python3", "-c", WANTS_TOKEN, str(port)])
+    address = "{name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}"
+    steps = (
+        deployment(container=f", command: {command}, env: [{address}]"),
+        service(port=f"name: http, port: {port}", more=", type: NodePort"),
+    )
+    asked = situation("token", "service/web", "has 1 ready endpoints", HEALTHY, *steps)
+    play(str(cluster.kubeconfig), [asked])
+    wait_until(lambda: "no token" in cluster.kubectl("logs", "-n", "why-token", WEB), "the lines of a request")
+    play(str(cluster.kubeconfig), [situation("token", WEB, "1 pods are ready", HEALTHY)])
+    cluster.kubectl("delete", "namespace", "why-token", "--wait=false")

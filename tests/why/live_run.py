@@ -29,6 +29,7 @@ from minik8s.why.diagnosis import Diagnosis
 from minik8s.why.observations import ingress_address
 from minik8s.why.observer import send_request
 from tests.helpers.waiting import wait_until
+from tests.why.answer_checks import check_verdict_against_request, only_head_requests, verdict_of
 from tests.why.manifests import ADVICE, COMMAND, CONDITIONAL, FOLLOW, HEALTHY, RUN, RUN_NEXT, UNKNOWN, Situation
 
 Document = dict[str, Any]
@@ -115,7 +116,9 @@ class Run:
         while True:
             diagnosis = self.ask()
             first, second = why.format_diagnosis_text(diagnosis, []).splitlines()[:2]
-            if expected[0] in first and expected[1] == kind_of(second) and advice in diagnosis.advice:
+            is_expected = expected[0] in first and expected[1] == kind_of(second) and advice in diagnosis.advice
+            # Only a request can change the next answer. So can the cluster, which is why this waits.
+            if is_expected and (not diagnosis.request or verdict_of(self.ask()) == verdict_of(diagnosis)):
                 break
             yield f"{expected}, not: {first}\n{second}\n{diagnosis.advice}"
         if not changes and expected[1] not in (COMMAND, CONDITIONAL):
@@ -257,7 +260,10 @@ class Run:
         if words[0] == "--as":
             action = why.parse_user_action(self.kubectl, tuple(words[2:]), words[1], (), is_everywhere=False)
             return diagnosis_runner.diagnose_denied_action(self.kubectl, action)
-        return diagnosis_runner.diagnose_object(self.kubectl, *self.question.split("/"), dict(self.forbidden))
+        with only_head_requests():
+            diagnosis = diagnosis_runner.diagnose_object(self.kubectl, *self.question.split("/"), dict(self.forbidden))
+        check_verdict_against_request(diagnosis)
+        return diagnosis
 
     def exists(self) -> bool:
         return self.question.startswith("--as") or self.get(self.question) is not None

@@ -1,12 +1,11 @@
-"""Which address and which URL `minik8s why` tries for a Service or an Ingress, and what it concludes."""
+"""Which address and which URL `minik8s why` tries for a Service or an Ingress."""
 
 import pytest
 
 from minik8s.why.cluster_objects import ClusterObjects, Key, resource_of
-from minik8s.why.diagnosis import TriedRequest, healthy_diagnosis
 from minik8s.why.entrances import ClientPlace, ingress_entrances, service_entrances
 from minik8s.why.observations import CONNECTIONS, ENTRANCES, UrlResponse
-from minik8s.why.urls import UrlAttempt, curl_request, with_own_request
+from minik8s.why.urls import curl_request
 from tests.why.cluster_states import Document, document, event, node, parse, pod, service
 
 HERE = ClientPlace(is_cluster_machine=True, may_connect=False)
@@ -54,22 +53,11 @@ def test_port_is_not_tried_if_another_program_would_answer() -> None:
     assert not urls_of(web, cluster(event(web, "FailedToServe", "127.0.0.1:30080/TCP: address already in use")))
 
 
-@pytest.mark.parametrize(
-    ("fields", "target", "scheme"),
-    [
-        ("", 9898, "http"),
-        ("", 8443, "https"),
-        ("", 6379, "tcp"),
-        ("name: mysql", 80, "tcp"),
-        ("name: http-sql", 80, "http"),
-        ("appProtocol: kubernetes.io/h2c", 80, "tcp"),
-        ("appProtocol: http", 5432, "http"),
-    ],
-)
-def test_database_gets_no_request(fields: str, target: int, scheme: str) -> None:
-    web, _ = service(ports=f"{NODE_PORT}, targetPort: {target}, {fields}")
-    (entrance,) = service_entrances(web, HERE, cluster(accepting=target))
-    assert entrance.url.scheme == scheme
+@pytest.mark.parametrize(("asked", "is_connection_only"), [(0, True), (30080, False), (30081, True)])
+def test_unknown_port_only_gets_a_request_if_a_url_names_it(asked: int, is_connection_only: bool) -> None:
+    web, _ = service(ports="port: 7000, nodePort: 30080")
+    (entrance,) = service_entrances(web, HERE, cluster(accepting=7000), number=asked)
+    assert (entrance.url.geturl(), entrance.is_connection_only) == ("http://127.0.0.1:30080/", is_connection_only)
 
 
 @pytest.mark.parametrize(
@@ -86,26 +74,17 @@ def test_request_for_an_ingress_matches_one_of_its_rules(host: str, paths: list[
     spec = "spec: {ingressClassName: own, tls: [{hosts: ['*.safe.test']}]}"
     status = "status: {loadBalancer: {ingress: [{ip: 127.9.255.254, ports: [{port: 20080}, {port: 20443}]}]}}"
     ingress = document("networking.k8s.io/v1/Ingress", "web", f"{spec}, {status}")
-    ingress["spec"]["rules"] = [{"host": host, "http": {"paths": [{"path": path} for path in paths]}}]
+    ingress["spec"]["rules"] = [{"host": host, "http": {"paths": [{"path": path, "backend": {}} for path in paths]}}]
     own = document("networking.k8s.io/v1/IngressClass", "own", "spec: {controller: minik8s.io/ingress-controller}")
     (entrance,) = ingress_entrances(ingress, cluster(own))
-    assert curl_request(*entrance, UrlResponse(200)).command_line() == command
+    assert curl_request(entrance.url, entrance.address, UrlResponse(200)).command_line() == command
     assert not ingress_entrances(ingress, cluster(own, runtime="containerd://2"))
 
 
-@pytest.mark.parametrize(
-    ("response", "is_http", "is_healthy"),
-    [
-        (UrlResponse(404, is_connected=True), True, True),
-        (UrlResponse(502, is_connected=True), False, False),
-        (UrlResponse(error="connection refused"), False, False),
-        (UrlResponse(error="the response is not HTTP", is_connected=True), False, True),
-        (UrlResponse(error="timed out", is_connected=True), True, False),
-    ],
-)
-def test_object_is_not_called_healthy_beside_a_request_that_shows_a_failure(
-    response: UrlResponse, is_http: bool, is_healthy: bool
-) -> None:
-    attempt = UrlAttempt(response, request=TriedRequest(("curl",), "127.0.0.1:30080"))
-    diagnosis = with_own_request(healthy_diagnosis("it works", "a"), attempt, is_http=is_http)
-    assert diagnosis.is_healthy == is_healthy and diagnosis.request
+def test_backend_for_grpc_only_gets_a_connection() -> None:
+    status = "status: {loadBalancer: {ingress: [{ip: 127.9.255.254, ports: [{port: 20080}]}]}}"
+    grpc = {"nginx.ingress.kubernetes.io/backend-protocol": "GRPC"}
+    fields = f"spec: {{ingressClassName: own}}, {status}"
+    ingress = document("networking.k8s.io/v1/Ingress", "web", fields, annotations=grpc)
+    own = document("networking.k8s.io/v1/IngressClass", "own", "spec: {controller: minik8s.io/ingress-controller}")
+    assert [entrance.is_connection_only for entrance in ingress_entrances(ingress, cluster(own))] == [True]

@@ -67,7 +67,6 @@ def test_backend_that_is_an_alias_of_localhost_gets_the_name_of_the_machine(name
         'code 404, message File not found\n"METHOD /shop HTTP/1.1" 404 -',
         '[error] open() "/www/shop" failed (2: No such file or directory), request: "METHOD /shop HTTP/1.1"',
         'Not Found: /\n"METHOD / HTTP/1.1" 404 2',
-        "code 501, message Unsupported method ('METHOD')\n\"METHOD /shop HTTP/1.1\" 501 -",
     ],
 )
 def test_own_requests_in_a_log_do_not_change_the_next_answer(log: str) -> None:

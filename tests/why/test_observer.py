@@ -16,7 +16,9 @@ from minik8s.why.ingresses import has_own_address
 from minik8s.why.observations import CONNECTIONS, ENTRANCES
 from minik8s.why.observer import NetworkObserver, send_request
 from minik8s.why.urls import find_url_target
-from tests.why.cluster_states import document, node, service
+from tests.why.cluster_states import document, node, pod, service
+
+NO_OBJECTS = cluster_objects_from_documents([])
 
 
 def context(port: int) -> CommandContext:
@@ -27,7 +29,7 @@ def context(port: int) -> CommandContext:
 def test_ingress_of_another_product_is_only_tried_on_request(may_connect: bool | None) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
-        seen = NetworkObserver(context(port), may_connect).observe((ENTRANCES, "", f"/127.0.0.1/{port}"))
+        seen = NetworkObserver(context(port), may_connect).observe((ENTRANCES, "", f"/127.0.0.1/{port}"), NO_OBJECTS)
         assert seen == ([{"error": ""}] if may_connect else None)
         assert may_connect or not select.select([server], [], [], 0)[0]
 
@@ -85,7 +87,7 @@ def test_url_is_only_sent_to_the_address_of_another_controller_on_request(monkey
 def test_host_name_that_cannot_be_encoded_is_an_error_of_the_connection() -> None:
     host = "a" * 64 + ".test"
     assert send_request(urlsplit("http://shop.test/"), (host, 80)).error == "the host name is not valid"
-    seen = NetworkObserver(context(0), may_connect=True).observe((ENTRANCES, "", f"/{host}/80"))
+    seen = NetworkObserver(context(0), may_connect=True).observe((ENTRANCES, "", f"/{host}/80"), NO_OBJECTS)
     assert seen == [{"error": "the host name is not valid"}]
 
 
@@ -93,7 +95,8 @@ def test_observer_does_not_wait_for_each_of_many_silent_pods(monkeypatch: pytest
     monkeypatch.setattr(observer, "_TIMEOUT_S", 0.02)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         network = NetworkObserver(context(silent.getsockname()[1]), may_connect=True)
-        assert not any(network.observe((CONNECTIONS, "shop", f"/pods/web-{at}/80")) for at in range(20))
+        objects = cluster_objects_from_documents([pod(f"web-{at}") for at in range(20)])
+        assert not any(network.observe((CONNECTIONS, "shop", f"/pods/web-{at}/80"), objects) for at in range(20))
         requests = 0
         while select.select([silent], [], [], 0)[0]:
             silent.accept()[0].close()

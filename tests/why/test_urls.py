@@ -208,7 +208,7 @@ def test_refused_url_of_an_ingress_is_tried_at_its_address(site: Site) -> None:
     assert answer["request"]["status"] == 200
 
 
-def test_server_without_head_gets_a_get_at_the_first_address_that_accepts_a_connection(site: Site) -> None:
+def test_server_without_head_gets_no_other_request_at_the_first_address_that_accepts_a_connection(site: Site) -> None:
     flags = ["--kubeconfig=/dev/null", f"--server=http://127.0.0.1:{site.server_port}"]
     observer = NetworkObserver(CommandContext(parse_flags(GLOBAL_FLAGS, flags)[1]))
     with socket.socket() as closed:
@@ -216,5 +216,5 @@ def test_server_without_head_gets_a_get_at_the_first_address_that_accepts_a_conn
         ports = (closed.getsockname()[1], site.server_port, site.server_port)
         entrances = [Entrance(urlsplit(f"http://127.0.0.1:{port}/page"), ("127.0.0.1", port)) for port in ports]
         request = request_first_entrance(entrances, observer, "HEAD").request
-    assert request and request.command_line() == f"curl http://127.0.0.1:{site.server_port}/page"
-    assert (request.status, site.paths) == (200, ["/page"])
+    assert request and request.command_line() == f"curl --head http://127.0.0.1:{site.server_port}/page"
+    assert (request.status, site.paths) == (501, [])

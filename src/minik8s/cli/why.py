@@ -18,6 +18,7 @@ from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.why.diagnosis import Diagnosis, TriedRequest
 from minik8s.why.diagnosis_runner import diagnose_denied_action, diagnose_object, diagnose_url
+from minik8s.why.observations import UNSUPPORTED_METHOD_STATUSES
 from minik8s.why.permissions import UserAction, account_groups
 from minik8s.why.url_requests import PublishedAddresses
 
@@ -64,8 +65,9 @@ _CONNECTION_OPTIONS = ("kubeconfig", "context", "cluster", "user", "server")
     "--connect/--no-connect",
     default=None,
     help="Whether to try connections to the Ingresses, Services and pods that the answer is about. An Ingress or an "
-    "exposed Service that you ask about gets a HEAD request. In a cluster of another product, each port of a pod also "
-    "gets one `GET /` through the API server.  [default: only where minik8s runs the pods]",
+    "exposed Service that you ask about gets at most a HEAD request. In a cluster of another "
+    "product, each HTTP port of a pod gets a HEAD request through the API server.  [default: only where minik8s runs "
+    "the pods]",
 )
 @click.option(
     "--output",
@@ -259,14 +261,21 @@ def format_diagnosis_text(diagnosis: Diagnosis, flags: list[str], *, has_proxy: 
         lines += [f"  {line}" for line in table_lines]
     if request := diagnosis.request:
         ending = (_describe_request(request), request.command_line(flags, has_proxy=has_proxy))
-        lines += ["", *map(to_printable_line, filter(None, ending))]
+        lines += ["", *map(to_printable_line, ending)]
     return "\n".join(lines)
 
 
 def _describe_request(request: TriedRequest) -> str:
-    if not request.words:
+    if request.is_connection_only:
         result = f"fails: {request.error}" if request.error else "is accepted"
-        return f"From this machine, a TCP connection to {request.address} {result}. Its port is not one of HTTP."
+        return (
+            f"From this machine, a TCP connection to {request.address} {result}. "
+            "No more was tried, because its server may not speak HTTP. If it does, try:"
+        )
+    if request.status in UNSUPPORTED_METHOD_STATUSES:
+        return f"From this machine, this request gets the status {request.status}, so only its method is refused:"
+    if "--head" in request.words and 400 <= request.status < 500:
+        return f"From this machine, this request gets the status {request.status}, but its path is only a guess:"
     if request.status:
         return f"From this machine, this request gets the status {request.status}:"
     return f"From this machine, this request fails ({request.error}):"
@@ -291,9 +300,10 @@ def format_diagnosis_json(diagnosis: Diagnosis, flags: list[str], *, has_proxy: 
     assumption = diagnosis.assumption if command else ""
     commands = {"fix": None if assumption else command, "conditional_fix": command if assumption else None}
     document = msgspec.to_builtins(diagnosis) | commands | {"assumption": assumption}
+    del document["affects"]
     if request := diagnosis.request:
         line = request.command_line(flags, has_proxy=has_proxy)
-        result = {"status": request.status, "error": request.error}
+        result = {"status": request.status, "error": request.error, "is_connection_only": request.is_connection_only}
         document["request"] = {"command": line, "address": request.address} | result
     return json.dumps(document, indent=2)
 

@@ -38,6 +38,7 @@ LOGS = "pods/log"
 """The resource of documents with the `lines` that a container printed.
 
 Their name is `POD/CONTAINER` for the end of its previous or only run. LOG_END is appended for its current run.
+`caused` is the number of its last lines that came during a failed request of `minik8s why`.
 """
 LOG_END = "/end"
 
@@ -136,6 +137,12 @@ class ClusterObjects:
         log = self.get(LOGS, f"{name_of(pod)}/{container}{part}", namespace_of(pod)) or {}
         lines = (_shortened_line(line.rstrip()) for line in log.get("lines") or ())
         return [line for line in lines if line]
+
+    def count_caused_lines(self, pod: Document, container: str) -> int:
+        """Returns how many lines at the end of a container's current log came during a request that has failed."""
+        log = self.get(LOGS, f"{name_of(pod)}/{container}{LOG_END}", namespace_of(pod)) or {}
+        caused = log["lines"][-log["caused"] :] if log.get("caused") else ()
+        return sum(bool(_shortened_line(line.rstrip())) for line in caused)
 
     def _cached_list(self, resource: str, namespace: str) -> Sequence[Document] | None:
         """A user who may not list all namespaces may still list one."""

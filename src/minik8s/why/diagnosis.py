@@ -3,6 +3,7 @@
 import json
 import shlex
 from collections.abc import Iterable, Sequence
+from enum import Enum
 from typing import Any
 
 import msgspec
@@ -37,22 +38,37 @@ class DetailsTable(msgspec.Struct, frozen=True):
 class TriedRequest(msgspec.Struct, frozen=True):
     """A request that was sent from this machine: the command that repeats it, and its `status` or else its `error`.
 
-    Without `words`, only a connection to `address` was opened, because the server does not expect HTTP.
+    With `is_connection_only`, the command was not tried, because nothing says that the server speaks HTTP.
     """
 
     words: tuple[str, ...]  # of curl, or of kubectl for a request through the API server
     address: str = ""
     status: int = 0
     error: str = ""
+    is_connection_only: bool = False
 
     def command_line(self, flags: Sequence[str] = (), *, has_proxy: bool = False) -> str:
         """Returns the line. `flags` select the cluster. The request has not used the user's proxy, so curl must not."""
-        if not self.words:
-            return ""
         program, *arguments = self.words
         if program == "curl":
             flags = ("--noproxy", "*") if has_proxy else ()
         return shlex.join((program, *flags, *arguments))
+
+
+class EffectOnRequests(Enum):
+    """What the complaint in an answer means for requests from this machine."""
+
+    NONE = "none"  # It cannot make one fail.
+    POSSIBLE = "possible"
+    FAILURE = "failure"  # It predicts that they fail.
+
+
+class AffectedRequests(msgspec.Struct, frozen=True):
+    """The requests that a complaint is about. `verdict` compares them with the one that was tried."""
+
+    effect: EffectOnRequests = EffectOnRequests.POSSIBLE
+    backend: str = ""  # of an Ingress, as `backend_name` writes it; "": any
+    paths: tuple[str, ...] = ()  # those that a log shows to fail; none: any
 
 
 class Diagnosis(msgspec.Struct, frozen=True):
@@ -73,6 +89,7 @@ class Diagnosis(msgspec.Struct, frozen=True):
     is_hint: bool = False  # with `is_unknown`: `cause` names a setting that can be intended
     is_past: bool = False  # `cause` is about an earlier end of a container, and so yields to what is wrong now
     request: TriedRequest | None = None  # for an exposed Service, an Ingress or a URL
+    affects: AffectedRequests = AffectedRequests()
 
     @property
     def is_problem(self) -> bool:
@@ -89,6 +106,14 @@ class Diagnosis(msgspec.Struct, frozen=True):
     def as_hint(self) -> "Diagnosis":
         """Returns the same answer for a setting that is often a mistake, but that working set-ups have too."""
         return msgspec.structs.replace(self, is_unknown=True, is_hint=True)
+
+    def with_effect(self, effect: EffectOnRequests, paths: Iterable[str] = ()) -> "Diagnosis":
+        """Returns the same answer, with what it means for requests to these paths, or to all."""
+        return msgspec.structs.replace(self, affects=AffectedRequests(effect, self.affects.backend, tuple(paths)))
+
+    def for_backend(self, backend: str) -> "Diagnosis":
+        """Returns the same answer, which only concerns the requests that an Ingress sends to this backend."""
+        return msgspec.structs.replace(self, affects=msgspec.structs.replace(self.affects, backend=backend))
 
     def with_subject(self, subject: str) -> "Diagnosis":
         """Returns the same answer for an object that has the problem because of another one."""

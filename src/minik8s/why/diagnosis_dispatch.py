@@ -1,6 +1,7 @@
 """Selects the function that finds the problem of an object, by its resource, such as pods or services. Pure."""
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 
 from minik8s.api.documents import Document
 from minik8s.why.autoscalers import diagnose_autoscaler
@@ -14,13 +15,13 @@ from minik8s.why.drains import diagnose_node_or_drain
 from minik8s.why.engine_limits import diagnose_policy_and_engine
 from minik8s.why.event_log import last_events_table
 from minik8s.why.gateways import GATEWAYS, ROUTES, diagnose_gateway, diagnose_route
-from minik8s.why.ingresses import diagnose_ingress
-from minik8s.why.missing_references import diagnose_references_of
+from minik8s.why.ingresses import INGRESSES, diagnose_ingress, find_ingress_complaints
+from minik8s.why.missing_references import diagnose_references_of, find_broken_references
 from minik8s.why.network_policies import POLICIES
 from minik8s.why.pods import diagnose_pod
 from minik8s.why.quotas import diagnose_quota
 from minik8s.why.referring_kinds import REFERRING_KINDS, diagnose_named_services, diagnose_referring_object
-from minik8s.why.service_clients import diagnose_service_and_clients, diagnose_services_of
+from minik8s.why.service_clients import diagnose_service_and_clients, diagnose_services_of, find_service_complaints
 from minik8s.why.volume_claims import diagnose_claim
 from minik8s.why.volumes import diagnose_volume
 from minik8s.why.workloads import diagnose_cronjob, diagnose_workload
@@ -64,16 +65,36 @@ def diagnose(resource: str, document: Document, objects: ClusterObjects, *, now_
     return diagnosis.with_details(condition_table(document), last_events_table(document, objects))
 
 
+def find_complaints(
+    resource: str, document: Document, objects: ClusterObjects, *, now_s: float | None = None
+) -> list[Diagnosis]:
+    """Returns the answer of `diagnose`, and then the further results among which a tried request can choose."""
+    first = diagnose(resource, document, objects, now_s=now_s)
+    objects = objects.with_question(_diagnose_object, document)
+    further: list[Diagnosis] = []
+    with suppress(ListForbidden):
+        if resource == INGRESSES:
+            further += find_broken_references(document, objects)
+            further += find_ingress_complaints(document, objects)
+        elif resource == "services":
+            further += find_service_complaints(document, objects)
+    tables = condition_table(document), last_events_table(document, objects)
+    return [first, *(complaint.with_details(*tables) for complaint in further)]
+
+
 def _diagnose_object(document: Document, objects: ClusterObjects, resource: str = "") -> Diagnosis:
     resource = resource or resource_of(document)
     try:
         if document["metadata"].get("deletionTimestamp"):
             return diagnose_deletion(document, objects, resource)
-        if resource != "pods" and (broken := diagnose_references_of(document, objects)):
+        broken = diagnose_references_of(document, objects) if resource != "pods" else None
+        if broken and not broken.is_hint:
             return broken
         if resource not in QUESTIONS:
             return diagnose_named_services(document, objects) or diagnose_conditions(document, objects)
         diagnosis = QUESTIONS[resource](document, objects)
+        if broken and diagnosis.is_healthy:
+            return broken
         may_have_more = objects.is_asked_about(document) and not diagnosis.is_current_problem
         failure = diagnose_services_of(document, objects) if may_have_more else None
         if failure and (failure.is_problem or diagnosis.is_healthy):

@@ -20,15 +20,18 @@ from minik8s.api.documents import Document, all_items, name_of
 from minik8s.api.redaction import Redactor
 from minik8s.kit.net.canonical_address import join_host_port
 from minik8s.kit.time.clock import MachineClock
+from minik8s.kit.time.polling import poll_until
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, ServerUnreachable
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.resource_arguments import list_pages
-from minik8s.why.cluster_objects import LOGS, ClusterObjects, Key, ObjectsNotFetchedYet, resource_of
+from minik8s.why.cluster_objects import LOG_END, LOGS, ClusterObjects, Key, ObjectsNotFetchedYet, resource_of
 from minik8s.why.diagnosis import DetailsTable, Diagnosis
-from minik8s.why.diagnosis_dispatch import diagnose
+from minik8s.why.diagnosis_dispatch import find_complaints
 from minik8s.why.entrances import ClientPlace, entrances_for_url, ingress_entrances, service_entrances, with_path_of
+from minik8s.why.head_requests import without_lines_around_head_requests
 from minik8s.why.ingresses import INGRESSES, has_own_address
+from minik8s.why.log_entries import count_new_lines
 from minik8s.why.observer import OBSERVED, NetworkObserver
 from minik8s.why.permissions import UserAction, diagnose_permission
 from minik8s.why.url_requests import (
@@ -43,11 +46,13 @@ from minik8s.why.urls import (
     advice_for,
     describe_attempt,
     find_url_target,
+    observe_own_request,
+    observe_url,
     port_of,
     with_other_way,
-    with_own_request,
-    with_response,
+    with_redirect_advice,
 )
+from minik8s.why.verdict import ObservedRequest, RequestOutcome, decide_verdict
 
 T = TypeVar("T")
 Known = dict[Key, list[Document] | None]
@@ -55,6 +60,8 @@ Known = dict[Key, list[Document] | None]
 
 _LOG_LINES = 300  # One stack trace of Java can have a hundred.
 _LOG_BYTES_MAX = 4 * 1024 * 1024
+_LOG_DELAY_S = 0.5  # A server logs a request after its response, and the runtime copies the line after that.
+_LOG_INTERVAL_S = 0.05
 _SALT_BYTES = 16
 
 
@@ -68,19 +75,22 @@ def diagnose_object(
     document = _with_api_version_and_kind(resource, kubectl.rest.get(resource.url_path(namespace, name)))
     known[resource.full_name, namespace, name] = [document]
     observer = NetworkObserver(kubectl, may_connect)
-    diagnosis = _diagnose_document(kubectl, resource.full_name, document, known, observer)
+    examine = partial(_examine, kubectl, resource.full_name, document, known, observer)
+    findings = examine()
+    entrances = []
     if resource.full_name == "services":
         place = ClientPlace(observer.is_cluster_machine, bool(may_connect))
-        find_entrances = partial(service_entrances, document, place)
+        entrances = read_and_diagnose(kubectl, partial(service_entrances, document, place), known, observer)
     elif resource.full_name == INGRESSES:
-        find_entrances = partial(ingress_entrances, document)
-    else:
-        return diagnosis
+        # The request goes where a rule expects a failure, so that it can confirm or refute that.
+        accused = next((finding.affects.backend for finding in findings if finding.is_current_problem), "")
+        entrances = read_and_diagnose(kubectl, partial(ingress_entrances, document, backend=accused), known, observer)
 
-    # Later answers must not blame the server for this request. Logs name its method, so they can leave it out.
-    attempt = request_first_entrance(read_and_diagnose(kubectl, find_entrances, known, observer), observer, "HEAD")
-    diagnosis = with_own_request(diagnosis, attempt, is_http=resource.full_name == INGRESSES)
-    return _redact_request(diagnosis, _build_redactor(kubectl, name, known))
+    observed = observe_own_request(request_first_entrance(entrances, observer, "HEAD"), document)
+    if observed and _read_logs_again(kubectl, known, findings, observed):
+        findings = examine()
+    redactor = _build_redactor(kubectl, name, known)
+    return _redact_request(_redact_diagnosis(decide_verdict(findings, observed), redactor), redactor)
 
 
 def diagnose_url(
@@ -95,6 +105,8 @@ def diagnose_url(
         why = f"no Ingress, and no Service with a selector, was found for the host {url.netloc}; no request was sent"
         return Diagnosis(why, advice="Compare: kubectl get ingresses,services -A")
     observer = NetworkObserver(kubectl, may_connect)
+    examine = partial(_examine, kubectl, resource_of(target), target, known, observer)
+    findings = examine()
     entrances = []
     if target["kind"] == "Service":
         attempt = request_service(url, target, observer, namespace=kubectl.namespace)
@@ -113,13 +125,18 @@ def diagnose_url(
     if attempt.response.is_refused and target["kind"] == "Ingress":  # No backend has anything to do with that.
         diagnosis = Diagnosis(describe_attempt(url, attempt), advice=advice_for(attempt), request=attempt.request)
     else:
-        diagnosis = _diagnose_document(kubectl, resource_of(target), target, known, observer)
-        location = _build_redactor(kubectl, name_of(target), known).redact_text(attempt.response.location)
-        response = attempt.response._replace(location=location)
-        diagnosis = with_response(diagnosis, url, attempt._replace(response=response))
+        observed = observe_url(url, attempt, target)
+        if _read_logs_again(kubectl, known, findings, observed):
+            findings = examine()
+        redactor = _build_redactor(kubectl, name_of(target), known)
+        response = attempt.response._replace(location=redactor.redact_text(attempt.response.location))
+        observed = observed._replace(text=describe_attempt(url, attempt._replace(response=response)))
+        findings = [_redact_diagnosis(finding, redactor) for finding in findings]
+        diagnosis = with_redirect_advice(decide_verdict(findings, observed), attempt)
 
     failed_address = attempt.request.address if attempt.request else ""
     others = [entrance for entrance in entrances if join_host_port(*entrance.address) != failed_address]
+    others = [entrance for entrance in others if not entrance.is_connection_only]
     return with_other_way(diagnosis, request_first_entrance(others, observer, "GET"))
 
 
@@ -143,12 +160,39 @@ def _parse_url(text: str) -> SplitResult:
     return url._replace(path=url.path or "/", fragment="")
 
 
-def _diagnose_document(
+def _examine(
     kubectl: CommandContext, resource: str, document: Document, known: Known, observer: NetworkObserver
-) -> Diagnosis:
-    question = partial(diagnose, resource, document, now_s=MachineClock().now_s())
-    diagnosis = read_and_diagnose(kubectl, question, known, observer)
-    return _redact_diagnosis(diagnosis, _build_redactor(kubectl, name_of(document), known))
+) -> list[Diagnosis]:
+    question = partial(find_complaints, resource, document, now_s=MachineClock().now_s())
+    return read_and_diagnose(kubectl, question, known, observer)
+
+
+def _read_logs_again(
+    kubectl: CommandContext, known: Known, findings: list[Diagnosis], observed: ObservedRequest
+) -> bool:
+    """Adds what a request has left in the logs that were read before it, if that can change the findings.
+
+    A failed request is evidence, and another one can outdate the failed requests in a log. Returns whether it has read.
+    """
+    has_failed = observed.outcome is RequestOutcome.FAILED
+    before = {key: logs[0] for key, logs in known.items() if key[0] == LOGS and key[2].endswith(LOG_END) and logs}
+    is_doubted_url = observed.is_asked_for and not findings[0].is_healthy
+    if not before or not (has_failed or is_doubted_url or any(finding.affects.paths for finding in findings)):
+        return False
+    counts = [0]  # of the new lines, at each reading
+
+    def have_lines_arrived() -> bool:
+        count = 0
+        for key, old_log in before.items():
+            (log,) = _read_objects(kubectl, key) or [old_log]
+            new_count = count_new_lines(old_log["lines"], log["lines"])
+            known[key] = [log | {"caused": new_count if has_failed else 0}]
+            count += new_count
+        counts.append(count)
+        return counts[-2] == count > 0
+
+    poll_until(have_lines_arrived, timeout_s=_LOG_DELAY_S, interval_s=_LOG_INTERVAL_S)
+    return True
 
 
 def _build_redactor(kubectl: CommandContext, name: str, known: Known) -> Redactor:
@@ -241,10 +285,12 @@ def read_and_diagnose(
         try:
             return question(ClusterObjects(known))
         except ObjectsNotFetchedYet as error:
-            if error.key[0] in OBSERVED:
-                known[error.key] = observer.observe(error.key) if observer else None
-            else:
+            if error.key[0] not in OBSERVED:
                 known[error.key] = _read_objects(kubectl, error.key)
+            elif observer:
+                known[error.key] = read_and_diagnose(kubectl, partial(observer.observe, error.key), known)
+            else:
+                known[error.key] = None
 
 
 def _read_objects(kubectl: CommandContext, key: Key) -> list[Document] | None:
@@ -271,13 +317,14 @@ def _read_log(kubectl: CommandContext, namespace: str, name: str) -> list[Docume
     """Returns the part of a container's log that `name` describes (see LOGS)."""
     pod, container, *part = name.split("/")
     path = PODS.path(pod, "log", namespace=namespace)
-    size: Document = {"tailLines": _LOG_LINES, "limitBytes": _LOG_BYTES_MAX}
+    options: Document = {"tailLines": _LOG_LINES, "limitBytes": _LOG_BYTES_MAX, "timestamps": "true" if part else ""}
     for previous in ("",) if part else ("true", ""):  # A container that has not restarted has no previous run.
         try:
-            text = kubectl.rest.request_bytes("GET", path, container=container, previous=previous, **size)
+            text = kubectl.rest.request_bytes("GET", path, container=container, previous=previous, **options)
         except ServerStatusError:
             continue
-        return [{"metadata": {"name": name}, "lines": text.decode(errors="replace").splitlines()}]
+        lines = text.decode(errors="replace").splitlines()
+        return [{"metadata": {"name": name}, "lines": without_lines_around_head_requests(lines) if part else lines}]
     return None
 
 

@@ -3,7 +3,6 @@
 `url_requests` tries them from this machine, so that an answer can end with a command that is known to work.
 """
 
-import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 from urllib.parse import SplitResult, quote
@@ -14,25 +13,23 @@ from minik8s.why.cluster_objects import ClusterObjects
 from minik8s.why.connections import target_port
 from minik8s.why.event_log import event_messages
 from minik8s.why.images import node_of_pod, runs_own_programs
-from minik8s.why.ingress_rules import TLS_PORTS
+from minik8s.why.ingress_routes import routes_of
+from minik8s.why.ingress_rules import backend_protocol
 from minik8s.why.ingresses import connection_to_ingress
 from minik8s.why.label_selectors import active_pods_behind
 from minik8s.why.observations import connection_to, ingress_address, is_loopback
+from minik8s.why.port_protocols import scheme_of
 from minik8s.why.service_addresses import external_hosts, load_balancer_addresses, tcp_ports
 
 _PODS_MAX = 20
-_HTTP_PROTOCOLS = ("http", "https", "kubernetes.io/ws", "kubernetes.io/wss")
-_OTHER_PROTOCOL_NAMES = re.compile(r"amqp|grpc|kafka|ldap|memcache|mongo|mqtt|postgres|redis|smtp|sql|ssh")
-_OTHER_PROTOCOL_PORTS = frozenset({22, 25, 53, 389, 1433, 1883, 2181, 3306, 5432, 5672, 6379, 9042, 9092, 11211, 27017})
-_PATTERN_START = re.compile(r"[(*\[|+?^$\\]|\.[*+]")
-"""Where the path of a rule becomes a regular expression. The request uses the part before it: /shop of /shop(/|$)."""
 
 
 class Entrance(NamedTuple):
-    """A URL, and the address to which its request goes. With the scheme `tcp`, the server does not expect HTTP."""
+    """A URL, and the address to which its request goes."""
 
     url: SplitResult
     address: tuple[str, int]
+    is_connection_only: bool = False  # Nothing says that the server speaks HTTP.
 
 
 class ClientPlace(NamedTuple):
@@ -47,7 +44,8 @@ def service_entrances(
 ) -> list[Entrance]:
     """Returns the entrances of the ports at which a pod accepts connections, those for HTTP first.
 
-    If a port has `number` as its port or nodePort, the other ports are left out.
+    `number` is the port of a URL. A port that has it as its port or nodePort is taken to speak HTTP, and the others
+    are left out.
     """
     is_exposed = external_hosts(service) or any("nodePort" in port for port in tcp_ports(service))
     if not (is_exposed and service["spec"].get("selector")):
@@ -61,28 +59,32 @@ def service_entrances(
     for port in asked_ports or tcp_ports(service):
         if not (pod := next((pod for pod in pods if _accepts(pod, port, objects)), None)):
             continue
+        scheme = scheme_of(pod, target_port(port, pod), [service], objects)
+        is_connection_only = scheme == "tcp" and not asked_ports
         for address in dict.fromkeys(_addresses_of(service, port, node_of_pod(pod, objects), place)):
             host_and_port = join_host_port(*address)
             if f"{host_and_port}/TCP" not in failures:
-                entrances.append(Entrance(SplitResult(_scheme_of(port, pod), host_and_port, "/", "", ""), address))
-    return sorted(entrances, key=lambda entrance: entrance.url.scheme == "tcp")
+                url = SplitResult("https" if scheme == "https" else "http", host_and_port, "/", "", "")
+                entrances.append(Entrance(url, address, is_connection_only))
+    return sorted(entrances, key=lambda entrance: entrance.is_connection_only)
 
 
-def ingress_entrances(ingress: Document, objects: ClusterObjects) -> list[Entrance]:
-    """Returns the entrance of one rule, if the Ingress accepts connections. A path without a pattern is preferred."""
+def ingress_entrances(ingress: Document, objects: ClusterObjects, *, backend: str = "") -> list[Entrance]:
+    """Returns the entrance of one rule, if the Ingress accepts connections.
+
+    A rule that leads to `backend` is preferred, and then a path without a pattern.
+    """
     if not connection_to_ingress(ingress, objects).is_accepted:
         return []
-    routes = []
-    for rule in ingress["spec"].get("rules") or ():
-        for path in (rule.get("http") or {}).get("paths") or ():
-            routes.append((rule.get("host") or "", path.get("path") or "/"))
-    host, path = min(routes, key=lambda route: bool(_PATTERN_START.search(route[1])), default=("", "/"))
+    routes = routes_of(ingress)
+    route = min(routes, key=lambda route: (route.backend != backend, route.is_pattern), default=None)
+    host, path = (route.host, route.literal_path) if route else ("", "/")
 
     secured_hosts = all_items(ingress["spec"].get("tls") or (), "hosts")
     is_tls = host in secured_hosts or f"*.{host.partition('.')[2]}" in secured_hosts
-    literal_path = quote(_PATTERN_START.split(path)[0] or "/", safe="/%")
-    url = SplitResult("https" if is_tls else "http", host.replace("*", "www"), literal_path, "", "")
-    return entrances_for_url(url, ingress)
+    url = SplitResult("https" if is_tls else "http", host.replace("*", "www"), quote(path, safe="/%"), "", "")
+    is_grpc = backend_protocol(ingress).startswith("GRPC")  # Such a server can reset any other request.
+    return [entrance._replace(is_connection_only=is_grpc) for entrance in entrances_for_url(url, ingress)]
 
 
 def entrances_for_url(url: SplitResult, ingress: Document) -> list[Entrance]:
@@ -96,7 +98,7 @@ def entrances_for_url(url: SplitResult, ingress: Document) -> list[Entrance]:
 
 def with_path_of(url: SplitResult, entrances: Sequence[Entrance]) -> list[Entrance]:
     """Returns the entrances of a Service for the scheme, the path and the query of a URL."""
-    return [Entrance(url._replace(netloc=entrance.url.netloc), entrance.address) for entrance in entrances]
+    return [entrance._replace(url=url._replace(netloc=entrance.url.netloc)) for entrance in entrances]
 
 
 def _accepts(pod: Document, port: Document, objects: ClusterObjects) -> bool:
@@ -121,17 +123,3 @@ def _addresses_of(service: Document, port: Document, node: Document, place: Clie
         may_be_hidden = is_local and not is_loopback(entry["address"])
         if entry.get("type") in ("InternalIP", "ExternalIP") and not may_be_hidden:
             yield entry["address"], node_port
-
-
-def _scheme_of(port: Document, pod: Document) -> str:
-    """A database logs a request as an error or an attack, so a port that is usual for one gets none."""
-    target = target_port(port, pod)
-    if protocol := (port.get("appProtocol") or "").lower():
-        if protocol not in _HTTP_PROTOCOLS:
-            return "tcp"
-        return "https" if protocol.endswith(("https", "wss")) else "http"
-    names = f"{port.get('name', '')} {port.get('targetPort', '')}"
-    has_other_protocol = _OTHER_PROTOCOL_NAMES.search(names) or {port["port"], target} & _OTHER_PROTOCOL_PORTS
-    if has_other_protocol and "http" not in names:
-        return "tcp"
-    return "https" if {port.get("name"), port.get("targetPort"), target} & TLS_PORTS else "http"

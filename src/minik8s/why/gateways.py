@@ -14,6 +14,7 @@ from minik8s.why.reference_fields import GATEWAY_API
 from minik8s.why.service_clients import diagnose_service_and_clients
 
 GATEWAYS = f"gateways.{GATEWAY_API}"
+HTTP_ROUTES = f"httproutes.{GATEWAY_API}"
 ROUTES = tuple(f"{protocol}routes.{GATEWAY_API}" for protocol in ("http", "grpc", "tls", "tcp", "udp"))
 _CONDITION_ADVICE = "Change what the condition names."
 _ADVICE_BY_REASON = {
@@ -89,7 +90,7 @@ def _diagnose_status(route: Document, parents: list[Document]) -> Diagnosis | No
 def _diagnose_services(route: Document, objects: ClusterObjects) -> Diagnosis:
     checked = ["the conditions from its parents"]
     doubts = []
-    for backend in _service_backends(route):
+    for backend in backends_of_route(route):
         if service := objects.get("services", backend["name"], _reference_namespace(backend, route)):
             if (diagnosis := diagnose_service_and_clients(service, objects)).is_current_problem:
                 return diagnosis.with_subject(display_name(route))
@@ -101,7 +102,7 @@ def _diagnose_services(route: Document, objects: ClusterObjects) -> Diagnosis:
     return healthy_diagnosis(f"{display_name(route)} is accepted by its parents", *dict.fromkeys(checked))
 
 
-def _service_backends(route: Document) -> list[Document]:
+def backends_of_route(route: Document) -> list[Document]:
     """Returns the backends that are Services and get traffic."""
     return [
         backend

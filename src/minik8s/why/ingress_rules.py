@@ -7,8 +7,9 @@ from minik8s.api import ingress_annotations
 from minik8s.api.documents import Document, all_items, annotations_of, name_of, namespace_of
 from minik8s.api.ingress_controller import is_served
 from minik8s.why.cluster_objects import INGRESS_CLASSES, LOG_END, ClusterObjects, display_name
-from minik8s.why.diagnosis import Diagnosis, hint_diagnosis, object_command, replace_field_command
+from minik8s.why.diagnosis import Diagnosis, EffectOnRequests, hint_diagnosis, object_command, replace_field_command
 from minik8s.why.event_log import event_messages
+from minik8s.why.ingress_routes import backend_name
 from minik8s.why.label_selectors import active_pods_behind
 from minik8s.why.service_addresses import ports_named_by
 
@@ -37,6 +38,17 @@ def paths_of(ingress: Document) -> Iterator[tuple[str, Document]]:
 def ingress_class_name(ingress: Document) -> str:
     """Returns the class that an Ingress names in its spec, or in the older annotation; "" if it names none."""
     return ingress["spec"].get("ingressClassName") or annotations_of(ingress).get(CLASS_ANNOTATION) or ""
+
+
+def service_backends(ingress: Document) -> list[Document]:
+    """Returns the name and the port of each backend that is a Service."""
+    backends = [ingress["spec"].get("defaultBackend") or {}, *(path["backend"] for _, path in paths_of(ingress))]
+    return [backend["service"] for backend in backends if backend.get("service")]
+
+
+def backend_protocol(ingress: Document) -> str:
+    """Returns the protocol in which the controller speaks to the backends, such as HTTP or GRPC."""
+    return _option(ingress, "backend-protocol").upper() or "HTTP"
 
 
 def _option(ingress: Document, name: str) -> str:
@@ -102,7 +114,8 @@ def _diagnose_tls_hosts(ingress: Document, objects: ClusterObjects) -> Diagnosis
     if secured and hosts and not any({host, f"*.{host.partition('.')[2]}"} & {*secured} for host in hosts):
         served = ", ".join(host or "no host" for host in hosts)
         why = f"its tls is for {', '.join(secured)}, but its rules are for {served}"
-        return Diagnosis(why, advice="Name the same hosts in tls and in rules. Others get the default certificate.")
+        advice = "Name the same hosts in tls and in rules. Others get the default certificate."
+        return Diagnosis(why, advice=advice).with_effect(EffectOnRequests.NONE)
     return None
 
 
@@ -116,9 +129,12 @@ def _diagnose_annotations(ingress: Document, objects: ClusterObjects) -> Diagnos
     if is_served(ingress, objects.list_objects(INGRESS_CLASSES)):
         if warning := ingress_annotations.describe_ignored_authentication(annotations):
             advice = "Authenticate in the application and remove these annotations, or use another ingress controller."
-            return Diagnosis(warning, advice=advice)
-        _, errors = ingress_annotations.parse(annotations)
-        return Diagnosis(errors[0], advice="Correct the annotation, or remove it.") if errors else None
+            return Diagnosis(warning, advice=advice).with_effect(EffectOnRequests.NONE)
+        options, errors = ingress_annotations.parse(annotations)
+        if not errors:
+            return None
+        effect = EffectOnRequests.POSSIBLE if options.is_closed else EffectOnRequests.NONE  # Others are ignored.
+        return Diagnosis(errors[0], advice="Correct the annotation, or remove it.").with_effect(effect)
     # Events expire, but a user who may not read IngressClasses has nothing else.
     for message in event_messages(ingress, objects, "Misconfigured"):
         for key, value in annotations.items():
@@ -134,16 +150,16 @@ def _diagnose_backends(ingress: Document, objects: ClusterObjects) -> Diagnosis 
         if not service or not (ports := ports_named_by([backend], service)):
             continue
         prefix = path.get("path") or "/"
-        if hint := _diagnose_protocol(ingress, service, ports[0]):
-            return hint
-        if hint := _diagnose_prefix(ingress, prefix, service, objects):
-            return hint
+        if hint := _diagnose_protocol(ingress, service, ports[0]) or _diagnose_prefix(
+            ingress, prefix, service, objects
+        ):
+            return hint.for_backend(backend_name(backend))
     return None
 
 
 def _diagnose_protocol(ingress: Document, service: Document, port: Document) -> Diagnosis | None:
     """Returns a hint if the name or the number of a backend's port is usual for the other one of HTTP and HTTPS."""
-    protocol = _option(ingress, "backend-protocol").upper() or "HTTP"
+    protocol = backend_protocol(ingress)
     names = {port.get(field) for field in ("name", "appProtocol", "targetPort")}
     is_tls = bool(names & TLS_PORTS)
     backend = f"the port {port['port']} of the Service {name_of(service)}"

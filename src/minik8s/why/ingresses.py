@@ -9,15 +9,16 @@ from minik8s.api.documents import Document, annotations_of, name_of, namespace_o
 from minik8s.api.ingress_controller import is_served
 from minik8s.why.cluster_objects import INGRESS_CLASSES, ClusterObjects, display_name, object_names, similar_name
 from minik8s.why.connections import target_port, with_ports
-from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, json_patch_command, unknown_diagnosis
+from minik8s.why.diagnosis import Diagnosis, EffectOnRequests, healthy_diagnosis, json_patch_command, unknown_diagnosis
 from minik8s.why.engine_limits import if_enforced
 from minik8s.why.images import runs_own_programs
+from minik8s.why.ingress_routes import backend_name
 from minik8s.why.ingress_rules import (
     CLASS_ANNOTATION,
     diagnose_constant_rewrite,
     diagnose_rules,
     ingress_class_name,
-    paths_of,
+    service_backends,
 )
 from minik8s.why.label_selectors import active_pods_behind
 from minik8s.why.network_policies import diagnose_ingress_controller_access
@@ -53,13 +54,13 @@ def diagnose_ingress(ingress: Document, objects: ClusterObjects) -> Diagnosis:
 
     checked = ["its address", "the objects and ports that it names", "its paths and hosts"]
     doubts = []
-    for name in dict.fromkeys(backend["name"] for backend in _service_backends(ingress)):
-        diagnosis = _diagnose_backend(ingress, name, objects)
+    for backend in _distinct_backends(ingress):
+        diagnosis = _diagnose_backend(ingress, backend, objects)
         if diagnosis.is_current_problem:
             return diagnosis.with_subject(subject)
         if not (diagnosis.is_healthy or diagnosis.is_past):
             doubts.append(diagnosis)
-        checked.append(f"the Service {name}")
+        checked.append(f"the Service {backend['name']}")
 
     connection = connection_to_ingress(ingress, objects)
     if connection.error and (address := ingress_address(ingress)):
@@ -74,16 +75,29 @@ def diagnose_ingress(ingress: Document, objects: ClusterObjects) -> Diagnosis:
     if mistake := _diagnose_configuration(ingress, doubts, objects):
         return mistake
     state = f"{subject} has an address{_describe_routes(ingress)}"
-    return healthy_diagnosis(state if connection.was_made else f"{state}. {NOT_TRIED} to it", *checked)
+    return healthy_diagnosis(state if connection.was_made else f"{state}. {NOT_TRIED} to it", *dict.fromkeys(checked))
 
 
-def _diagnose_backend(ingress: Document, name: str, objects: ClusterObjects) -> Diagnosis:
-    """Returns the answer for a Service, with only the ports that the Ingress uses."""
-    service = objects.get("services", name, namespace_of(ingress))
+def find_ingress_complaints(ingress: Document, objects: ClusterObjects) -> list[Diagnosis]:
+    """Returns the results of all checks that can explain a failed request. `diagnose_ingress` stops at the first."""
+    of_backends = [_diagnose_backend(ingress, backend, objects) for backend in _distinct_backends(ingress)]
+    of_rules = [_diagnose_policies(ingress, objects), diagnose_rules(ingress, objects)]
+    complaints = [complaint.with_subject(display_name(ingress)) for complaint in (*of_rules, *of_backends) if complaint]
+    conflict = _diagnose_conflicting_ingress(ingress, objects)
+    return [conflict, *complaints] if conflict else complaints
+
+
+def _distinct_backends(ingress: Document) -> list[Document]:
+    return list({backend_name(backend): backend for backend in service_backends(ingress)}.values())
+
+
+def _diagnose_backend(ingress: Document, backend: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns the answer for a Service, with only the port that the backend names."""
+    service = objects.get("services", backend["name"], namespace_of(ingress))
     if not service:
-        return unknown_diagnosis(f"its Service {name} cannot be read")
-    backends = [backend for backend in _service_backends(ingress) if backend["name"] == name]
-    diagnosis = diagnose_service_and_clients(with_ports(service, ports_named_by(backends, service)), objects)
+        return unknown_diagnosis(f"its Service {backend['name']} cannot be read").for_backend(backend_name(backend))
+    diagnosis = diagnose_service_and_clients(with_ports(service, ports_named_by([backend], service)), objects)
+    diagnosis = diagnosis.for_backend(backend_name(backend))
     if is_loopback(external_name(service)) and is_served(ingress, objects.list_objects(INGRESS_CLASSES)):
         cause = f"{diagnosis.cause}. The ingress controller refuses such a name"
         return replace(diagnosis, cause=cause, is_unknown=False, is_hint=False)
@@ -149,12 +163,13 @@ def _diagnose_policies(ingress: Document, objects: ClusterObjects) -> Diagnosis 
     """Returns the answer if NetworkPolicies keep the controller of minik8s from a backend."""
     if not is_served(ingress, objects.list_objects(INGRESS_CLASSES)):
         return None
-    for backend in _service_backends(ingress):
+    for backend in service_backends(ingress):
         service = objects.get("services", backend["name"], namespace_of(ingress))
         if not service or not service["spec"].get("selector") or not (ports := ports_named_by([backend], service)):
             continue
         pod = next(iter(active_pods_behind(service, objects)), None)
         if pod and (refusal := diagnose_ingress_controller_access(pod, target_port(ports[0], pod), objects)):
+            refusal = refusal.with_effect(EffectOnRequests.FAILURE).for_backend(backend_name(backend))
             return if_enforced(refusal, objects)
     return None
 
@@ -209,9 +224,3 @@ def _diagnose_class(ingress: Document, objects: ClusterObjects) -> Diagnosis | N
     if meant:
         return Diagnosis(f"{why}, but {meant}", fix)
     return Diagnosis(why, fix, assumption=f"{chosen} should serve it")
-
-
-def _service_backends(ingress: Document) -> list[Document]:
-    """Returns the name and the port of each backend that is a Service."""
-    backends = [ingress["spec"].get("defaultBackend") or {}, *(path["backend"] for _, path in paths_of(ingress))]
-    return [backend["service"] for backend in backends if backend.get("service")]

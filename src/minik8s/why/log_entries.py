@@ -139,6 +139,15 @@ def parse_log(lines: tuple[str, ...]) -> Sequence[LogEntry]:
     return entries
 
 
+def count_new_lines(earlier: Sequence[str], later: Sequence[str]) -> int:
+    """Returns how many lines have been added between two readings of the end of a log."""
+    for start in range(len(earlier)):
+        shared = earlier[start:]
+        if later[: len(shared)] == shared:
+            return len(later) - len(shared)
+    return len(later)
+
+
 def _without_frames(lines: Sequence[str]) -> Iterator[str]:
     """Leaves out frames, rulers, and the source code at which a caret in the next line points."""
     for line, following in zip(lines, [*lines[1:], ""], strict=False):
@@ -146,12 +155,21 @@ def _without_frames(lines: Sequence[str]) -> Iterator[str]:
             yield line
 
 
-def _entry_of(line: str, text: str) -> LogEntry:
+def parse_request(line: str) -> LogEntry | None:
+    """Returns the entry for a line of an access log; None for another line."""
     request = _REQUEST.search(line)
-    if request and (response := _STATUS.search(line)):
-        status = int(response["status"])
-        severity = LogSeverity.SUSPECT if status >= 400 else LogSeverity.NOTE
-        return LogEntry(severity, [text], path=request["path"], status=status)
+    response = _STATUS.search(line) if request else None
+    if not (request and response):
+        return None
+    status = int(response["status"])
+    severity = LogSeverity.SUSPECT if status >= 400 else LogSeverity.NOTE
+    return LogEntry(severity, [_TIME.sub("", line.strip())], path=request["path"], status=status)
+
+
+def _entry_of(line: str, text: str) -> LogEntry:
+    if entry := parse_request(line):
+        return entry
+    request = _REQUEST.search(line)
     return LogEntry(_severity_of(line), [text], path=request["path"] if request else "")
 
 

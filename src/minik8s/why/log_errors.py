@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
+from minik8s.why.head_requests import without_head_requests
 from minik8s.why.log_entries import LogEntry, LogSeverity, parse_log
 
 _LAST_ENTRIES = 25
@@ -24,10 +25,11 @@ _RECOVERY = re.compile(
 _ROUTINE = re.compile(
     r"favicon\.ico|robots\.txt|apple-touch-icon|/\.well-known/|code 404, message|kube-probe/|"
     r"GET /(health|read|live|ping|metrics)\w* [^\"]*\" 2|"
-    r"\bHEAD /|Unsupported method \('HEAD'\)|^(Not Found|Method Not Allowed)( \(HEAD\))?: /$|"
+    r"^Not Found: /$|^Method Not Allowed( \(GET\))?: /|"
+    r"GET \S+ HTTP/[\d.]+\" (405|501)\b|Unsupported method \('GET'\)|"
     r"unauthenticated' host|incomplete startup packet|handshake error.*EOF|unexpected eof while reading"
 )
-"""What browsers, probes, and the connections and HEAD requests of `minik8s why` cause in a program that works."""
+"""What browsers, probes, and the connections and URLs of `minik8s why` cause in a program that works."""
 
 
 class LogErrors(NamedTuple):
@@ -38,6 +40,7 @@ class LogErrors(NamedTuple):
     repeats: int = 0  # of the first clue
     is_clear: bool = False  # whether they are worth quoting although the pod is ready
     fails_requests: bool = False  # whether the program answers requests with a server error
+    failed_paths: Sequence[str] = ()  # of those requests, if the log has them
 
 
 def final_errors(lines: Sequence[str]) -> LogErrors:
@@ -86,11 +89,20 @@ def _is_summary(entry: LogEntry) -> bool:
     return bool(_SUMMARY.search(entry.lines[0])) and not entry.causes
 
 
-def current_errors(lines: Sequence[str], *, is_failing: bool = False) -> LogErrors:
-    """Returns the errors that a running program has not left behind. `is_failing`: a probe shows that it has some."""
-    entries = [entry for entry in parse_log(tuple(lines)) if not _ROUTINE.search(entry.lines[0])]
+def current_errors(lines: Sequence[str], *, is_failing: bool = False, caused: int = 0) -> LogErrors:
+    """Returns the errors that a running program has not left behind. `is_failing`: a probe shows that it has some.
+
+    The last `caused` lines were printed during a request of `minik8s why` that has failed.
+    """
+    start = len(lines) - caused
+    evidence = _without_routine(parse_log(tuple(lines[start:])))
+    own_failures = {entry.signature for entry in evidence if entry.is_failure}
+    earlier = without_head_requests(parse_log(tuple(lines[:start])), keeps_failure=not own_failures)
+    # Otherwise, each answer would count the requests of the previous ones.
+    entries = [entry for entry in _without_routine(earlier) if entry.signature not in own_failures] + evidence
     failed = _failed_requests(entries)
-    fails_requests = any(request.status >= 500 for request in failed)
+    failed_paths = [request.path for request in failed if request.status >= 500]
+    fails_requests = bool(failed_paths or own_failures)
     errors = _current_failures(entries, failed, has_symptom=fails_requests or is_failing)
 
     counts = Counter(entry.signature for entry in entries)
@@ -105,8 +117,14 @@ def current_errors(lines: Sequence[str], *, is_failing: bool = False) -> LogErro
 
     repeats = counts[clues[0].signature]
     is_repeated = repeats > 1 and "waiting" not in clues[0].lines[0].lower()
-    is_clear = bool(failed) or is_repeated or clues[0].severity == LogSeverity.ERROR
-    return LogErrors(quoted, clues, repeats=repeats, is_clear=is_clear, fails_requests=fails_requests)
+    is_clear = bool(failed or own_failures) or is_repeated or clues[0].severity == LogSeverity.ERROR
+    return LogErrors(
+        quoted, clues, repeats=repeats, is_clear=is_clear, fails_requests=fails_requests, failed_paths=failed_paths
+    )
+
+
+def _without_routine(entries: Sequence[LogEntry]) -> list[LogEntry]:
+    return [entry for entry in entries if not _ROUTINE.search(entry.lines[0])]
 
 
 def _current_failures(entries: Sequence[LogEntry], failed: Sequence[LogEntry], *, has_symptom: bool) -> list[LogEntry]:

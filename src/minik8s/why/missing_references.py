@@ -13,7 +13,8 @@ from minik8s.api.documents import Document, controller_of, name_of, namespace_of
 from minik8s.api.ingress_controller import is_served
 from minik8s.why import reference_checks as checks
 from minik8s.why.cluster_objects import INGRESS_CLASSES, RESOURCES, ClusterObjects, display_name, object_names
-from minik8s.why.diagnosis import Diagnosis, kubectl_command
+from minik8s.why.diagnosis import Diagnosis, EffectOnRequests, kubectl_command
+from minik8s.why.ingress_routes import backend_name
 from minik8s.why.label_selectors import selects
 from minik8s.why.near_misses import NearMiss, nearest_object
 from minik8s.why.pod_template import PodTemplate, template_of
@@ -30,6 +31,7 @@ _WEBHOOKS = "ValidatingWebhookConfiguration MutatingWebhookConfiguration"
 _POLICY = "ValidatingAdmissionPolicy"
 _NGINX = "metadata annotations nginx.ingress.kubernetes.io"
 _ERROR = "answers with an error"
+_FAIL = EffectOnRequests.FAILURE
 _NO_NAMES = "cannot rely on DNS names for its pods"
 _Field = ReferenceField
 
@@ -55,11 +57,11 @@ REFERENCE_FIELDS: Sequence[ReferenceField] = (
     _Field("Secret", "metadata annotations kubernetes.io/service-account.name", "ServiceAccount", None, "is empty"),
     _Field("PersistentVolumeClaim", "spec dataSource name", "PersistentVolumeClaim", None, "", False, False),
     _Field("HorizontalPodAutoscaler", "spec scaleTargetRef name", "Deployment", checks.is_scalable, "does nothing"),
-    _Field("Ingress", "spec defaultBackend service name", "Service", checks.has_port, _ERROR),
-    _Field("Ingress", "spec rules * http paths * backend service name", "Service", checks.has_port, _ERROR),
-    _Field("Ingress", "spec tls * secretName", "Secret", checks.is_certificate, "does not serve its certificate"),
-    _Field("Ingress", f"{_NGINX}/auth-secret", "Secret", checks.has_password_file, _ERROR),
-    _Field("Ingress", f"{_NGINX}/auth-tls-secret", "Secret", None, _ERROR),
+    _Field("Ingress", "spec defaultBackend service name", "Service", checks.has_port, requests=_FAIL),
+    _Field("Ingress", "spec rules * http paths * backend service name", "Service", checks.has_port, requests=_FAIL),
+    _Field("Ingress", "spec tls * secretName", "Secret", checks.is_certificate, requests=EffectOnRequests.NONE),
+    _Field("Ingress", f"{_NGINX}/auth-secret", "Secret", checks.has_password_file, requests=_FAIL),
+    _Field("Ingress", f"{_NGINX}/auth-tls-secret", "Secret", requests=_FAIL),
     _Field("Ingress", f"{_NGINX}/default-backend", "Service"),
     _Field("Gateway", "spec gatewayClassName", "GatewayClass", None, "has no controller"),
     _Field("Gateway", "spec listeners * tls certificateRefs * name", "Secret", checks.is_certificate, "serves no TLS"),
@@ -154,14 +156,27 @@ def diagnose_template_references(template: PodTemplate, name: str, objects: Clus
 def diagnose_references_of(
     document: Document, objects: ClusterObjects, *, is_required: bool = True
 ) -> Diagnosis | None:
-    """Returns the first broken reference among those without which an object cannot work, or among the others."""
+    """Returns the first broken reference among those without which an object cannot work, or among the others.
+
+    A hint comes last.
+    """
+    broken = find_broken_references(document, objects, is_required=is_required)
+    return min(broken, key=lambda diagnosis: diagnosis.is_hint, default=None)
+
+
+def find_broken_references(
+    document: Document, objects: ClusterObjects, *, is_required: bool = True
+) -> Iterator[Diagnosis]:
+    """Yields the answer for each broken reference."""
     template = template_of(document, objects) if document["kind"] == "Pod" else None
     references = find_references(document, objects, template)
     references = [reference for reference in references if reference.is_required == is_required]
     for reference in references:
         if broken := _diagnose_reference(reference, references):
-            return broken.with_subject(f"{display_name(document)} {reference.field.effect}".strip())
-    return None
+            subject = f"{display_name(document)} {reference.field.effect}".strip()
+            broken = broken.with_subject(subject).with_effect(reference.field.requests)
+            is_backend = document["kind"] == "Ingress" and "service" in reference.path
+            yield broken.for_backend(backend_name(reference.source)) if is_backend else broken
 
 
 def diagnose_first_broken(references: Sequence[NamedReference]) -> Diagnosis | None:

@@ -18,6 +18,7 @@ CONNECTIONS = "nodes/connections"
 ENTRANCES = "ingresses/connections"
 """The same for a connection from this machine to an Ingress. Their name is `NODE/HOST/PORT`, with a node of minik8s."""
 NOT_TRIED = "No connection was tried"
+UNSUPPORTED_METHOD_STATUSES = (405, 501)
 
 
 class PodListener(NamedTuple):
@@ -41,6 +42,7 @@ class ConnectionAttempt(NamedTuple):
 
     was_made: bool
     error: str = ""
+    is_request: bool = False  # It was a HEAD request through the API server, so the error can be the program's own.
 
     @property
     def is_accepted(self) -> bool:
@@ -55,6 +57,11 @@ class UrlResponse(NamedTuple):
     location: str = ""  # the header of that name
     is_refused: bool = False  # whether nothing listens at the address to which this machine has connected
     is_connected: bool = False  # whether that address has accepted the connection
+
+
+def is_server_error(status: int) -> bool:
+    """Whether a status shows that a server has failed. With 501, it only lacks the method."""
+    return status >= 500 and status not in UNSUPPORTED_METHOD_STATUSES
 
 
 def is_loopback(host: str) -> bool:
@@ -89,7 +96,9 @@ def connection_to(target: Document, port: int, pod: Document, objects: ClusterOb
 
 def connection_attempt(observed: Document | None) -> ConnectionAttempt:
     """Returns what a document of CONNECTIONS or ENTRANCES says."""
-    return ConnectionAttempt(was_made=True, error=observed["error"]) if observed else ConnectionAttempt(was_made=False)
+    if not observed:
+        return ConnectionAttempt(was_made=False)
+    return ConnectionAttempt(was_made=True, error=observed["error"], is_request=observed.get("isRequest", False))
 
 
 def ingress_address(ingress: Document, *, is_tls: bool = False) -> tuple[str, int] | None:

@@ -9,17 +9,20 @@ import re
 import socket
 from contextlib import closing
 from functools import cached_property
+from http import HTTPStatus
 from urllib.parse import SplitResult
 
 from minik8s.api.core_v1 import NODES, PODS
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, name_of, namespace_of
 from minik8s.kit.crypto.tls import unverified_context
 from minik8s.kubectl.connection.errors import CommandError, ServerUnreachable
 from minik8s.kubectl.connection.rest import RestClient
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.why.cluster_objects import Key
+from minik8s.why.cluster_objects import ClusterObjects, Key
 from minik8s.why.images import runs_own_programs
+from minik8s.why.label_selectors import selects
 from minik8s.why.observations import CONNECTIONS, ENTRANCES, LISTENERS, UrlResponse, is_loopback
+from minik8s.why.port_protocols import scheme_of
 
 OBSERVED = (LISTENERS, CONNECTIONS, ENTRANCES)
 _TIMEOUT_S = 10.0
@@ -38,12 +41,15 @@ class NetworkObserver:
         self._has_real_pods: dict[str, bool] = {}
         self._unanswered = 0
 
-    def observe(self, key: Key) -> list[Document] | None:
-        """Returns the document for a Key of OBSERVED; None if it must not or cannot be observed."""
+    def observe(self, key: Key, objects: ClusterObjects) -> list[Document] | None:
+        """Returns the document for a Key of OBSERVED; None if it must not or cannot be observed.
+
+        Raises ObjectsNotFetchedYet before it sends anything.
+        """
         if self._unanswered >= _UNANSWERED_MAX:
             return None
         try:
-            observed = self._observe(*key)
+            observed = self._observe(*key, objects)
         except ServerUnreachable:
             self._unanswered += 1
             return None
@@ -51,7 +57,7 @@ class NetworkObserver:
             return None
         return [observed] if observed else None
 
-    def _observe(self, resource: str, namespace: str, name: str) -> Document | None:
+    def _observe(self, resource: str, namespace: str, name: str, objects: ClusterObjects) -> Document | None:
         node, _, target = name.partition("/")
         is_own = self._runs_own_programs(node)
         kubelet = f"{NODES.path(node, 'proxy')}/minik8s"
@@ -64,11 +70,30 @@ class NetworkObserver:
             return _connect(host, int(port)) if self.reaches(host) else None
         if is_own:
             return self._request("POST", f"{kubelet}/connections/{namespace}/{target}")
-        kind, pod, port = target.split("/")
-        if kind != "pods":
+        kind, pod_name, port = target.split("/")
+        pod = objects.get("pods", pod_name, namespace) if kind == "pods" else None
+        return self._request_pod(pod, int(port), objects) if pod else None
+
+    def _request_pod(self, pod: Document, port: int, objects: ClusterObjects) -> Document | None:
+        """Another product's API server opens no plain connection to a pod, so only a port for HTTP can be tried."""
+        services = [service for service in objects.list_objects("services", namespace_of(pod)) if selects(service, pod)]
+        scheme = scheme_of(pod, port, services, objects)
+        if scheme == "tcp":
             return None
-        response = self.get_through_proxy(PODS.path(f"{pod}:{port}", "proxy", namespace=namespace) + "/")
-        return {"error": response.error} if response.status or response.error else None
+        path = PODS.path(f"{scheme}:{name_of(pod)}:{port}", "proxy", namespace=namespace_of(pod)) + "/"
+        try:
+            with closing(self._rest), self._rest.request_allowing_error_status("HEAD", path, None, {}) as response:
+                status = response.status
+                is_json = response.getheader("Content-Type", "").startswith("application/json")
+        except CommandError:
+            self._unanswered += 1
+            return None
+        if status < HTTPStatus.BAD_REQUEST or not is_json:
+            return {"error": ""}
+        # Without a body, an error of the API server looks like one of a program that speaks JSON.
+        if status != HTTPStatus.SERVICE_UNAVAILABLE:
+            return None
+        return {"error": f"a HEAD request through the API server gets the status {status}", "isRequest": True}
 
     def reaches(self, host: str) -> bool:
         """Whether an address of the cluster means the same here. The loopback of another machine does not."""
@@ -119,13 +144,13 @@ def path_and_query(url: SplitResult) -> str:
 
 
 def send_request(url: SplitResult, address: tuple[str, int], method: str = "GET") -> UrlResponse:
-    """Sends a request for a URL to an address, and follows no redirect. For the scheme `tcp`, it only connects."""
+    """Sends a request for a URL to an address, and follows no redirect. Without a method, it only connects."""
     is_connected = False
     try:
         with closing(http.client.HTTPConnection(*address, timeout=_TIMEOUT_S)) as connection:
             connection.connect()
             is_connected = True
-            if url.scheme == "tcp":
+            if not method:
                 return UrlResponse(is_connected=True)
             if url.scheme == "https":  # The checks of the Ingress examine its certificate.
                 connection.sock = unverified_context().wrap_socket(connection.sock, server_hostname=url.hostname)

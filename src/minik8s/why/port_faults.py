@@ -31,6 +31,11 @@ class PortFault(Enum):
     UNKNOWN_LISTENERS = Wording(
         _CLOSED, advice="Let the program listen on this port at 0.0.0.0, or change the targetPort."
     )
+    UNAVAILABLE = Wording(
+        "{service_name} sends to the port {closed.target} of its pods, "
+        "which is closed or unavailable in {closed_count} of {pod_count}{error_note}",
+        advice="Let the program listen on this port at 0.0.0.0, or change the targetPort. If it does, read its log.",
+    )
     OTHER_WORKLOAD = Wording(
         _OBSERVED + ". The selector matches {workload} as well as {serving_workload}",
         advice="If only one of them is meant, add a label to the selector that only it has.",

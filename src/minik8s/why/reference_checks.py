@@ -6,7 +6,7 @@ import json
 from minik8s.api.documents import Document, containers_of
 from minik8s.api.syntax import image_names
 from minik8s.why.cluster_objects import display_name
-from minik8s.why.diagnosis import Diagnosis, correction_diagnosis, kubectl_command, unknown_diagnosis
+from minik8s.why.diagnosis import Diagnosis, correction_diagnosis, hint_diagnosis, kubectl_command, unknown_diagnosis
 from minik8s.why.label_selectors import has_labels, label_difference
 from minik8s.why.near_misses import meant_or_only, nearest_name
 from minik8s.why.reference_fields import NamedReference
@@ -121,7 +121,9 @@ def is_certificate(reference: NamedReference, secret: Document) -> Diagnosis | N
     if not (text := value_of(secret, "tls.crt")):
         return None  # An issuer fills it in later.
     try:
-        extensions = x509.load_pem_x509_certificate(text.encode()).extensions
+        certificate = x509.load_pem_x509_certificate(text.encode())
+        extensions = certificate.extensions
+        common_names = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
     except ValueError:
         why = f"tls.crt of {subject} is not a certificate in PEM format. It may have been encoded twice"
         return Diagnosis(why, advice=advice)
@@ -131,11 +133,17 @@ def is_certificate(reference: NamedReference, secret: Document) -> Diagnosis | N
         if isinstance(extension.value, x509.SubjectAlternativeName)
         for name in extension.value.get_values_for_type(x509.DNSName)
     ]
-    for host in reference.source.get("hosts") or ():
-        if not {host, f"*.{host.partition('.')[2]}"} & {name.lower() for name in names}:
-            valid = f"is for {', '.join(names)}" if names else "has no subject alternative names"
+    # Without alternative names, curl and ingress-nginx fall back to the common name.
+    accepted = {name.lower() for name in names or [str(name.value) for name in common_names]}
+    hosts = reference.source.get("hosts") or ()
+    for host in hosts:
+        if not {host, f"*.{host.partition('.')[2]}"} & accepted:
+            valid = f"is for {', '.join(sorted(accepted))}" if accepted else "has no subject alternative names"
             why = f"the certificate in {subject} is not valid for {host}: it {valid}"
             return Diagnosis(why, advice=f"Use a certificate with the subject alternative name {host}.")
+    if hosts and not names:
+        why = f"the certificate in {subject} has {hosts[0]} only as its common name, which browsers and Go ignore"
+        return hint_diagnosis(why, advice=f"Use a certificate with the subject alternative name {hosts[0]}.")
     return None
 
 

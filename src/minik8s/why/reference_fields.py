@@ -11,7 +11,7 @@ import msgspec
 from minik8s.api.documents import Document
 from minik8s.api.kinds import ALL
 from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, Key, resource_of
-from minik8s.why.diagnosis import Diagnosis, ShellCommand, json_patch_command
+from minik8s.why.diagnosis import Diagnosis, EffectOnRequests, ShellCommand, json_patch_command
 from minik8s.why.pod_template import PodTemplate
 from minik8s.why.spec_edits import FieldEdit, Path, patch_operations
 
@@ -33,6 +33,7 @@ class ReferenceField(msgspec.Struct, frozen=True):
     effect: str = ""  # of a missing target; continues the name of the object that has the field
     is_required: bool = True  # False: the object can be ready without the target
     is_mutable: bool = True
+    requests: EffectOnRequests = EffectOnRequests.POSSIBLE  # what a missing target means for them
 
 
 class NamedReference(msgspec.Struct, frozen=True):

@@ -7,7 +7,7 @@ from minik8s.why.cluster_objects import LOG_END, ClusterObjects
 from minik8s.why.connections import diagnose_failed_connections
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.data_beside_claim import diagnose_data_beside_claim
-from minik8s.why.diagnosis import Diagnosis
+from minik8s.why.diagnosis import Diagnosis, EffectOnRequests
 from minik8s.why.engine_limits import diagnose_ignored_fields, diagnose_ignored_user, replaced_image_text
 from minik8s.why.environment_variables import diagnose_outdated_values
 from minik8s.why.log_errors import current_errors
@@ -23,7 +23,8 @@ def running_container(
 ) -> ContainerContext:
     """Returns a container with the errors of its current run. `is_failing`: a probe or a connection has failed."""
     log = objects.container_log(pod, name, LOG_END)
-    return ContainerContext(pod, name, objects, log, current_errors(log, is_failing=is_failing))
+    errors = current_errors(log, is_failing=is_failing, caused=objects.count_caused_lines(pod, name))
+    return ContainerContext(pod, name, objects, log, errors)
 
 
 def diagnose_running_containers(pod: Document, objects: ClusterObjects) -> Diagnosis | None:
@@ -53,6 +54,8 @@ def _diagnose_started_container(pod: Document, status: Document, objects: Cluste
         return None
     container = running_container(pod, status["name"], objects)
     reported = diagnose_running_program(container, container.log_advice())
+    if reported and container.errors.failed_paths:
+        reported = reported.with_effect(EffectOnRequests.FAILURE, container.errors.failed_paths)
     outdated = diagnose_outdated_values(container, (running or {}).get("startedAt") or "")
     if not outdated:
         return reported

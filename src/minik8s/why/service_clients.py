@@ -16,7 +16,7 @@ from minik8s.api.documents import (
 from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, display_name, key_of, resource_of
 from minik8s.why.connections import diagnose_configured_addresses
 from minik8s.why.container_settings import ContainerContext
-from minik8s.why.diagnosis import Diagnosis
+from minik8s.why.diagnosis import Diagnosis, EffectOnRequests
 from minik8s.why.label_selectors import active_pods_behind, selects
 from minik8s.why.missing_references import diagnose_references_of
 from minik8s.why.pod_template import template_of
@@ -40,6 +40,12 @@ def diagnose_service_and_clients(service: Document, objects: ClusterObjects) -> 
         return diagnosis
     state = f"{display_name(service)} has ready endpoints" if diagnosis.is_healthy else diagnosis.cause
     return mistake.with_symptom(state).with_details(*diagnosis.details)
+
+
+def find_service_complaints(service: Document, objects: ClusterObjects) -> list[Diagnosis]:
+    """Returns what the pods of a Service report, which a mistake in the Service or in a client would hide."""
+    mistake = _diagnose_servers(service, objects)
+    return [mistake.with_symptom(f"{display_name(service)} has ready endpoints")] if mistake else []
 
 
 def diagnose_services_of(owner: Document, objects: ClusterObjects) -> Diagnosis | None:
@@ -72,6 +78,7 @@ def _diagnose_clients(service: Document, objects: ClusterObjects) -> Diagnosis |
     for pod in nearest_first[:_CLIENTS_MAX]:
         for container in containers_of(pod):
             if mistake := diagnose_configured_addresses(ContainerContext(pod, container["name"], objects), service):
+                mistake = mistake.with_effect(EffectOnRequests.NONE)
                 return mistake.with_subject(f"but for its client {display_name(pod)}")
     return None
 

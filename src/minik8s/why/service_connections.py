@@ -111,7 +111,8 @@ def _diagnose_closed_port(closed: ClosedPort, objects: ClusterObjects) -> Diagno
 def _check_closed_port(closed: ClosedPort, objects: ClusterObjects) -> PortFact:
     listeners = closed.listeners
     if listeners is None:
-        return PortFact(PortFault.UNKNOWN_LISTENERS, closed)
+        is_request = _connection_to_pod(closed.port, closed.pod, objects).is_request
+        return PortFact(PortFault.UNAVAILABLE if is_request else PortFault.UNKNOWN_LISTENERS, closed)
 
     (workload,) = workloads_of([closed.pod], objects)
     serving = workloads_of(closed.open_pods, objects)

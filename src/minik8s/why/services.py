@@ -14,6 +14,7 @@ from minik8s.why.connections import target_port
 from minik8s.why.diagnosis import (
     DetailsTable,
     Diagnosis,
+    EffectOnRequests,
     healthy_diagnosis,
     hint_diagnosis,
     json_patch_command,
@@ -45,19 +46,23 @@ def diagnose_service(service: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why connections to a Service fail."""
     spec = service["spec"]
     if spec.get("type") == "ExternalName":
-        return _diagnose_external_name(service, objects)
+        return _problem_as_failure(_diagnose_external_name(service, objects))
     if not spec.get("selector"):
-        return _diagnose_without_selector(service, objects)
+        return _problem_as_failure(_diagnose_without_selector(service, objects))
     pods = objects.list_or_raise("pods", namespace_of(service))
     selected = [pod for pod in pods if is_active(pod) and selects(service, pod)]
     is_down = not any(is_ready(pod) for pod in selected)
     if is_down and (revision := _diagnose_other_revision(service, objects)):
-        return revision
+        return revision.with_effect(EffectOnRequests.FAILURE)
     if not selected:
-        return _diagnose_selector(service, objects)
+        return _diagnose_selector(service, objects).with_effect(EffectOnRequests.FAILURE)
     rows = tuple((name_of(pod), str(is_ready(pod))) for pod in selected[:_SHOWN_MAX])
     table = DetailsTable("Selected pods", ("POD", "READY"), rows)
     return _diagnose_pods(service, selected, objects).with_details(table)
+
+
+def _problem_as_failure(diagnosis: Diagnosis) -> Diagnosis:
+    return diagnosis.with_effect(EffectOnRequests.FAILURE) if diagnosis.is_problem else diagnosis
 
 
 def _diagnose_pods(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis:
@@ -69,7 +74,7 @@ def _diagnose_pods(service: Document, pods: Sequence[Document], objects: Cluster
     if unready and not ready:
         if unready.is_healthy or unready.is_past:
             unready = unknown_diagnosis(unready.cause)
-        return unready.with_subject(f"{subject} has no ready endpoints")
+        return unready.with_subject(f"{subject} has no ready endpoints").with_effect(EffectOnRequests.FAILURE)
 
     if crash := _diagnose_crashing_pod(service, ready, objects):
         return crash
@@ -84,7 +89,8 @@ def _diagnose_pods(service: Document, pods: Sequence[Document], objects: Cluster
     )
     findings = [diagnosis for check in checks if (diagnosis := check(service, ready, objects))]
     if unready and unready.is_problem:
-        findings.append(unready.with_subject(f"{subject} has {len(ready)} of {len(pods)} endpoints"))
+        missing = unready.with_subject(f"{subject} has {len(ready)} of {len(pods)} endpoints")
+        findings.append(missing.with_effect(EffectOnRequests.NONE))  # A pod that is not ready gets no requests.
     if findings:
         return min(findings, key=lambda diagnosis: (not diagnosis.is_problem, diagnosis.is_past, diagnosis.is_hint))
     if not _ready_slices(service, objects):
@@ -189,7 +195,7 @@ def _diagnose_network_policies(
     for pod in pods[:_SHOWN_MAX]:
         ports = [(target_port(port, pod), port.get("protocol") or "TCP") for port in service_ports_of(service)]
         if diagnosis := diagnose_admitted_clients(pod, ports or [(0, "TCP")], objects):
-            return if_enforced(diagnosis.with_subject(display_name(service)), objects)
+            return if_enforced(_problem_as_failure(diagnosis.with_subject(display_name(service))), objects)
     return None
 
 
@@ -218,13 +224,18 @@ def _diagnose_local_traffic_policy(
             why = f"{display_name(service)} drops connections: its {field} is Local, "
             why += f"and node {min(nodes)} has no ready endpoint"
             fix = replace_field_command("service", service, f"/spec/{field}", "Cluster")
-            return Diagnosis(why, fix, assumption="clients use such nodes")
+            return Diagnosis(why, fix, assumption="clients use such nodes").with_effect(EffectOnRequests.FAILURE)
     return None
 
 
 def _diagnose_load_balancer(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
     if service["spec"].get("type") != "LoadBalancer" or load_balancer_addresses(service):
         return None
+    # Its node ports still work.
+    return _diagnose_missing_balancer(service, pods, objects).with_effect(EffectOnRequests.NONE)
+
+
+def _diagnose_missing_balancer(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis:
     why = f"{display_name(service)} has {len(pods)} endpoints, but no controller has given it an external address"
     if name := service["spec"].get("loadBalancerClass"):
         return Diagnosis(f"{why}: it has the loadBalancerClass {name}", advice="Install the controller of this class.")

@@ -3,6 +3,8 @@
 from collections.abc import Mapping, Sequence
 from urllib.parse import SplitResult, unquote, urlsplit
 
+from msgspec.structs import replace
+
 from minik8s.api.core_v1 import SERVICES
 from minik8s.api.documents import Document, name_of, namespace_of
 from minik8s.kit.net.canonical_address import join_host_port
@@ -20,7 +22,6 @@ PublishedAddresses = Mapping[tuple[str, int], int]
 """The addresses and ports of `minik8s up --publish`, each with its target. No object of the cluster has them."""
 
 _HTTPS_REDIRECT_STATUS = 308  # of the built-in controller
-_UNSUPPORTED_METHOD_STATUSES = (405, 501)
 _ENTRANCES_MAX = 3  # Each one that does not answer takes the whole time limit.
 
 
@@ -90,23 +91,27 @@ def request_ingress(
     return attempt
 
 
-def request_first_entrance(entrances: Sequence[Entrance], observer: NetworkObserver, method: str) -> UrlAttempt:
+def request_first_entrance(entrances: Sequence[Entrance], observer: NetworkObserver, method: str) -> UrlAttempt | None:
     """Sends a request at the first entrance that accepts a connection. If none does, returns the first failure."""
     reachable = [entrance for entrance in entrances if observer.reaches(entrance.address[0])]
     failures = []
     for entrance in reachable[:_ENTRANCES_MAX]:
-        attempt = _request_at(*entrance, method)
-        if method == "HEAD" and attempt.response.status in _UNSUPPORTED_METHOD_STATUSES:
-            return _request_at(*entrance)
+        attempt = _request_entrance(entrance, method)
         if attempt.response.is_connected:
             return attempt
         failures.append(attempt)
-    return failures[0] if failures else UrlAttempt(UrlResponse())
+    return failures[0] if failures else None
 
 
-def _request_at(url: SplitResult, address: tuple[str, int], method: str = "GET") -> UrlAttempt:
-    response = send_request(url, address, method)
-    return UrlAttempt(response, request=curl_request(url, address, response, method))
+def _request_entrance(entrance: Entrance, method: str) -> UrlAttempt:
+    url, address, is_connection_only = entrance
+    response = send_request(url, address, "" if is_connection_only else method)
+    request = replace(curl_request(url, address, response, method), is_connection_only=is_connection_only)
+    return UrlAttempt(response, request=request)
+
+
+def _request_at(url: SplitResult, address: tuple[str, int]) -> UrlAttempt:
+    return _request_entrance(Entrance(url, address), "GET")
 
 
 def _request_through_api_server(url: SplitResult, service: Document, observer: NetworkObserver) -> UrlAttempt:

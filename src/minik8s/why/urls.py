@@ -1,19 +1,21 @@
-"""Finds the Ingress or the Service of a URL that the user asks about, and relates its response to an answer. Pure."""
+"""Finds the Ingress or the Service of a URL that the user asks about, and says what a response shows. Pure."""
 
 import re
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
-from urllib.parse import SplitResult
+from urllib.parse import SplitResult, urlsplit
 
 from msgspec.structs import replace
 
 from minik8s.api.documents import Document
 from minik8s.kit.net.canonical_address import canonical_address, join_host_port
 from minik8s.why.cluster_objects import ClusterObjects
-from minik8s.why.diagnosis import Diagnosis, TriedRequest, unknown_diagnosis
+from minik8s.why.diagnosis import Diagnosis, TriedRequest
+from minik8s.why.ingress_routes import backend_for
 from minik8s.why.ingresses import INGRESSES, has_own_address
-from minik8s.why.observations import UrlResponse, ingress_address
+from minik8s.why.observations import UNSUPPORTED_METHOD_STATUSES, UrlResponse, ingress_address, is_server_error
 from minik8s.why.service_addresses import external_hosts, has_tcp_port, internal_hosts, node_hosts
+from minik8s.why.verdict import ObservedRequest, RequestOutcome
 
 PublishedTargets = Mapping[int, int]
 """The ports that `minik8s up --publish` serves at the host of a URL, each with its target: 80, 443 or a node port."""
@@ -112,8 +114,7 @@ def curl_request(
     if address != (host_of(url), port_of(url)):
         words += ["--connect-to", f"::{join_host_port(*address)}"]
     words.append(url.geturl())
-    is_http = url.scheme != "tcp"
-    return TriedRequest(tuple(words) if is_http else (), join_host_port(*address), response.status, response.error)
+    return TriedRequest(tuple(words), join_host_port(*address), response.status, response.error)
 
 
 def describe_attempt(url: SplitResult, attempt: UrlAttempt) -> str:
@@ -136,44 +137,74 @@ def advice_for(attempt: UrlAttempt) -> str:
     return "Compare the path with the rules, and read the logs of the pods."
 
 
-def with_response(diagnosis: Diagnosis, url: SplitResult, attempt: UrlAttempt) -> Diagnosis:
-    """Returns the answer for the target of a URL, after the result of its request. A redirect is no success."""
-    if 200 <= attempt.response.status < 300:
-        checked = ("this request", *diagnosis.checked) if diagnosis.is_healthy else ()
-        diagnosis = replace(diagnosis, checked=checked)
-    elif diagnosis.is_healthy or diagnosis.is_past:
-        diagnosis = unknown_diagnosis(diagnosis.cause, advice_for(attempt)).with_details(*diagnosis.details)
-    elif _is_redirect(attempt.response):
-        diagnosis = replace(diagnosis, advice=f"{diagnosis.advice} {attempt.advice}".strip())
-    return replace(diagnosis, request=attempt.request).with_symptom(describe_attempt(url, attempt))
+def observe_url(url: SplitResult, attempt: UrlAttempt, target: Document) -> ObservedRequest:
+    """Returns what the request for the user's URL has shown. A redirect is no success."""
+    outcome = RequestOutcome.WORKED if 200 <= attempt.response.status < 300 else RequestOutcome.FAILED
+    if attempt.response.status in UNSUPPORTED_METHOD_STATUSES:
+        outcome = RequestOutcome.REACHED
+    return ObservedRequest(
+        outcome,
+        describe_attempt(url, attempt),
+        advice_for(attempt),
+        request=attempt.request,
+        backend=_backend_of(url, target),
+        path=url.path,
+        is_asked_for=True,
+    )
 
 
-def with_other_way(diagnosis: Diagnosis, other: UrlAttempt) -> Diagnosis:
+def observe_own_request(attempt: UrlAttempt | None, target: Document) -> ObservedRequest | None:
+    """Returns what the request at an entrance of an object has shown; None if there was none."""
+    if attempt is None or (request := attempt.request) is None:
+        return None
+    url = urlsplit(request.words[-1])
+    response = attempt.response
+    result = f"gets the status {response.status}" if response.status else f"fails: {response.error}"
+    what = "connection" if request.is_connection_only else "request"
+    advice = "A change needs a few seconds. If this lasts, read the logs of the pods, and run `minik8s status`."
+    if target["kind"] == "Service" and response.is_connected and not response.status:
+        advice += f" If the port does not speak {url.scheme.upper()}, name its protocol in appProtocol."
+    return ObservedRequest(
+        _outcome_of_guess(request, response),
+        f"at {request.address}, this machine's {what} {result}",
+        advice,
+        request=request,
+        backend=_backend_of(url, target),
+        path=url.path,
+    )
+
+
+def _outcome_of_guess(request: TriedRequest, response: UrlResponse) -> RequestOutcome:
+    """The path is a guess, so only a server's error, or no answer at all, is a failure."""
+    if request.is_connection_only:
+        return RequestOutcome.UNCLEAR if response.is_connected else RequestOutcome.FAILED
+    if not response.status or is_server_error(response.status):
+        return RequestOutcome.FAILED
+    if response.status in UNSUPPORTED_METHOD_STATUSES:
+        return RequestOutcome.REACHED
+    return RequestOutcome.WORKED if response.status < 300 else RequestOutcome.UNCLEAR
+
+
+def _backend_of(url: SplitResult, target: Document) -> str:
+    return backend_for(url, target) if target["kind"] == "Ingress" else ""
+
+
+def with_redirect_advice(diagnosis: Diagnosis, attempt: UrlAttempt) -> Diagnosis:
+    """Returns the answer for a URL, with what its redirect needs besides."""
+    if not _is_redirect(attempt.response) or attempt.advice in diagnosis.advice:
+        return diagnosis
+    return replace(diagnosis, advice=f"{diagnosis.advice} {attempt.advice}".strip())
+
+
+def with_other_way(diagnosis: Diagnosis, other: UrlAttempt | None) -> Diagnosis:
     """Returns the answer for a URL that has got no connection, if the request at another address has got one."""
-    if not (other.request and other.response.is_connected):
+    if not (other and other.request and other.response.is_connected):
         return diagnosis
     diagnosis = replace(diagnosis, request=other.request)
     if diagnosis.is_problem or diagnosis.is_hint:
         return diagnosis
     advice = f"This machine reaches it at {other.request.address} instead, as the end of this answer shows."
     return replace(diagnosis, advice=advice, is_unknown=False)
-
-
-def with_own_request(diagnosis: Diagnosis, attempt: UrlAttempt, *, is_http: bool) -> Diagnosis:
-    """Returns the answer for an object, after the request at one of its entrances. `is_http`: it must speak HTTP.
-
-    The path of that request is a guess, so only a server's error, or no answer at all, casts doubt on the object.
-    """
-    response = attempt.response
-    if not (request := attempt.request):
-        return diagnosis
-    has_failed = response.status >= 500 or not (response.status if is_http else response.is_connected)
-    if has_failed and diagnosis.is_healthy:
-        result = f"gets the status {response.status}" if response.status else f"fails: {response.error}"
-        state = f"{diagnosis.cause}; but at {request.address}, this machine's request {result}"
-        advice = "A change needs a few seconds. If this lasts, read the logs of the pods, and run `minik8s status`."
-        diagnosis = unknown_diagnosis(state, advice).with_details(*diagnosis.details)
-    return replace(diagnosis, request=request)
 
 
 def _is_redirect(response: UrlResponse) -> bool:
