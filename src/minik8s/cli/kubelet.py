@@ -29,6 +29,7 @@ from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.linux import kernel
 from minik8s.kit.linux.node_mounts import NodeMount
+from minik8s.kit.linux.platforms import machine_architecture
 from minik8s.kit.process import log
 from minik8s.kit.process.run import Component
 from minik8s.kit.process.umask import node_umask
@@ -40,7 +41,6 @@ if TYPE_CHECKING:
     from minik8s.node.kubelet.pods.cgroups import Driver
     from minik8s.node.kubelet.pods.host_component import Follow
 
-_GO_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}  # by the kernel's name
 _BACKOFF_MAX_FACTOR = 30  # The longest restart back-off is this many times the first, as 5 minutes are of 10 seconds.
 
 
@@ -363,7 +363,7 @@ def command(
         has_cloud=cloud_provider == "external",
         kernel=platform.release(),
         os_image=machine_facts.os_image(),
-        architecture=_GO_ARCHITECTURES.get(platform.machine(), platform.machine()),
+        architecture=machine_architecture(),
         machine_id=machine_facts.read_text_or_empty("/etc/machine-id"),
         boot_id=machine_facts.read_text_or_empty("/proc/sys/kernel/random/boot_id"),
     )

@@ -8,6 +8,7 @@ from minik8s.cli.etcd.client_ports import open_client_ports
 from minik8s.cli.etcd.process_name import appear_as
 from minik8s.cli.etcd.settings import FlagValues, parse_arguments, read_settings
 from minik8s.cli.options import etcd_flags as flags
+from minik8s.kit.linux.platforms import machine_architecture
 
 _USAGE = """\
 Usage: etcd [FLAGS]
@@ -53,9 +54,7 @@ def _serve(arguments: FlagValues) -> int:
 def _version_text() -> str:
     from minik8s.store.services.service import VERSION
 
-    machine = os.uname().machine
-    architecture = {"x86_64": "amd64", "aarch64": "arm64"}.get(machine, machine)
-    return f"etcd Version: {VERSION}\nGit SHA: minik8s\nGo Version: none\nGo OS/Arch: linux/{architecture}"
+    return f"etcd Version: {VERSION}\nGit SHA: minik8s\nGo Version: none\nGo OS/Arch: linux/{machine_architecture()}"
 
 
 def _help_text() -> str:

@@ -1,7 +1,6 @@
 """The commands of the executable `kind`. As in the original, every failure has the exit code 1."""
 
 import importlib.metadata
-import platform
 import shutil
 import subprocess
 import sys
@@ -20,12 +19,12 @@ from minik8s.cli.kind.translation import DEFAULT_NAME, plan_cluster
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.linux.platforms import machine_architecture
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.kubectl.connection import kubeconfig
 
 _KIND_VERSION = "0.30.0"  # whose command line this follows; scripts compare it with their minimum
-_GO_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 _WAIT_S_MIN = 120.0
 _NAME_VARIABLE = "KIND_CLUSTER_NAME"
 
@@ -240,7 +239,7 @@ def _version() -> None:
     if is_quiet():
         click.echo(_KIND_VERSION)
         return
-    architecture = _GO_ARCHITECTURES.get(platform.machine(), platform.machine())
+    architecture = machine_architecture()
     click.echo(f"kind v{_KIND_VERSION} minik8s-{importlib.metadata.version('minik8s')} linux/{architecture}")
 
 

@@ -1,11 +1,11 @@
 """`kubectl version`: prints the versions of this client and of the server."""
 
-import platform
 import sys
 from importlib.metadata import version
 from typing import Any
 
 from minik8s.api.encoding.yaml_writer import dump_yaml
+from minik8s.kit.linux.platforms import machine_architecture
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
@@ -35,7 +35,7 @@ def _client_version() -> dict[str, str]:
         "minor": minor,
         "gitVersion": f"v{major}.{minor}.0+minik8s-{version('minik8s')}",
         "compiler": sys.implementation.name,
-        "platform": f"{sys.platform}/{platform.machine()}",
+        "platform": f"{sys.platform}/{machine_architecture()}",
     }
 
 

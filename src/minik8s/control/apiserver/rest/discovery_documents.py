@@ -24,6 +24,7 @@ from minik8s.control.apiserver.aggregation.aggregated_discovery import (
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.rest import content_negotiation, discovery, openapi, swagger, swagger_protobuf, zpages
+from minik8s.kit.linux.platforms import machine_architecture
 
 VERSION = {
     "major": "1",
@@ -38,7 +39,7 @@ VERSION = {
     "buildDate": "2026-11-20T00:00:00Z",
     "goVersion": "none",
     "compiler": "cpython",
-    "platform": "linux/amd64",
+    "platform": f"linux/{machine_architecture()}",
 }
 
 _EMULATION_FIELDS = ("emulationMajor", "emulationMinor", "minCompatibilityMajor", "minCompatibilityMinor")
