@@ -16,6 +16,7 @@ import msgspec
 
 from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, ClusterError, read_versioned_record
 from minik8s.cluster.directory.node_record import NodeRecord
+from minik8s.kit.linux.default_acls import drop_default_acl
 from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.kit.process import format_versions
 from minik8s.kit.process.advice import advised_deletion
@@ -123,6 +124,7 @@ def claim_for_new_cluster(directory: Path) -> None:
     """Create a directory, or take one that `check_is_free` accepts. Raises ClusterError, OSError."""
     check_is_free(directory)
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+    drop_default_acl(directory)
     paths = [
         directory / name
         for name in list_entries(directory)

@@ -30,6 +30,7 @@ from minik8s.client.events import WARNING
 from minik8s.client.informer import Informer, stale_watches_error
 from minik8s.client.unstructured import PartialObject
 from minik8s.kit.crypto.tls import lazy_server_context, server_context
+from minik8s.kit.linux.default_acls import drop_default_acl
 from minik8s.kit.process import subprocess_limits
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
@@ -272,6 +273,7 @@ class Kubelet:
         try:
             for directory in filter(None, (config.root, config.manifests)):
                 directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+            drop_default_acl(config.root)
             self._parts.prepare_directories_and_state()
         except (OSError, ValueError) as error:
             raise StartError(f"cannot use --root-dir or --pod-manifest-path: {error}") from error

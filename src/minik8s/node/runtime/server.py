@@ -23,6 +23,7 @@ from prometheus_client import CollectorRegistry, Counter
 
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.data.lazy_mapping import LazyMapping
+from minik8s.kit.linux.default_acls import drop_default_acl
 from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
@@ -230,6 +231,7 @@ def _lock_root_directory(config: Config) -> int:
     """Locks the root directory for this process and removes an old socket. Returns the file descriptor of the lock."""
     try:
         config.root.mkdir(parents=True, exist_ok=True, mode=0o700)
+        drop_default_acl(config.root)
         config.listen.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         lock = os.open(config.root / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     except OSError as error:

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Protocol
 
 from minik8s.kit.linux import durable_files, file_trees
+from minik8s.kit.linux.default_acls import drop_default_acl
 from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
 
 
@@ -46,6 +47,7 @@ class LocalVolumeDirectories:
 
     def _create_directory(self, path: Path) -> None:
         self._root.mkdir(mode=0o700, parents=True, exist_ok=True)
+        drop_default_acl(self._root)
         path.mkdir(exist_ok=True)
         path.chmod(0o777)  # Containers may run as any user.
         for directory in (path, self._root, self._root.parent):  # before a PersistentVolume promises it
