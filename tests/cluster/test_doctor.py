@@ -2,6 +2,7 @@
 
 import pytest
 
+from minik8s.cluster import doctor
 from minik8s.cluster.doctor import (
     engine_unavailable_reason,
     find_missing_requirements,
@@ -122,3 +123,65 @@ def test_advice_names_the_packages_and_no_absent_package_manager(user: str) -> N
     advice = str(find_missing_requirements(machine))
     assert "nftables" in advice
     assert "apt-get" not in advice
+
+
+_APPARMOR = {"kernel/apparmor_restrict_unprivileged_userns": "1"}
+
+
+@pytest.mark.parametrize("user", ["", "ann"])
+def test_container_is_told_its_options_and_what_to_run_on_its_host(user: str) -> None:
+    machine = MachineFacts(user=user, namespaces_error=_CLOSED, settings=_APPARMOR, is_container=True)
+    here, host = engine_unavailable_reason("oci", machine).split(". On the container's host")
+    assert "start the container with --security-opt" in here
+    assert ("as an ordinary user" in here) == (not user)
+    assert "sysctl -w kernel.apparmor_restrict_unprivileged_userns=0" in host
+
+
+def test_root_is_not_told_a_setting_that_only_restricts_others() -> None:
+    machine = MachineFacts(namespaces_error=_CLOSED, settings=_APPARMOR)
+    assert engine_unavailable_reason("oci", machine).endswith(": run it where root may mount")
+
+
+def test_all_settings_that_forbid_namespaces_are_changed_at_once() -> None:
+    machine = MachineFacts(user="ann", namespaces_error=_CLOSED, settings=_APPARMOR | {"user/max_user_namespaces": "0"})
+    assert "userns=0 user.max_user_namespaces=28633 |" in engine_unavailable_reason("oci", machine)
+
+
+@pytest.mark.parametrize(
+    ("facts", "remedy"),
+    [
+        ({"missing": ["runc"], "has_sudo": False}, "apt-get update && apt-get install runc"),
+        ({"missing": ["runc"], "has_sudo": False, "user": "ann"}, "sudo apt-get update && sudo apt-get install runc"),
+        ({"missing": ["runc"], "has_apt": False}, "install the packages that Debian calls runc"),
+        ({"may_make_links": False, "user": "ann"}, "start the container with --device /dev/net/tun"),
+        ({"has_cgroups": False, "user": "ann"}, "run the cluster as root, where root can write to /sys/fs/cgroup"),
+        ({"disks_error": "not root", "user": "ann"}, "run the cluster as root, where root has loop devices"),
+    ],
+)
+def test_advice_in_a_container_works_there(facts: dict[str, object], remedy: str) -> None:
+    (requirement,) = find_missing_requirements(MachineFacts(is_container=True, **facts))["oci"]
+    assert requirement.remedy == remedy
+
+
+def test_missing_basic_program_is_named_with_its_package_and_explains_unmounted_volumes() -> None:
+    machine = MachineFacts(missing_basics=["setpriv", "unshare"])
+    (requirement,) = find_missing_requirements(machine)["process"]
+    assert requirement.what.endswith("there is no setpriv, unshare")
+    assert requirement.remedy == "sudo apt-get install util-linux"
+    assert doctor.unmounted_volumes(machine, "no volumes") == []
+    assert doctor.unmounted_volumes(MachineFacts(namespaces_error=_CLOSED), "no volumes") == []
+    (unexplained,) = doctor.unmounted_volumes(MachineFacts(), "no volumes. `minik8s doctor` shows what helps")
+    assert unexplained.what == "no volumes"
+
+
+@pytest.mark.parametrize(
+    ("facts", "engines"),
+    [
+        ({}, ["process", "oci", "fake"]),
+        ({"user": "ann", "users": 1000, "is_in_user_namespace": True}, ["process", "fake"]),
+        ({"users": 1001, "is_in_user_namespace": True}, ["oci", "fake"]),
+    ],
+)
+def test_trial_pod_is_root_only_where_there_is_no_other_user(facts: dict[str, object], engines: list[str]) -> None:
+    machine = MachineFacts(**facts)
+    assert [engine for engine in ("process", "oci", "fake") if doctor.has_pod_user(engine, machine, 1000)] == engines

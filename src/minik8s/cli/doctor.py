@@ -24,11 +24,19 @@ Example:
 def command() -> None:
     """Show which engines of `minik8s up` this machine can run, what is missing, and the command that installs it.
 
-    For each engine that has what it needs, a temporary cluster starts and runs a pod. This takes a few seconds. The
-    cluster ends with the command, even if that is killed. Exits with 1 if an engine cannot run.
+    For each engine that has what it needs, a temporary cluster starts and runs a pod. The pod is not root, reads a
+    ConfigMap and a Secret, writes to a claim, and shares its processes. An engine "works in part" if this machine
+    allows only some of that. The cluster ends with the command, even if that is killed. Exits with 1 if an engine
+    cannot run.
     """
-    from minik8s.cli.engine_smoke_test import run_engine_smoke_test
-    from minik8s.cluster.doctor import find_missing_requirements, find_userspace_network
+    from minik8s.cli.engine_smoke_test import EngineTrial, try_engine
+    from minik8s.cli.trial_pod import USER
+    from minik8s.cluster.doctor import (
+        find_missing_requirements,
+        find_userspace_network,
+        has_pod_user,
+        unmounted_volumes,
+    )
     from minik8s.cluster.engine_choice import choose_engine
     from minik8s.kit.machine.facts import collect_machine_facts
     from minik8s.node.disks import loop_devices
@@ -38,14 +46,22 @@ def command() -> None:
     are_all_supported = True
     for engine, missing in find_missing_requirements(machine).items():
         has_requirements = not any(requirement.is_needed for requirement in missing)
-        failure = run_engine_smoke_test(engine) if has_requirements else ""
-        is_supported = has_requirements and not failure
+        as_root = not has_pod_user(engine, machine, USER)
+        trial = try_engine(engine, as_root=as_root) if has_requirements else EngineTrial()
+        is_supported = has_requirements and not trial.failure
         if not is_supported:
             are_all_supported = False
 
-        click.echo(f"--engine {engine:<8} {'works' if is_supported else 'does not work'}: {_ENGINES[engine]}")
-        if failure:
-            click.echo(f"  failed: {failure}")
+        gaps = ["its pod could only run as root"] if as_root else []
+        if trial.mount_warning:
+            gaps.append("its pod's volumes were not at their mountPath")
+            missing += unmounted_volumes(machine, trial.mount_warning)
+        verdict = "works in part" if gaps else "works"
+        click.echo(f"--engine {engine:<8} {verdict if is_supported else 'does not work'}: {_ENGINES[engine]}")
+        if trial.failure:
+            click.echo(f"  failed: {trial.failure}")
+        if is_supported and gaps:
+            click.echo(f"  {', and '.join(gaps)}")
         if engine == "oci" and is_supported and machine.user:
             carrier = find_userspace_network(machine)
             route = f"{carrier} if it starts, or else the built-in relay" if carrier else "the built-in relay"

@@ -1,7 +1,7 @@
 """Tries an engine as a user would: starts a small cluster in a temporary directory, and runs a pod to its end."""
 
+import json
 import os
-import shutil
 import subprocess
 import tempfile
 from collections.abc import Callable
@@ -9,14 +9,25 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+import msgspec
+
+from minik8s.cli import trial_pod
+from minik8s.cluster.directory.runtime_notes import mount_warning
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.testing.cluster_directories import guard_temporary_cluster
 
-_TIMEOUT_S = 60  # for the pod to succeed
+_TIMEOUT_S = 60  # for the pod to end
 _COMMAND_TIMEOUT_S = 5 * _TIMEOUT_S
-_IMAGE = "localhost/doctor:1"  # With the host `localhost`, no registry on another machine is asked for it.
 _SMALLEST = ("--stores=1", "--apiservers=1", "--nodes=1")
-_WHY_WAITING = "jsonpath={.status.phase} {.status.containerStatuses[0].state}"
+_ENDED = "jsonpath={.status.containerStatuses[0].state.terminated.reason}"
+_STATE = "jsonpath={.status.phase} {.status.containerStatuses[0].state}"
+
+
+class EngineTrial(msgspec.Struct, frozen=True):
+    """The result of trying an engine."""
+
+    failure: str = ""  # "": the pod has succeeded
+    mount_warning: str = ""  # why the pod's volumes were not at their paths; "": they were
 
 
 class _SmokeTestStepFailed(Exception):
@@ -24,7 +35,12 @@ class _SmokeTestStepFailed(Exception):
 
 
 def run_engine_smoke_test(engine: str) -> str:
-    """Returns what failed; "" if a pod has run. No cluster, file or kubeconfig of the user changes."""
+    """Returns what failed; "" if a pod has run."""
+    return try_engine(engine).failure
+
+
+def try_engine(engine: str, *, as_root: bool = False) -> EngineTrial:
+    """Runs the pod of trial_pod.py. No cluster, file or kubeconfig of the user changes."""
     with (
         tempfile.TemporaryDirectory(prefix="minik8s-", ignore_cleanup_errors=True) as name,
         guard_temporary_cluster(Path(name) / "doctor") as variables,
@@ -32,31 +48,40 @@ def run_engine_smoke_test(engine: str) -> str:
         directory = Path(name)
         run = partial(_run_minik8s_command, environment={**os.environ, **variables})
         cluster_flags = ("--name=doctor", f"--data-dir={directory}")
+        kubeconfig = f"--kubeconfig={directory / 'kubeconfig'}"
         try:
-            _run_pod(run, engine, directory, cluster_flags)
+            run("up", *cluster_flags, kubeconfig, f"--engine={engine}", *_SMALLEST)
+            if engine == "oci":
+                archive = str(directory / "image.tar")
+                run("image", "build", trial_pod.IMAGE, trial_pod.SHELL, "--output", archive)
+                run("image", "load", archive, *cluster_flags)
+            manifest = directory / "pod.json"
+            manifest.write_text(json.dumps(trial_pod.manifest(as_root=as_root)))
+            _run_pod(partial(run, "kubectl", kubeconfig), manifest)
+            return EngineTrial(mount_warning=mount_warning(directory / "doctor"))
         except _SmokeTestStepFailed as failure:
-            return str(failure)
+            return EngineTrial(str(failure))
         finally:
             with suppress(_SmokeTestStepFailed):  # A start that fails leaves no cluster.
                 run("down", *cluster_flags, "--delete")
-    return ""
 
 
-def _run_pod(run: Callable[..., str], engine: str, directory: Path, cluster_flags: tuple[str, ...]) -> None:
-    kubeconfig = f"--kubeconfig={directory / 'kubeconfig'}"
-    program = shutil.which("true") or "/bin/true"
-    run("up", *cluster_flags, kubeconfig, f"--engine={engine}", *_SMALLEST)
-    if engine == "oci":
-        archive = str(directory / "image.tar")
-        run("image", "build", _IMAGE, program, "--output", archive)
-        run("image", "load", archive, *cluster_flags)
-    kubectl = ("kubectl", kubeconfig)
-    run(*kubectl, "run", "doctor", f"--image={_IMAGE}", "--restart=Never", "--command", "--", program)
+def _run_pod(kubectl: Callable[..., str], manifest: Path) -> None:
+    pod = f"pod/{trial_pod.NAME}"
+    kubectl("create", "-f", str(manifest))
     try:
-        run(*kubectl, "wait", "pod/doctor", "--for=jsonpath={.status.phase}=Succeeded", f"--timeout={_TIMEOUT_S}s")
+        kubectl("wait", pod, f"--for={_ENDED}", f"--timeout={_TIMEOUT_S}s")
     except _SmokeTestStepFailed:
-        state = run(*kubectl, "get", "pod/doctor", "-o", _WHY_WAITING)
-        raise _SmokeTestStepFailed(f"a pod did not succeed within {_TIMEOUT_S} s: {state}") from None
+        state = kubectl("get", pod, "-o", _STATE)
+        # A pod that lacks its sandbox or a volume has the reason only in an event.
+        warning = kubectl("get", "events", "--field-selector=type=Warning", "-o", "jsonpath={.items[-1:].message}")
+        raise _SmokeTestStepFailed(f"a pod did not succeed within {_TIMEOUT_S} s: {state} {warning}".strip()) from None
+
+    status = json.loads(kubectl("get", pod, "-o", "json"))["status"]
+    end = status["containerStatuses"][0]["state"]["terminated"]
+    if end["exitCode"]:
+        reason = " ".join(end.get("message", "").split()) or end["reason"]
+        raise _SmokeTestStepFailed(f"a pod ended with exit code {end['exitCode']}: {reason}")
 
 
 def _run_minik8s_command(*arguments: str, environment: dict[str, str]) -> str:

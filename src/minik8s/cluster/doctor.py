@@ -8,11 +8,13 @@ installed programs that can connect a user's pods to other networks.
 from collections.abc import Sequence
 
 import msgspec
+from msgspec.structs import replace
 
 from minik8s.kit.linux.package_advice import installation_advice
-from minik8s.kit.machine.facts import NAMESPACE_SETTINGS, PACKAGES, MachineFacts, collect_user_facts
+from minik8s.kit.machine.facts import BASIC_PACKAGES, NAMESPACE_SETTINGS, PACKAGES, MachineFacts, collect_user_facts
 from minik8s.kit.machine.firewall import BLOCKED_BY_FIREWALL
 from minik8s.kit.rootless import userspace_network
+from minik8s.node.runtime.mount_warning import SEE_DOCTOR
 
 _DELEGATE_CONTROLLERS = (
     "sudo mkdir -p /etc/systemd/system/user@.service.d; printf '[Service]\\nDelegate=cpu cpuset io memory pids\\n' | "
@@ -41,6 +43,9 @@ def find_missing_requirements(machine: MachineFacts) -> dict[str, list[MissingRe
 
 def _missing_for_process(machine: MachineFacts) -> list[MissingRequirement]:
     missing = []
+    if machine.missing_basics:
+        effect = "pods are not isolated, or do not start"
+        missing.append(_missing_programs_entry(machine, effect, machine.missing_basics, is_needed=False))
     for requirement in _missing_namespaces(machine):
         effect = f"pods see this machine's files and processes: {requirement.what}"
         missing.append(MissingRequirement(effect, requirement.remedy, is_needed=False))
@@ -78,6 +83,22 @@ def _missing_namespaces(machine: MachineFacts) -> list[MissingRequirement]:
     return [MissingRequirement(problem, _namespaces_remedy(machine))]
 
 
+def unmounted_volumes(machine: MachineFacts, mount_warning: str) -> list[MissingRequirement]:
+    """Return an entry for a runtime's warning that it cannot mount volumes, unless the facts explain that. Pure."""
+    if machine.namespaces_error or machine.missing_basics:
+        return []
+    problem = mount_warning.removesuffix(f". {SEE_DOCTOR}")
+    remedy = "use --engine oci, or look in the machine's log for a security module that refuses `unshare` or `mount`"
+    return [MissingRequirement(problem, remedy, is_needed=False)]
+
+
+def has_pod_user(engine: str, machine: MachineFacts, uid: int) -> bool:
+    """Whether an engine runs a pod that asks for this user as one who is not root. Pure."""
+    if engine == "process":  # The pods of an ordinary user run as that user.
+        return bool(machine.user) or not machine.is_in_user_namespace
+    return engine == "fake" or machine.users > uid
+
+
 def _missing_users(machine: MachineFacts) -> list[MissingRequirement]:
     if machine.user and machine.users == 1:
         return [MissingRequirement(_SINGLE_USER, _more_users_command(machine), is_needed=False)]
@@ -85,12 +106,16 @@ def _missing_users(machine: MachineFacts) -> list[MissingRequirement]:
 
 
 def _userspace_network_remedy(machine: MachineFacts) -> str:
+    if machine.carriers and machine.is_container:
+        return f"start the container with --device {userspace_network.DEVICE}"
     if machine.carriers:
         return f"sudo modprobe tun; sudo chmod 666 {userspace_network.DEVICE}"
     return _install_command(machine, "passt")
 
 
 def _disks_remedy(machine: MachineFacts) -> str:
+    if machine.user and machine.is_container:
+        return "run the cluster as root, where root has loop devices"
     if machine.user:
         return "run the cluster as root"
     return f"{_install_command(machine, 'e2fsprogs')}, and run it where root has loop devices"
@@ -114,7 +139,7 @@ def oci_setup_command(machine: MachineFacts) -> str:
     if machine.user and machine.users == 1:
         steps.append(_more_users_command(machine, packages))
     elif packages:
-        steps.append(installation_advice(*packages, has_apt=machine.has_apt, with_sudo=bool(machine.user)))
+        steps.append(_install_command(replace(machine, has_sudo=False), *packages))
     if machine.namespaces_error:
         steps.append(_namespaces_remedy(machine))
     if machine.firewall_command:
@@ -125,7 +150,7 @@ def oci_setup_command(machine: MachineFacts) -> str:
 def single_user_warning() -> str:
     """Return a warning with its remedy if this user lacks uidmap or subordinate IDs; otherwise ""."""
     machine = collect_user_facts()
-    if machine.users > 1:
+    if machine.users > 1 or not machine.user:
         return ""
     return f"{_SINGLE_USER}. Run this, restart the cluster, and pull or load them again: {_more_users_command(machine)}"
 
@@ -149,6 +174,8 @@ def _unenforced_limits(machine: MachineFacts) -> list[MissingRequirement]:
 def _cgroups_remedy(machine: MachineFacts) -> str:
     if not machine.user:
         return "run the cluster where root can write to /sys/fs/cgroup"
+    if machine.is_container and not machine.delegates_cgroups:
+        return "run the cluster as root, where root can write to /sys/fs/cgroup"
     if not machine.delegates_cgroups:
         return "run the cluster as root"
     commands = f"{_install_command(machine, 'dbus-user-session')}; sudo loginctl enable-linger {machine.user}"
@@ -166,7 +193,7 @@ def _more_users_command(machine: MachineFacts, other_packages: Sequence[str] = (
 def _missing_programs_entry(
     machine: MachineFacts, effect: str, programs: Sequence[str], *, is_needed: bool = True
 ) -> MissingRequirement:
-    packages = dict.fromkeys(PACKAGES[program] for program in programs)
+    packages = dict.fromkeys((PACKAGES | BASIC_PACKAGES)[program] for program in programs)
     problem = f"there is no {', '.join(programs)}"
     if effect:
         problem = f"{effect}: {problem}"
@@ -174,16 +201,36 @@ def _missing_programs_entry(
 
 
 def _install_command(machine: MachineFacts, *packages: str) -> str:
-    return installation_advice(*packages, has_apt=machine.has_apt)
+    with_sudo = bool(machine.user) or machine.has_sudo
+    install = installation_advice(*packages, has_apt=machine.has_apt, with_sudo=with_sudo)
+    if machine.is_container and machine.has_apt:  # Images come without the lists of packages.
+        return f"{'sudo ' if with_sudo else ''}apt-get update && {install}"
+    return install
 
 
 def _namespaces_remedy(machine: MachineFacts) -> str:
-    for name, (forbidding, allowing) in NAMESPACE_SETTINGS.items():
-        if machine.settings.get(name) == forbidding:
-            return f"sudo sysctl -w {name.replace('/', '.')}={allowing} | sudo tee -a {_SYSCTL_FILE}"
-    if machine.hides_processes:
-        return "sudo mount -o remount,hidepid=0 /proc"
+    sysctl = _sysctl_command(machine)
     if machine.is_container:
         # These options allow user namespaces. Root would also need capabilities, as its clusters do not use one.
-        return _CONTAINER_OPTIONS if machine.user else f"{_CONTAINER_OPTIONS}, and run the cluster as an ordinary user"
-    return "run the cluster as root" if machine.user else "run it where root may mount"
+        remedy = _CONTAINER_OPTIONS
+        if not machine.user:
+            remedy += ", and run the cluster as an ordinary user"
+        # A container sees the settings of its host, but cannot change them.
+        return f"{remedy}. On the container's host, also run: {sysctl}" if sysctl else remedy
+    if not machine.user:  # The settings are about user namespaces.
+        return "run it where root may mount"
+    if sysctl:
+        return sysctl
+    if machine.hides_processes:
+        return "sudo mount -o remount,hidepid=0 /proc"
+    return "run the cluster as root"
+
+
+def _sysctl_command(machine: MachineFacts) -> str:
+    """Return the command that changes all settings which forbid user namespaces; "" if none does."""
+    changes = [
+        f"{name.replace('/', '.')}={allowing}"
+        for name, (forbidding, allowing) in NAMESPACE_SETTINGS.items()
+        if machine.settings.get(name) == forbidding
+    ]
+    return f"sudo sysctl -w {' '.join(changes)} | sudo tee -a {_SYSCTL_FILE}" if changes else ""

@@ -3,6 +3,7 @@
 from contextlib import suppress
 from pathlib import Path
 
+SEE_DOCTOR = "`minik8s doctor` shows what helps"  # the end of a warning
 _FILE = "mount-warning"
 
 

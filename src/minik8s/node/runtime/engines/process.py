@@ -54,7 +54,7 @@ from minik8s.node.runtime.engines.writable_layer import DiskUsage, disk_usage_of
 from minik8s.node.runtime.errors import failed_precondition, invalid_argument, operation_failed, unimplemented
 from minik8s.node.runtime.images.host_programs import with_system_directories
 from minik8s.node.runtime.images.stub_image_service import StubImageService, image_id
-from minik8s.node.runtime.mount_warning import record_mount_warning
+from minik8s.node.runtime.mount_warning import SEE_DOCTOR, record_mount_warning
 from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources, NamespaceMode, PodSandboxConfig, SecurityProfile
 
@@ -119,7 +119,7 @@ class ProcessEngine:
             raise StartError(f"this host does not allow mount namespaces: {reason}")
         self.info["mountNamespaces"] = f"no: {reason}"
         if are_required is None:
-            self.warnings["NoMountNamespaces"] = f"{_UNMOUNTED}: {reason}. `minik8s doctor` shows what helps"
+            self.warnings["NoMountNamespaces"] = f"{_UNMOUNTED}: {reason}. {SEE_DOCTOR}"
         record_mount_warning(self._state.root, self.warnings.get("NoMountNamespaces", ""))
         return None
 
