@@ -11,7 +11,9 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.kit.process.file_locks import is_locked
 from minik8s.testing import Cluster
 from minik8s.testing.cluster_handle import ClusterHandle
 from tests.e2e.harness import strays
@@ -48,6 +50,7 @@ def test_forks_begin_with_the_same_state_and_share_nothing() -> None:
             cluster.kubectl("delete", "deployment/web")
             with snapshot.fork() as one, snapshot.fork() as other:
                 assert _pods(one) == _pods(other) == pods
+                assert is_locked(one.directory / LOCK_FILE), "other machines must see that the fork runs"
                 # The controllers, the scheduler and the node of a fork continue to work.
                 one.kubectl("scale", "deployment/web", "--replicas=4")
                 one.wait("deployment/web", "jsonpath={.status.readyReplicas}=4")

@@ -19,6 +19,7 @@ from minik8s.cluster.backups.backup_folder import BackupFolder
 from minik8s.cluster.backups.volumes import VolumesError
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else
 from minik8s.cluster.directory.identity import read_cluster_uid
 from minik8s.cluster.directory.volume_inventory import list_volumes
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
@@ -229,6 +230,7 @@ class _BackupJob:
                 f"{directory.name} is a node without a control plane: run this command on a control plane machine"
             )
         if not is_running(directory):
+            check_runs_nowhere_else(directory)
             start = advised_command(directory, "up")
             raise ClusterError(f"cluster {directory.name} is not running: start it with {start}")
         return cluster

@@ -20,6 +20,7 @@ from minik8s.cluster.directory.cluster import (
     list_cluster_names,
     load_cluster,
 )
+from minik8s.cluster.processes.other_machines import runs_elsewhere_error
 from minik8s.cluster.processes.supervisor_state import is_running
 
 T = TypeVar("T")
@@ -63,7 +64,7 @@ def list_clusters(data_directory: Path, report: Callable[[str], None] = lambda e
 def _listed_cluster(cluster: Cluster, directory: Path, current_context_name: str | None) -> ListedCluster:
     return ListedCluster(
         name=directory.name,
-        running=is_running(directory),
+        running=is_running(directory) or bool(runs_elsewhere_error(directory)),
         engine=cluster.engine,
         nodes=cluster.nodes,
         url=cluster.api_url,
@@ -76,7 +77,7 @@ def _listed_node(node: node_record.NodeRecord, directory: Path) -> ListedCluster
     """Returns the entry of this machine as a node of another machine's cluster. Such a node always runs containers."""
     return ListedCluster(
         name=directory.name,
-        running=is_running(directory),
+        running=is_running(directory) or bool(runs_elsewhere_error(directory)),
         engine="oci",
         nodes=1,
         url=node.url,

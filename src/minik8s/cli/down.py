@@ -17,7 +17,7 @@ from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.access_errors import why_unreadable
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
-from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else, lock_cluster
 from minik8s.cluster.directory.latest_start import forget_latest_start
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.processes.component_locks import lock_data_directory
@@ -82,6 +82,7 @@ def _prepare_deletion(name: str | None, data_dir: Path | None) -> Path:
     directory = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
     if not _has_remains(directory, name):
         directory = select_cluster_to_delete(name, data_dir, "down --delete")
+    check_runs_nowhere_else(directory)
     confirm_other_context(name, directory, f"Delete cluster {directory.name} with its objects and volumes?")
     skip_grace_periods(directory)
     return directory

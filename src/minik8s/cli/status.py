@@ -22,6 +22,8 @@ _HEALTH_WIDTH = 60  # The lines below the tables, and --json, have the whole tex
 
 def render_status_tables(status: ClusterStatus) -> str:
     """Returns the status as tables."""
+    if status.runs_elsewhere:
+        return "\n".join(status.faults)
     lines = [f"cluster {status.name}: {'running' if status.running else 'not running'}, {status.api_url}"]
     faults = list(status.faults)
     if status.lost_quorum:

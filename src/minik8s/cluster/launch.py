@@ -40,7 +40,7 @@ from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.processes.supervisor_state import is_running, read_state
 from minik8s.cluster.ready_report import ready_report
-from minik8s.cluster.startup import degraded_components, installed_models, machine_network, service_network
+from minik8s.cluster.startup import busy_ports, degraded_components, installed_models, machine_network, service_network
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, StartupTimeoutError, StartupWaiter, wait_for
 from minik8s.cluster.teardown import ClusterTeardown, stop_cluster
@@ -157,6 +157,7 @@ class ClusterLauncher:
 
         Without `selects_context`, only the credentials in the kubeconfig change.
         """
+        self._check_ports()
         certificates = self._renew_certificates()
         self._check_membership()
         try:
@@ -256,7 +257,14 @@ class ClusterLauncher:
             raise StartupError(error)
         if error := published_port_error(cluster, directory) or full_disk_message(directory):
             raise StartupError(error)
+        if not busy_ports.is_network_taken(cluster):  # Otherwise the supervisor says that another cluster runs.
+            self._check_ports()
         claim_custom_root_directory(directory)
+
+    def _check_ports(self) -> None:
+        """Raise StartupError if another program has a port without which the cluster is not ready."""
+        if error := busy_ports.busy_ports_error(self.cluster, self._directory):
+            raise StartupError(error)
 
     def _stop(self, supervisor: "subprocess.Popen[bytes]") -> None:
         assert supervisor.stdin is not None
@@ -287,6 +295,8 @@ class ClusterLauncher:
         """Return the error and its remedy if the running cluster's store has no quorum or no leader; otherwise ""."""
         from minik8s.cluster.quorum import check_quorum  # It speaks to the store, which takes gRPC.
 
+        if busy_ports.busy_ports_error(self.cluster, self._directory):
+            return ""  # The members may be well, and only out of reach.
         with suppress(OSError):  # Whatever needs the certificates next reports that they cannot be read.
             return str(check_quorum(self.cluster, self._directory) or "")
         return ""
@@ -345,6 +355,8 @@ class ClusterLauncher:
             try:
                 waiter.wait(checks_firewall=is_starting)  # A running cluster may have a node that a fault cuts off.
             except StartupError as error:
+                if isinstance(error, StartupTimeoutError):
+                    self._check_ports()  # A program may have taken one since the start.
                 # When another component fails early, the members may simply not have started yet.
                 may_be_the_store = isinstance(error, StartupTimeoutError) or self._has_failing_member()
                 if may_be_the_store and (lost_quorum := self.lost_quorum_error()):
@@ -352,6 +364,10 @@ class ClusterLauncher:
                 raise
         for member in self.cluster.initial_store_members:
             store_data_loss_guard.mark_member_has_data(self._directory, member)
+        for busy in busy_ports.find_busy_ports(self.cluster, self._directory):
+            if busy.place.is_required:
+                raise StartupError(str(busy))
+            self._progress.print_line(f"warning: {busy}")
         if not self.cluster.is_copy:
             self._wait_for_dns_and_proxies(certificates, is_supervised, wait_s, deadline_s)
         for warning in degraded_components.degraded_component_warnings(

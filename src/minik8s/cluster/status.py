@@ -26,9 +26,11 @@ from minik8s.cluster.processes.component_process import STEADY_S
 from minik8s.cluster.processes.failure_diagnosis import append_remedy, full_disk_message, last_error
 from minik8s.cluster.processes.lasting_faults import LastingFault, read_lasting_faults
 from minik8s.cluster.processes.leftover_resources import find_supervisors
+from minik8s.cluster.processes.other_machines import runs_elsewhere_error
 from minik8s.cluster.processes.process_identity import cpu_s, memory_kib, uptime_s
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, TaskState, read_state
 from minik8s.cluster.quorum import LostQuorum, diagnose_quorum
+from minik8s.cluster.startup.busy_ports import find_busy_ports
 from minik8s.cluster.startup.own_membership import removal_error
 from minik8s.cluster.teardown import KUBELET_HEALTH_PORT
 from minik8s.kit.process.advice import advised_command
@@ -78,6 +80,7 @@ class ClusterStatus(msgspec.Struct, frozen=True, kw_only=True):
     lost_quorum: LostQuorum | None = None  # also the first of the faults
     leaders: dict[str, str] = {}  # for scheduler, controllers and cloud: the instance that holds the Lease
     injected_faults: list[LastingFault] = []  # They are intended, so only their effects count among the `faults`.
+    runs_elsewhere: bool = False  # Nothing was checked then, and the only fault says where it runs.
 
 
 def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
@@ -87,7 +90,10 @@ def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
         status = _status_without_supervisor(cluster.name, cluster.api_url, directory)
         if status.running:
             return status
-        return msgspec.structs.replace(status, notes=[f"start it with {advised_command(directory, 'up')}"])
+        faults = [*status.faults, *map(str, find_busy_ports(cluster, directory))]
+        return msgspec.structs.replace(
+            status, faults=faults, notes=[f"start it with {advised_command(directory, 'up')}"]
+        )
 
     cluster = with_known_members(cluster, directory)
     certificates = ClusterCertificates(cluster, directory / "pki")
@@ -107,8 +113,23 @@ def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
     nodes = nodes_job.result()
     removal = removal_job.result()
 
+    busy_ports = find_busy_ports(cluster, directory)
+    if any(busy.place.is_required for busy in busy_ports):  # The checks have reached another program.
+        stopped = [component for component in components if not component.pid]
+        return ClusterStatus(
+            name=cluster.name,
+            running=True,
+            api_url=cluster.api_url,
+            components=components,
+            members=store_members,
+            nodes=nodes or [],
+            faults=[*map(str, busy_ports), *_component_problems(directory, state.tasks, stopped)],
+            injected_faults=read_lasting_faults(directory),
+        )
+
     lost_quorum = None if removal else diagnose_quorum(cluster, directory, store_members)
     errors = [str(lost_quorum)] if lost_quorum else []
+    errors += map(str, busy_ports)
     if state.successor:
         errors.append(f"an upgrade was interrupted: continue it with {advised_command(directory, 'upgrade')}")
     errors += filter(None, [removal, _expired_certificates_error(directory)])
@@ -173,6 +194,8 @@ def collect_joined_node_status(node: NodeRecord, directory: Path) -> ClusterStat
 
 def _status_without_supervisor(name: str, api_url: str, directory: Path) -> ClusterStatus:
     """Return the status of a cluster that has no state file of a running supervisor."""
+    if elsewhere := runs_elsewhere_error(directory):
+        return ClusterStatus(name=name, running=True, api_url=api_url, faults=[elsewhere], runs_elsewhere=True)
     is_running = bool(find_supervisors(directory))
     error = f"its supervisor runs, but has not written {STATE_FILE}" if is_running else "it is not running"
     faults = [error]

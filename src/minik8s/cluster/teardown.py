@@ -10,6 +10,7 @@ import msgspec
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import RECORD, Cluster
 from minik8s.cluster.directory.cluster_context import ClusterContext
+from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else
 from minik8s.cluster.directory.context_namespace import remember_namespace
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import unmount_custom_root_volumes
@@ -110,8 +111,9 @@ def stop_cluster(
     """Stop all processes of the cluster in `directory`. Returns those that had to be killed. It need not be running.
 
     Injected faults end with the cluster. `report` gets a sentence for each container that delays the stop.
-    Raises OSError if the directory cannot be that of a cluster.
+    Raises OSError if the directory cannot be that of a cluster, and ClusterError if it runs on another machine.
     """
+    check_runs_nowhere_else(directory)
     state = read_state(directory)
     if state is None:
         killed = _stop_supervisors(directory, find_supervisors(directory), report)

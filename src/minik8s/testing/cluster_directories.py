@@ -10,6 +10,7 @@ from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import ClusterError, image_pool_link
 from minik8s.cluster.directory.requested_settings import lock_data_directory
 from minik8s.cluster.processes.component_locks import hold_shared_lock, is_locked
+from minik8s.cluster.processes.other_machines import runs_elsewhere_error
 from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.teardown import stop_cluster
 from minik8s.testing.exit_guard import VARIABLE, delete_at_exit, kill_at_exit
@@ -83,7 +84,7 @@ def _test_clusters_home() -> Path:
 def _delete_abandoned_in(home: Path) -> None:
     """Delete the clusters of test runs that were killed."""
     for owner in home.glob("*.owner"):
-        if not is_locked(owner):
+        if not is_locked(owner) and not runs_elsewhere_error(owner.with_suffix("")):
             _delete_cluster(owner.with_suffix(""))
             _delete_companion_files(owner)
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.other_users import check_user
 from minik8s.cluster.processes.component_locks import lock_data_directory
+from minik8s.cluster.processes.other_machines import runs_elsewhere_error
 from minik8s.kit.time.clock import SystemClock
 
 _POLL_S = 0.05
@@ -33,7 +34,7 @@ def lock_cluster(
     """Hold the lock of a cluster. The same thread can take it again. Raises ClusterError after `wait_s`, and OSError.
 
     With `may_create`, a missing directory is created, and deleted at the end if it is empty. Unless `creates_files`
-    is False, only the cluster's owner gets the lock.
+    is False, only the cluster's owner gets the lock. Nobody gets it while the cluster runs on another machine.
     """
     check_user(directory, creates_files=creates_files)
     deadline_s = SystemClock().monotonic_s() + wait_s
@@ -57,6 +58,7 @@ def lock_cluster(
             if _try_lock(descriptor) and _is_still_there(directory, status):
                 _held.add(holder)
                 try:
+                    check_runs_nowhere_else(directory)
                     yield
                 finally:
                     _held.remove(holder)
@@ -72,6 +74,12 @@ def lock_cluster(
         if while_waiting:
             while_waiting()
         time.sleep(_POLL_S)
+
+
+def check_runs_nowhere_else(directory: Path) -> None:
+    """Raise ClusterError if the cluster runs on another machine that shares its directory."""
+    if error := runs_elsewhere_error(directory):
+        raise ClusterError(error)
 
 
 def _create_directory(directory: Path) -> bool:

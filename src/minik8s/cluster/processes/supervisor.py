@@ -17,6 +17,7 @@ import os
 import signal
 import sys
 import threading
+import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -71,6 +72,9 @@ LOG_CHECK_S = 10.0
 DIRECTORY_CHECK_S = 1.0
 HELD_CHECK_S = 0.05
 PREDECESSOR_CHECK_S = 0.2
+# A command that asks whether the cluster runs has the lock for a moment (other_machines.py).
+_LOCK_ATTEMPTS = 10
+_LOCK_RETRY_S = 0.05
 _STOP_CHECK_S = 0.2
 
 
@@ -425,7 +429,9 @@ class Supervisor:
         supervisor = find_process(os.getpid())
         assert supervisor is not None
         tasks = [state for slot in self._slots for state in slot.task_states()]
-        state = SupervisorState(supervisor=supervisor, tasks=tasks, follows_plans=True, release=own_release())
+        state = SupervisorState(
+            supervisor=supervisor, tasks=tasks, follows_plans=True, release=own_release(), hostname=os.uname().nodename
+        )
         # Replace the file, so that readers never see a part of it. It is not synced, as it is useless after a reboot.
         try:
             durable_files.replace_file(self._state_file, msgspec.json.encode(state), is_synced=False)
@@ -439,10 +445,12 @@ class Supervisor:
         fd = os.open(self.directory / LOCK_FILE, os.O_RDWR | os.O_CREAT, 0o600)
         self._held_fds.append(fd)
         self._lock = os.fstat(fd)
-        try:
-            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError as error:
-            raise StartError(f"{self.directory}: another supervisor runs this cluster") from error
+        for _ in range(_LOCK_ATTEMPTS):
+            with contextlib.suppress(BlockingIOError):
+                fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                return
+            time.sleep(_LOCK_RETRY_S)
+        raise StartError(f"{self.directory}: another supervisor runs this cluster")
 
     def _reserve_host_wide_names(self) -> None:
         for name in self.plan.claims:

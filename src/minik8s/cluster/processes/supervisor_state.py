@@ -106,6 +106,7 @@ class SupervisorState(msgspec.Struct, frozen=True, kw_only=True):
     tasks: list[TaskState]
     follows_plans: bool = False  # False for the first release, which `send_new_plan` would end
     release: str = ""  # the version of minik8s that it has imported; "" up to 0.5.0
+    hostname: str = ""  # of the machine that runs it, for messages; "" up to 0.9.0
     successor: Process | None = None  # in an upgrade: the new supervisor (supervisor_handover.py)
     taken: list[str] = []  # the tasks that it has taken over
 

@@ -6,6 +6,7 @@ with its own directory, API address and store. It shares the memory that neither
 
 import asyncio
 import contextlib
+import fcntl
 import gc
 import os
 import signal
@@ -23,6 +24,7 @@ from minik8s.cluster.processes.child import PR_SET_PDEATHSIG, prctl
 from minik8s.cluster.processes.component_locks import clock_offset_directory
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.store_data_loss_guard import mark_member_as_forked
+from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, create_state_directories
 from minik8s.cluster.snapshots.fork_requests import SOCKET, ForkRequest, ForkResponse, read_request
 from minik8s.cluster.snapshots.plan import PARTS
@@ -115,6 +117,8 @@ def _report_failure_and_exit(connection: socket.socket, reason: str) -> NoReturn
 def _copy_cluster_files(old: Path, new: Path) -> None:
     new.mkdir(mode=0o700, parents=True)
     create_state_directories(new)
+    # As a supervisor, this process has the lock until it ends, by which other machines see that the cluster runs.
+    fcntl.flock(os.open(new / LOCK_FILE, os.O_RDWR | os.O_CREAT, 0o600), fcntl.LOCK_EX)
     mark_member_as_forked(new, "store-0")
     for name in (NODES, "pki"):
         copy_tree(old / name, new / name)
@@ -134,6 +138,8 @@ def _write_cluster_state_files(loop: ForkableLoop, old: Path, new: Path) -> None
     save_cluster(msgspec.structs.replace(cluster, name=new.name, ports=ports, token=new_store_token()), new)
     parts = [name for name in PARTS if not (cluster.is_copy and name in OMITTED_COMMANDS)]
     state = SupervisorState(
-        supervisor=process, tasks=[TaskState(name=name, process=process) for name in ("store-0", *parts)]
+        supervisor=process,
+        tasks=[TaskState(name=name, process=process) for name in ("store-0", *parts)],
+        hostname=os.uname().nodename,
     )
     (new / STATE_FILE).write_bytes(msgspec.json.encode(state))

@@ -1,0 +1,105 @@
+"""`up` and `status` name each port of a cluster that another program has, and accuse none of the cluster's own."""
+
+import os
+import socket
+import subprocess
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from minik8s.cluster.directory.addresses import network_lock_name
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.requested_settings import resolve_settings
+from minik8s.cluster.launch import ClusterLauncher
+from minik8s.cluster.processes import supervisor_pool
+from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, reserve_host_wide_name
+from minik8s.cluster.startup.progress import StartupProgress
+from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.cluster.status import collect_cluster_status
+from tests.cluster.factories import wanted
+from tests.helpers.ports import free_port
+
+
+class SupervisorRequestedError(Exception):
+    """The start has passed its checks."""
+
+
+@pytest.fixture
+def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
+    def refuse(directory: Path) -> None:
+        raise SupervisorRequestedError
+
+    monkeypatch.setattr(supervisor_pool, "acquire_supervisor", refuse)
+    made = resolve_settings(tmp_path / "a", wanted(stores=3, apiservers=2, nodes=1))
+    return msgspec.structs.replace(made, ports={name: free_port() for name in made.ports})
+
+
+def launcher_of(cluster: Cluster, tmp_path: Path) -> ClusterLauncher:
+    return ClusterLauncher(cluster, tmp_path / "a", StartupProgress())
+
+
+def occupy(cluster: Cluster, name: str) -> socket.socket:
+    return socket.create_server(("127.0.0.1", cluster.ports[name]))
+
+
+def record_as_running(directory: Path, proxy_pid: int) -> None:
+    tasks = [TaskState(name="proxy", process=find_process(proxy_pid))]
+    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=tasks)
+    (directory / STATE_FILE).write_bytes(msgspec.json.encode(state))
+
+
+def named_ports(cluster: Cluster, directory: Path) -> list[str]:
+    faults = collect_cluster_status(cluster, directory).faults
+    return [name for name in cluster.ports if any(f" for {name}: address already in use" in fault for fault in faults)]
+
+
+@pytest.mark.parametrize("name", ["store-2/client", "apiserver-1/grpc", "apiserver-0/rest", "loadbalancer"])
+def test_busy_endpoint_is_named_before_anything_starts(cluster: Cluster, tmp_path: Path, name: str) -> None:
+    with occupy(cluster, name):
+        with pytest.raises(StartupError, match=rf":{cluster.ports[name]} for {name}: .*process {os.getpid()}"):
+            launcher_of(cluster, tmp_path).start(1, follow_parent=True)
+        assert named_ports(cluster, tmp_path / "a") == [name]
+
+
+def test_port_that_is_only_bound_is_named(cluster: Cluster, tmp_path: Path) -> None:
+    with socket.socket() as other:
+        other.bind(("127.0.0.1", cluster.ports["loadbalancer"]))
+        assert named_ports(cluster, tmp_path / "a") == ["loadbalancer"]
+
+
+@pytest.mark.parametrize("name", ["store-2/peer", "store-0/client", "loadbalancer", "metrics/health"])
+def test_start_goes_on_if_the_port_is_unused_or_no_endpoint(cluster: Cluster, tmp_path: Path, name: str) -> None:
+    smaller = msgspec.structs.replace(cluster, apiservers=1, members=["store-1", "store-2"])
+    with occupy(cluster, name), pytest.raises(SupervisorRequestedError):
+        launcher_of(smaller, tmp_path).start(1, follow_parent=True)
+
+
+def test_copy_of_a_running_cluster_is_left_to_the_supervisor_to_explain(cluster: Cluster, tmp_path: Path) -> None:
+    original = reserve_host_wide_name(network_lock_name(cluster.network))
+    with original, occupy(cluster, "loadbalancer"), pytest.raises(SupervisorRequestedError):
+        launcher_of(cluster, tmp_path).start(1, follow_parent=True)
+
+
+def test_rootless_cluster_needs_only_those_further_ports_that_up_waits_for(cluster: Cluster, tmp_path: Path) -> None:
+    rootless = msgspec.structs.replace(cluster, engine="oci", is_rootless=True)
+    with occupy(cluster, "dns/health"), occupy(cluster, "scheduler/health"), occupy(cluster, "store-0/peer"):
+        assert sorted(named_ports(rootless, tmp_path / "a")) == ["dns/health", "scheduler/health"]
+        with pytest.raises(StartupError, match=r"^[^\n]* for dns/health: [^\n]*$"):
+            launcher_of(rootless, tmp_path).ensure_ready(0)
+
+
+def test_running_cluster_tells_its_own_listener_from_another(cluster: Cluster, tmp_path: Path) -> None:
+    with (
+        occupy(cluster, "apiserver-0/grpc") as own,
+        occupy(cluster, "apiserver-1/grpc"),
+        subprocess.Popen(["cat"], stdin=subprocess.PIPE, pass_fds=[own.fileno()]) as proxy,
+    ):
+        record_as_running(tmp_path / "a", proxy.pid)
+        (fault,) = collect_cluster_status(cluster, tmp_path / "a").faults  # not the store, which was not reached
+        assert "for apiserver-1/grpc: address already in use" in fault
+        launcher = launcher_of(cluster, tmp_path)
+        assert launcher.lost_quorum_error() == ""
+        with pytest.raises(StartupError, match="for apiserver-1/grpc"):
+            launcher.ensure_ready(0)
