@@ -45,8 +45,8 @@ def occupy(cluster: Cluster, name: str) -> socket.socket:
 
 
 def record_as_running(directory: Path, proxy_pid: int) -> None:
-    tasks = [TaskState(name="proxy", process=find_process(proxy_pid))]
-    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=tasks)
+    process = find_process(proxy_pid)
+    state = SupervisorState(supervisor=process, tasks=[TaskState(name="proxy", process=process)])
     (directory / STATE_FILE).write_bytes(msgspec.json.encode(state))
 
 
@@ -103,3 +103,13 @@ def test_running_cluster_tells_its_own_listener_from_another(cluster: Cluster, t
         assert launcher.lost_quorum_error() == ""
         with pytest.raises(StartupError, match="for apiserver-1/grpc"):
             launcher.ensure_ready(0)
+
+
+def test_restarted_component_that_the_state_lacks_is_no_other_program(cluster: Cluster, tmp_path: Path) -> None:
+    with occupy(cluster, "loadbalancer") as own:
+        line = ["bash", "-c", "exec {input}<&0; cat <&$input & echo; wait"]  # a supervisor and its child
+        with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, pass_fds=[own.fileno()]) as shell:
+            shell.stdout.readline()
+            state = SupervisorState(supervisor=find_process(shell.pid), tasks=[])
+            (tmp_path / "a" / STATE_FILE).write_bytes(msgspec.json.encode(state))
+            assert named_ports(cluster, tmp_path / "a") == []

@@ -15,6 +15,7 @@ import msgspec
 
 from minik8s.cluster.directory.addresses import network_lock_names
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.processes.process_identity import child_pids
 from minik8s.cluster.processes.supervisor_state import SupervisorState, read_state, reserve_host_wide_name
 from minik8s.kit.linux import tcp_listeners
 from minik8s.kit.linux.tcp_listeners import TcpListener
@@ -132,8 +133,11 @@ def _file_name(listener: TcpListener) -> str:
 
 def _open_files(state: SupervisorState, cluster: Cluster) -> set[str] | None:
     """Return the files of the components that can have the cluster's ports; None if this user may not see them."""
+    # The state can lack a restarted component, as while the disk is full.
+    pids = set(child_pids(state.supervisor.pid))
     node_agents = set(cluster.node_agents)
-    pids = {task.process.pid for task in state.tasks if task.process and task.name not in node_agents}
+    pids -= {task.process.pid for task in state.tasks if task.process and task.name in node_agents}  # with many files
+    pids |= {task.process.pid for task in state.tasks if task.process and task.name not in node_agents}
     files = set()
     for pid in pids:
         try:
