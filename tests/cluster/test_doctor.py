@@ -179,6 +179,7 @@ def test_missing_basic_program_is_named_with_its_package_and_explains_unmounted_
     [
         ({}, ["process", "oci", "fake"]),
         ({"user": "ann", "users": 1000, "is_in_user_namespace": True}, ["process", "fake"]),
+        ({"namespaces_error": _CLOSED}, ["oci", "fake"]),
         ({"users": 1001, "is_in_user_namespace": True}, ["oci", "fake"]),
     ],
 )

@@ -93,9 +93,11 @@ def unmounted_volumes(machine: MachineFacts, mount_warning: str) -> list[Missing
 
 
 def has_pod_user(engine: str, machine: MachineFacts, uid: int) -> bool:
-    """Whether an engine runs a pod that asks for this user as one who is not root. Pure."""
-    if engine == "process":  # The pods of an ordinary user run as that user.
-        return bool(machine.user) or not machine.is_in_user_namespace
+    """Whether an engine runs a pod with volumes that asks for this user as one who is not root. Pure."""
+    if engine == "process":
+        # The pods of an ordinary user run as that user. Without mounts, those of root find their volumes only within
+        # the cluster's private directory.
+        return bool(machine.user) or not (machine.is_in_user_namespace or machine.namespaces_error)
     return engine == "fake" or machine.users > uid
 
 
