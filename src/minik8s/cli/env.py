@@ -11,8 +11,8 @@ from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
-from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
+from minik8s.cluster.processes.other_machines import not_running_error
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.process.advice import advised_command
 from minik8s.kubectl.connection import kubeconfig
@@ -44,8 +44,7 @@ def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
         if cluster is None:
             raise ClusterError(f"{directory} is a node: run this command on a machine of the control plane")
         if not is_running(directory):
-            check_runs_nowhere_else(directory)
-            raise ClusterError(f"cluster {cluster.name} is not running: {advised_command(directory, 'up')}")
+            raise ClusterError(not_running_error(cluster.name, directory))
         file = kubeconfig_path(cluster, directory).absolute()
         values = cluster_env_variables(
             cluster, ClusterCertificates(cluster, directory / "pki"), _kubeconfig_env_value(file)

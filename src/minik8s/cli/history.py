@@ -22,8 +22,8 @@ from minik8s.cluster.clients.store_members import StoreCallError, watch_key_rang
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
+from minik8s.cluster.processes.other_machines import not_running_error
 from minik8s.cluster.processes.supervisor_state import is_running
-from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import rfc3339
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.discovery import DiscoveredResource
@@ -131,7 +131,7 @@ def command(
             if cluster is None:
                 raise ClusterError(f"{directory.name} is a node of another machine's cluster: run this command there")
             if not is_running(directory):
-                raise ClusterError(f"cluster {cluster.name} is not running: {advised_command(directory, 'up')}")
+                raise ClusterError(not_running_error(cluster.name, directory))
 
             kubectl = _kubectl_context(cluster, directory, kubeconfig, context, namespace)
             all_records = read_timeline_sources(cluster, directory)

@@ -24,12 +24,13 @@ from minik8s.cluster.directory.cluster import (
     save_cluster,
 )
 from minik8s.cluster.directory.cluster_context import ClusterContext
-from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else, lock_cluster
 from minik8s.cluster.directory.deletion import delete_files
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
 from minik8s.cluster.faults.clock_skip import record_inherited_time
 from minik8s.cluster.processes.component_locks import lock_data_directory
+from minik8s.cluster.processes.other_machines import runs_elsewhere_error
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.snapshots.fork_requests import ForkRequest, request_fork
 from minik8s.cluster.startup.progress import StartupProgress
@@ -122,7 +123,8 @@ def list_snapshots(data_dir: Path | None) -> None:
         rows = [("NAME", "NODES", "STATUS")]
         for name in list_cluster_names(folder):
             if cluster := load_cluster(folder / name):
-                rows.append((name, str(cluster.nodes), "running" if is_running(folder / name) else "stopped"))
+                runs = is_running(folder / name) or runs_elsewhere_error(folder / name)
+                rows.append((name, str(cluster.nodes), "running" if runs else "stopped"))
     click.echo("\n".join(format_table(rows, "   ")) if len(rows) > 1 else f"no snapshots in {folder}")
 
 
@@ -171,6 +173,7 @@ def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconf
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
         with lock_data_directory(source.parent):
             if not is_running(source):  # The machine was restarted.
+                check_runs_nowhere_else(source)
                 _start_snapshot_process(saved, source)
 
         with lock_data_directory(directory.parent):

@@ -33,11 +33,12 @@ from minik8s.cluster.directory.cluster import (
 )
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.member_repair import DirectoryOwner, MemberRepair
+from minik8s.cluster.processes.other_machines import not_running_error
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.replicas import StoreReplicas
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
-from minik8s.kit.process.advice import MANUAL_STORE_RECOVERY, advised_command
+from minik8s.kit.process.advice import MANUAL_STORE_RECOVERY
 from minik8s.kit.process.errors import StartError
 from minik8s.store.initial_cluster import parse_url
 
@@ -122,7 +123,7 @@ def list_members(client: StoreClient, cluster: str | None, data_dir: Path | None
         with exit_with_message_on_error(ClusterError):
             record = _load_cluster_record(directory)
             if not is_running(directory):
-                raise ClusterError(f"cluster {record.name} is not running: {advised_command(directory, 'up')}")
+                raise ClusterError(not_running_error(record.name, directory))
             identity = ClusterCertificates(record, directory / "pki").store_client_identity()
             client = StoreClient(",".join(record.store_urls), identity)
     _print_members(_fetch_members(client))

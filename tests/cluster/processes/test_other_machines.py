@@ -43,7 +43,7 @@ def files_of(directory: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
-@pytest.mark.parametrize("command", ["down", "down --delete", "status", "env"])
+@pytest.mark.parametrize("command", ["down", "down --delete", "status", "env", "history pod/web"])
 def test_command_says_where_the_cluster_runs_and_changes_nothing(lock: IO[str], tmp_path: Path, command: str) -> None:
     before = files_of(tmp_path / "a")
     result = run(command, tmp_path)
@@ -57,6 +57,13 @@ def test_command_says_where_the_cluster_runs_and_changes_nothing(lock: IO[str], 
 def test_cluster_is_listed_as_running(lock: IO[str], tmp_path: Path) -> None:
     listing = CliRunner().invoke(main, ["clusters", "--json", f"--data-dir={tmp_path}"]).output
     assert [cluster["running"] for cluster in json.loads(listing)] == [True]
+
+
+def test_snapshot_is_listed_as_running_and_is_not_started_again(lock: IO[str], tmp_path: Path) -> None:
+    (tmp_path / ".snapshots").mkdir()
+    (tmp_path / "a").rename(tmp_path / ".snapshots/s")
+    assert "running" in CliRunner().invoke(main, ["snapshot", "list", f"--data-dir={tmp_path}"]).output
+    assert "runs on another machine" in run("snapshot fork s", tmp_path).output
 
 
 def test_nobody_locks_or_stops_it_even_without_its_state(lock: IO[str], tmp_path: Path) -> None:

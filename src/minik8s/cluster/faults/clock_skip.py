@@ -19,6 +19,7 @@ from minik8s.cluster.directory.fault_injection_flag import missing_flag_message
 from minik8s.cluster.faults import fault_log
 from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.processes.component_locks import clock_offset_directory
+from minik8s.cluster.processes.other_machines import not_running_error
 from minik8s.cluster.processes.process_identity import Process, is_paused
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.process.advice import advised_command
@@ -144,7 +145,7 @@ class ClusterClock:
         """Return the processes that follow the cluster's time, by the name of their component."""
         state = read_state(self._directory)
         if state is None or not state.supervisor.is_alive():
-            raise FaultError(f"cluster {self._name} is not running: {advised_command(self._directory, 'up')}")
+            raise FaultError(not_running_error(self._name, self._directory))
         processes = {task.process for task in state.tasks if task.process}
         following = {process for process in processes if self._follows_clock(process)}
         return {task.name: task.process for task in state.tasks if task.process and task.process in following}

@@ -10,9 +10,9 @@ from minik8s.cluster.processes.component_locks import (
     is_locked,
     no_restart_lock_path,
 )
+from minik8s.cluster.processes.other_machines import not_running_error
 from minik8s.cluster.processes.process_identity import Process, is_paused
 from minik8s.cluster.processes.supervisor_state import TaskState, read_state
-from minik8s.kit.process.advice import advised_command
 from minik8s.kit.process.network_fault_files import (
     InjectedFault,
     listening_names,
@@ -32,7 +32,7 @@ class ComponentStates:
         """Return the supervisor's tasks. Raises FaultError if the cluster does not run."""
         state = read_state(self._directory)
         if state is None or not state.supervisor.is_alive():
-            raise FaultError(f"cluster {self._cluster.name} is not running: {advised_command(self._directory, 'up')}")
+            raise FaultError(not_running_error(self._cluster.name, self._directory))
         return state.tasks
 
     def names(self) -> list[str]:

@@ -11,6 +11,7 @@ from pathlib import Path
 from minik8s.cluster.processes.leftover_resources import find_supervisors
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.kit.process.advice import advised_command
 
 # A process of this machine can keep the lock for a moment after it has ended, until all its threads have.
 _LOOKS = 10
@@ -29,6 +30,11 @@ def runs_elsewhere_error(directory: Path) -> str:
         f"cluster {directory.name} runs on another machine or in another container{host}, which shares {directory}. "
         "Run the command there, or give another --name or --data-dir for a cluster here"
     )
+
+
+def not_running_error(name: str, directory: Path) -> str:
+    """Return the error of a command that needs a running cluster, and finds none on this machine."""
+    return runs_elsewhere_error(directory) or f"cluster {name} is not running: {advised_command(directory, 'up')}"
 
 
 def _is_lock_held(directory: Path) -> bool:
