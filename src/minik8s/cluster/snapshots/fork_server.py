@@ -117,8 +117,6 @@ def _report_failure_and_exit(connection: socket.socket, reason: str) -> NoReturn
 def _copy_cluster_files(old: Path, new: Path) -> None:
     new.mkdir(mode=0o700, parents=True)
     create_state_directories(new)
-    # As a supervisor, this process has the lock until it ends, by which other machines see that the cluster runs.
-    fcntl.flock(os.open(new / LOCK_FILE, os.O_RDWR | os.O_CREAT, 0o600), fcntl.LOCK_EX)
     mark_member_as_forked(new, "store-0")
     for name in (NODES, "pki"):
         copy_tree(old / name, new / name)
@@ -142,4 +140,6 @@ def _write_cluster_state_files(loop: ForkableLoop, old: Path, new: Path) -> None
         tasks=[TaskState(name=name, process=process) for name in ("store-0", *parts)],
         hostname=os.uname().nodename,
     )
+    # As a supervisor, this process has the lock until it ends, by which other machines see that the cluster runs.
+    fcntl.flock(os.open(new / LOCK_FILE, os.O_RDWR | os.O_CREAT, 0o600), fcntl.LOCK_EX)
     (new / STATE_FILE).write_bytes(msgspec.json.encode(state))
