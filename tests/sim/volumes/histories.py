@@ -107,13 +107,13 @@ class History:
 
     async def _start(self, writer: Writer, *, earlier: Collection[Writer]) -> None:
         machine = self._machine
-        read_before_upgrade = read(writer.directory) if writer.release != machine.release else ""
+        before_upgrade = writer.directory if writer.release != machine.release else None
         has_started = await machine.start_container(writer)
         self._note_mount(writer)
         if has_started:
             self.log.append(f"{writer.uid} starts on {writer.directory}")
             writer.release = machine.release
-            self._oracle.started(writer, read_before_upgrade=read_before_upgrade, earlier=earlier)
+            self._oracle.started(writer, read_before_upgrade=read(before_upgrade), earlier=earlier)
 
     def _note_mount(self, writer: Writer) -> None:
         if directory := self._machine.linked_directory(writer):

@@ -13,8 +13,7 @@ from tests.sim.volumes.histories import History
 
 QUICK_SEEDS = 12
 RARE_SEEDS = (
-    29,  # Two new volumes with the same path are first mounted on two nodes.
-    174,  # A volume of 0.7.0 is first mounted after the upgrade on a node that lacks its files.
+    198,  # A volume of 0.7.0 gets an affinity, and is then first mounted by an older pod on another node.
 )
 SEEDS = 2000 if IS_THOROUGH else 120
 

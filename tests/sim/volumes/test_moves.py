@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.node.kubelet.volumes.host_path_records import HostPathRecords
 from tests.node.kubelet.volumes.machine_files import locked_directory
 from tests.sim.control.steered import in_virtual_time
 from tests.sim.volumes.machine import Claim, Machine, Pause, Writer
@@ -80,11 +81,33 @@ async def test_new_volume_gets_a_directory_of_its_own_on_the_node_that_another_h
 
 
 @in_virtual_time
+async def test_volume_that_is_older_than_the_kubelets_of_a_new_cluster_is_new(cluster):
+    first = await moved_volume(cluster)
+    cluster.create("two").created_s = 1
+    cluster.machine.start_kubelet("node-2")
+    assert await cluster.run("two", 0) != first
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+@in_virtual_time
+async def test_new_volume_shares_where_another_was_last_mounted_unless_that_runs_on_another_node(cluster, is_running):
+    database = Writer("db", cluster.create("one"), "node-0", known_state="living")
+    assert await cluster.machine.start_container(database)
+    cluster.machine.writers.append(database)
+    if not is_running:
+        cluster.machine.remove_pod(database)
+    await cluster.run("one", 1)
+    cluster.create("two")
+    assert (await cluster.run("two", 1) == database.directory) != is_running
+
+
+@in_virtual_time
 async def test_volume_that_was_not_mounted_before_a_backup_is_new_after_the_restore(cluster):
     cluster.create("two")
     first = await moved_volume(cluster)
     for root in cluster.machine.directory.glob("kubelet-*"):
         shutil.rmtree(root)
+        HostPathRecords(root).mark_incomplete()
     cluster.start_kubelets()
     assert await cluster.run("two", 0) != first
 

@@ -34,6 +34,7 @@ class TwoKindsOfHostPath:
         self.cluster = cluster
         self.path = path
         self.created = AFTER_UPGRADE  # the time at which volumes are created
+        (started(cluster).root / "host-paths/placements").write_text("100")  # The time of an upgrade.
         self.volumes: dict[str, PersistentVolume] = {}
         self.warnings: dict[str, str] = {}
         self.notes: dict[str, str] = {}  # the events of the type Normal about other volumes

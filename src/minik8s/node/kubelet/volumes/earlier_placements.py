@@ -87,6 +87,7 @@ def _first_homes(request: MountRequest, traces: EarlierTraces) -> list[str]:
         is_only_volume = not (request.records or bound_others(request) or volume.has_affinity)
         return _chosen(marked, request) if is_only_volume else []  # It takes over what a deleted volume has left.
     if volume.has_affinity:
+        own = own or [copy for copy in used if copy.home == volume.only_node]  # The pod is older than the affinity.
         is_affinity_new = volume.only_node and not own and not bound_others(request)
         return _chosen(marked if is_affinity_new else own, request)
     if rivals(request):

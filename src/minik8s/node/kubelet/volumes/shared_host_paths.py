@@ -17,6 +17,7 @@ from minik8s.node.kubelet.volumes.host_path_records import DIRECTORY, HostPathRe
 from minik8s.node.kubelet.volumes.node_files import HostPathUse, NodeFiles
 from minik8s.node.kubelet.volumes.path_locks import locking_path
 from minik8s.node.kubelet.volumes.placement_plan import ListAge, PlacementPlan, plan_placement
+from minik8s.node.kubelet.volumes.volume_holders import files_on_other_nodes
 from minik8s.node.kubelet.volumes.volume_placement import (
     OWN_HOME_PREFIX,
     HostPathCopy,
@@ -85,6 +86,7 @@ def locate_shared(
     if plan.to_write or plan.to_remove:
         with locking_path(own.root, volume.path):
             request, traces = _read_request(own, path, volume, listed, pod, age)
+            request = _with_mounts_of_other_nodes(request, own)
             plan = plan_placement(request, traces, age)
             place = _locate_in_home(own, use, request, plan, warn)
             if place.path.is_relative_to(place.node.directory):
@@ -154,6 +156,20 @@ def _read_request(
     paths = {volume.path, *(other.path for other in others if other.created_s <= recorded_since_s)}
     marked_homes = {marked: _marked_nodes(homes, marked) for marked in paths}
     return request, EarlierTraces(recorded_since_s=recorded_since_s, marked_homes=marked_homes)
+
+
+def _with_mounts_of_other_nodes(request: MountRequest, own: NodeFiles) -> MountRequest:
+    mounted = files_on_other_nodes(own.root)
+    copies = []
+    for copy in request.copies:
+        home = _files_of(own, copy.home)
+        place = Path(os.path.realpath(home.own_path(request.volume.path)))
+        # A path of the machine around the cluster's directory, such as `/`, is no volume of that home.
+        directory = home.directory.resolve()
+        in_home = [files for files in mounted if files.is_relative_to(directory)]
+        is_mounted = any(place.is_relative_to(files) or files.is_relative_to(place) for files in in_home)
+        copies.append(replace(copy, is_mounted_elsewhere=is_mounted))
+    return replace(request, copies=copies)
 
 
 def _locate_in_home(

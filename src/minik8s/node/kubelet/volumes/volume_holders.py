@@ -44,6 +44,15 @@ def find_volume_users(home: Path, volumes: Collection[str]) -> list[VolumeUser]:
     return users
 
 
+def files_on_other_nodes(root: Path) -> list[Path]:
+    """Returns the files of the claims that the peers of the kubelet with the directory `root` have set up."""
+    files = []
+    for peer in peer_roots(root):
+        for home in peer.glob("pods/*"):
+            files += _files_of_pod(home, with_read_only=True)
+    return files
+
+
 def record_access(home: Path, volume: str, *, is_read_only: bool) -> None:
     """Records whether the pod with the directory `home` only reads one of its volumes. Raises OSError."""
     mark = home / _READ_ONLY_MARKS / volume
@@ -80,11 +89,11 @@ def _is_locked(home: Path) -> bool:
     return False
 
 
-def _files_of_pod(home: Path) -> list[Path]:
+def _files_of_pod(home: Path, *, with_read_only: bool = False) -> list[Path]:
     files = []
     with suppress(FileNotFoundError, NotADirectoryError):  # The pod has no claims, or its kubelet is removing it.
         for link in (home / LINKS).iterdir():
-            if link.is_symlink() and not (home / _READ_ONLY_MARKS / link.name).exists():
+            if link.is_symlink() and (with_read_only or not (home / _READ_ONLY_MARKS / link.name).exists()):
                 files.append(_files_behind(link, home))
     return files
 

@@ -70,6 +70,7 @@ class HostPathCopy(msgspec.Struct, frozen=True, kw_only=True):
     has_files: bool = False
     changed_at_ns: int | None = None  # None: it does not exist
     was_used: bool = False  # A pod has had it, so it should exist.
+    is_mounted_elsewhere: bool = False  # by a pod on another node than that of the request
 
     @property
     def exists(self) -> bool:
@@ -219,10 +220,12 @@ def _first_home(request: MountRequest) -> str:
     """Returns the first home that the volume wants, and that has no files of a volume which it must not share."""
     wanted = []
     barred = {record.home for record in records_of(request.volume, request.records)}  # those for its other nodes
+    # A short visit on this node, as of a backup job, must not lead a new volume to a database that runs on another.
+    mounted_elsewhere = {copy.home for copy in request.copies if copy.is_mounted_elsewhere}
     for other in request.others:
         for record in () if other.is_released else records_of(other, request.records):
             is_asked = _share_on_all_nodes(request.volume, _with_recorded_claim(other, [record]))
-            if is_asked or record.node == request.node:
+            if is_asked or (record.node == request.node and record.home not in mounted_elsewhere):
                 wanted.append(record.home)
             else:
                 barred.add(record.home)
