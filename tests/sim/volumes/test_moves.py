@@ -8,6 +8,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from minik8s.node.kubelet.volumes.host_path_records import HostPathRecords
 from tests.node.kubelet.volumes.machine_files import locked_directory
@@ -304,3 +305,60 @@ async def test_moved_volume_of_0_8_0_finds_its_files_after_a_new_affinity_or_nam
     vars(cluster.machine.claims["one"]).update(affinity)
     assert (await cluster.run("one", 1) == directory) == is_found
     assert (str(directory) in cluster.messages("HostPathOnOtherNodes")) != is_found
+
+
+@in_virtual_time
+async def test_new_volume_keeps_away_from_a_volume_of_0_8_0_that_has_no_record_yet(cluster):
+    cluster.machine.release = "0.8.0"
+    cluster.start_kubelets()
+    directory = await moved_volume(cluster)
+    cluster.machine.release = "current"
+    cluster.start_kubelets()
+    cluster.create("two", "inner")
+    assert not (await cluster.run("two", 0)).is_relative_to(directory)
+
+
+@in_virtual_time
+async def test_volume_of_0_9_0_cannot_have_moved_on_a_machine_with_one_node(cluster):
+    shutil.rmtree(cluster.machine.directory / "kubelet-node-1")
+    cluster.create("one")
+    directory = await cluster.run("one", 0)
+    cluster.keep_only_what_0_9_0_records()
+    cluster.create("two")
+    assert await cluster.run("two", 0) == directory
+
+
+@in_virtual_time
+async def test_volume_with_files_per_node_has_no_directory_twice(cluster):
+    directory = await moved_volume(cluster)
+    cluster.create("everywhere", is_on_linux=True)
+    assert await cluster.run("everywhere", 1) == directory
+    del cluster.machine.claims["one"]
+    assert await cluster.run("everywhere", 0) != directory
+
+
+@in_virtual_time
+async def test_volume_with_an_affinity_shares_with_no_other_node(cluster):
+    cluster.create("pinned", mode="ReadWriteMany", only_node="node-0")
+    cluster.create("free", mode="ReadWriteMany")
+    assert await cluster.run("pinned", 0) != await cluster.run("free", 1)
+
+
+@in_virtual_time
+async def test_volume_keeps_its_files_if_a_new_one_around_it_has_come_while_it_was_deleted(cluster):
+    cluster.create("db", "db")
+    directory = await cluster.run("db", 0)
+    del cluster.machine.claims["db"]
+    cluster.create("web")
+    await cluster.run("web", 0)
+    cluster.create("db", "db")
+    assert await cluster.run("db", 1) == directory
+
+
+@in_virtual_time
+async def test_kubelet_that_may_not_list_volumes_takes_no_record_for_left_behind(cluster):
+    cluster.create("one")
+    directory = await cluster.run("one", 0)
+    cluster.machine.kubelets["node-1"] = replace(cluster.machine.kubelets["node-1"], volume_reader=None)
+    cluster.create("two")
+    assert await cluster.run("two", 1) != directory

@@ -7,8 +7,9 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from minik8s.api.core_v1 import PersistentVolumeClaim
+from minik8s.api.core_v1 import EphemeralContainer, PersistentVolumeClaim, VolumeMount
 from minik8s.node.kubelet.pods import holder_wait
+from minik8s.node.kubelet.pods.volume_setup import set_up_volumes
 from minik8s.node.kubelet.volumes.volume_holders import announcing_start
 from tests.helpers.factories import make_pod
 from tests.sim.control.steered import in_virtual_time
@@ -113,8 +114,10 @@ async def test_reader_neither_waits_nor_is_waited_for(machine, node, is_old_read
 @in_virtual_time
 async def test_reader_becomes_a_holder_when_it_gets_a_container_that_writes(machine):
     old = await holder(machine, "living", is_read_only=True)
-    old.is_read_only = False
-    await machine.refresh_volumes(old)
+    pod = old.pod("living")
+    debugger = EphemeralContainer(name="debug", volumeMounts=[VolumeMount(name="v", mountPath="/v")])
+    pod = replace(pod, spec=replace(pod.spec, ephemeralContainers=[debugger]))
+    await set_up_volumes(machine.kubelets[old.node], pod, pod.spec.volumes, (), is_refresh=False)
     old.state = "deleted"
     assert not await machine.start_container(add_pod(machine, "new", "node-1"))
 

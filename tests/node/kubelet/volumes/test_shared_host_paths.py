@@ -1,6 +1,7 @@
 """A PersistentVolume has the same files on all nodes, and files that nodes already have stay where they are."""
 
 import asyncio
+import errno
 import json
 import os
 import re
@@ -306,3 +307,29 @@ def test_empty_volume_names_the_files_that_another_node_gets_at_its_path(data):
     shutil.copy(other / "rows", place)
     assert data.mount(1) == place
     assert data.warnings == {}
+
+
+def test_directory_that_the_user_has_given_up_does_not_become_the_volumes_again(data):
+    data.created = BEFORE_UPGRADE
+    first, second = data.mount_own(0, write="old"), data.mount_own(1, write="new")
+    data.mount(0)
+    first.rename(first.with_name("aside"))
+    data.mount(0)
+    data.mount_own(0, write="other")
+    assert data.mount(0) == second
+
+
+def test_volume_moves_although_its_record_cannot_be_written(data, monkeypatch):
+    place = data.mount(0)
+    data.node(1)
+    monkeypatch.setattr(os, "fsync", Mock(side_effect=OSError(errno.ENOSPC, "full")))
+    assert data.mount(1) == place
+
+
+def test_link_in_a_directory_of_its_own_creates_nothing_on_the_machine(data):
+    for number in (0, 1):
+        data.mount(number, name="one")
+    (data.mount(0, name="two") / "link").symlink_to(data.cluster)
+    with pytest.raises(OSError, match="does not exist"):
+        data.mount(0, "link/new", name="three")
+    assert not (data.cluster / "new").exists()
