@@ -3,6 +3,7 @@
 records ─▶ episodes ─▶ linearize ─▶ replay ─▶ watches, serializable and past reads, hashes, lost writes
 """
 
+import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -10,16 +11,22 @@ from dataclasses import dataclass, field
 from minik8s.store.verify.etcd_model import ModelState, execute_request, range_result, responses_agree
 from minik8s.store.verify.history import (
     CallResponse,
+    DeleteResult,
     Event,
     HashKvResponse,
+    KeyValue,
+    OperationResult,
     Put,
+    PutResult,
     QuiescentPoint,
     Range,
+    RangeResult,
     Record,
     RecordedCall,
     RecordedWatch,
     Request,
     Txn,
+    TxnResult,
 )
 from minik8s.store.verify.linearize import Change, LinearizationResult, created_revision, event_changes, linearize
 from minik8s.store.verify.replay import ReconstructedHistory
@@ -115,7 +122,40 @@ def _find_unrecorded_write(
     )
     if recorded_puts & watched_changes.get(revision, frozenset()):  # The store has repeated a write, or not refused it.
         return ""
+    if _is_read_as_recorded_put(calls, revision):
+        return ""
     return f"no recorded call has written revision {revision}, so the store had earlier data or another writer"
+
+
+def _is_read_as_recorded_put(calls: list[RecordedCall], revision: int) -> bool:
+    """Whether a read shows that `revision` has the put of a call which was refused, or was applied at another one."""
+    answered = [(call, call.answer) for call in calls if call.answer and not call.answer.error]
+    read_kvs = [kv for _, answer in answered for kv in _kvs_read(answer.results)]
+    shown = {("put", kv.key, kv.value) for kv in read_kvs if kv.mod_revision == revision}
+    known_s = min((call.end_s for call, answer in answered if answer.revision >= revision), default=math.inf)
+    for call in calls:
+        if call.begin_s > known_s:
+            continue
+        if call.refused and shown & _changes_made_by_puts((call.request,)):
+            return True
+        # If the very first write has a much later revision, the store had earlier data, perhaps from the same program.
+        is_next = call.answer and (revision > _FIRST_WRITTEN_REVISION or call.answer.revision == revision + 1)
+        if call.answer and is_next and shown & _acknowledged_puts(call.request, call.answer):
+            return True
+    return False
+
+
+def _kvs_read(results: Iterable[OperationResult]) -> Iterator[KeyValue]:
+    for result in results:
+        match result:
+            case RangeResult():
+                yield from result.kvs or ()
+            case DeleteResult():
+                yield from result.previous
+            case PutResult(previous=KeyValue() as previous):
+                yield previous
+            case TxnResult():
+                yield from _kvs_read(result.results)
 
 
 def _group_records_by_type(
