@@ -1,10 +1,13 @@
 """The command says by its exit code whether a history is one of a store."""
 
+import json
+
+import msgspec
 import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.verify import command
-from minik8s.store.verify.history import CallResponse, Put, PutResult, Range, encode_line
+from minik8s.store.verify.history import CallResponse, KeyValue, Put, PutResult, Range, encode_line
 from tests.store.verify.histories import A1, call, history, ranged, skip, spoiled
 
 
@@ -65,3 +68,62 @@ def test_run_must_begin_at_a_revision_that_a_store_can_have(revision):
     start = f'{{"type": "run", "format": 1, "revision": {revision}, "has_account": true}}\n'
     result = CliRunner().invoke(command, ["-"], input=start)
     assert result.exit_code == 2 and "$.revision" in result.output
+
+
+@pytest.mark.parametrize("is_refused", [True, False])
+def test_read_that_shows_a_refused_or_repeated_put_is_a_violation(is_refused):
+    second = call(Put("a", "2"), CallResponse(4, (PutResult(),)), 2, 5)
+    if is_refused:
+        second = msgspec.structs.replace(second, answer=None, refused="etcdserver: too many requests")
+    read = call(Range("a"), ranged(3, KeyValue("a", "2", 2, 3, 2)), 3, 4)
+    records = [call(Put("a", "1"), CallResponse(2, (PutResult(),)), 0, 1), read, second]
+    result = CliRunner().invoke(command, ["-", "--json"], input=b"".join(map(encode_line, records)))
+    report = json.loads(result.stdout)
+    assert (result.exit_code, report["violations"], report["linearizable"]) == (1, 1, False)
+
+
+def test_values_of_an_earlier_run_do_not_accuse_the_store_and_the_violation_stays_counted():
+    read = call(Range("a"), ranged(90, A1), 0, 2)
+    records = [read, call(Put("a", "1"), CallResponse(91, (PutResult(),)), 1, 3)]
+    result = CliRunner().invoke(command, ["-", "--json"], input=b"".join(map(encode_line, records)))
+    assert (result.exit_code, json.loads(result.stdout)["violations"]) == (3, 1)
+
+
+RUN = """{"type": "run", "format": 1, "revision": 1, "has_account": true}
+{"type": "call", "begin_s": 1, "end_s": 2, "request": {"type": "put", "key": "a", "value": "é"}, "outcome": "ok"}
+{"type": "changes", "at_s": 3, "revision": 2, "events": [["put", ["a", "é", 2, 2, 1, 0]]]}
+{"type": "followed", "key": "a", "end": "", "first": 1, "last": 2}
+{"type": "end", "at_s": 3, "revision": 2}
+"""
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        RUN.encode("utf-8-sig"),
+        RUN.replace("\n", "\r\n").encode("utf-16"),
+        ("\ufeff" + RUN).encode("utf-16-be"),
+        RUN.replace('"format": 1', '"format": "1"').encode(),
+        RUN.replace('"format": 1', '"format": 1.0').encode(),
+    ],
+    ids=["byte order mark", "PowerShell", "big-endian", "format as a string", "format as a float"],
+)
+def test_file_is_read_as_people_save_it(content):
+    result = CliRunner().invoke(command, ["-"], input=content)
+    assert result.exit_code == 0, result.output
+
+
+@pytest.mark.parametrize(
+    "content, reason",
+    [
+        (RUN.split("\n", 1)[1], 'must have the type "run"'),
+        ('{"type": "watch", "id": 1, "at_s": 1, "key": "a"}\n' + RUN, 'must have the type "run"'),
+        (RUN.replace('"format": 1', '"format": "one"'), "format must be a number"),
+        (RUN.replace('"format": 1', '"format": "3"'), "it has format 3"),
+        (RUN.replace('"outcome"', '"earlier": ' + '[{"type": "txn", "success": ' * 30_000 + '"outcome"'), "too deeply"),
+    ],
+    ids=["no first line", "first line later", "no number", "newer format", "deep transactions"],
+)
+def test_unreadable_file_is_refused_with_the_cause(content, reason):
+    result = CliRunner().invoke(command, ["-"], input=content)
+    assert result.exit_code == 2 and reason in result.output

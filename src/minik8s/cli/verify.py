@@ -1,10 +1,11 @@
 """`minik8s verify`: checks a recorded history of store calls, and says who has made which mistake."""
 
+import codecs
 import itertools
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import IO, TYPE_CHECKING
 
 import click
 
@@ -75,12 +76,13 @@ def command(target: "StoreTarget", history: Path, as_json: bool, watch_timeout: 
 
     try:
         with click.open_file(str(history), "rb") as file:
+            lines = _lines_in_utf_8(file)
             head = []
-            for line in file:
+            for line in lines:
                 head.append(line)
                 if line.strip():
                     break
-            lines = itertools.chain(head, file)
+            lines = itertools.chain(head, lines)
             if head and is_run(head[-1]):
                 report = _judge_run(lines, target, watch_timeout, timeout, is_live=not file.seekable())
                 code = _print_run_report(report, as_json)
@@ -88,9 +90,21 @@ def command(target: "StoreTarget", history: Path, as_json: bool, watch_timeout: 
                 code = _verify_complete_history(lines, as_json)
     except BadHistory as error:
         raise click.UsageError(f"{history} is not a history: {error}") from error
+    except RecursionError as error:
+        raise click.UsageError(
+            f"{history} is not a history: its transactions or lists are nested too deeply"
+        ) from error
     except (OSError, ValueError) as error:  # The file or the store's credentials cannot be used, which is no verdict.
         raise click.UsageError(str(error)) from error
     raise SystemExit(code)
+
+
+def _lines_in_utf_8(file: IO[bytes]) -> Iterator[bytes]:
+    """Return the lines of a file, which an editor or PowerShell may have saved with a byte order mark, or as UTF-16."""
+    first = file.readline()
+    if first.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return iter((first + file.read()).decode("utf-16").encode().splitlines(keepends=True))
+    return itertools.chain([first.removeprefix(codecs.BOM_UTF8)], file)
 
 
 def _judge_run(
@@ -121,12 +135,13 @@ def _print_run_report(report: "RunReport", as_json: bool) -> int:
                 "kind": mistake.kind,
                 "culprit": mistake.culprit,
                 "text": mistake.text,
+                "assumed": mistake.is_assumed,
                 "faults": faults_during(mistake, report.faults),
                 "cure": cure_of(mistake),
             }
             for mistake in report.mistakes
         ]
-        summary = {name: getattr(report, name) for name in (*counts, "unjudged", "notes")}
+        summary = {name: getattr(report, name) for name in (*counts, "unjudged", "notes", "assumptions")}
         click.echo(json.dumps({"verdict": verdict_of(report), **summary, "mistakes": mistakes}))
     click.echo(describe_run(report), err=as_json)
     if report.mistakes:
@@ -169,7 +184,7 @@ def _format_as_json(report: "VerificationReport") -> str:
         "watches": report.watches,
         "events": report.events,
         "lost": report.lost,
-        "violations": 0 if report.unjudged else len(report.violations),
+        "violations": len(report.violations),
         "linearizable": None if report.unjudged else report.is_linearizable,
         "verdict": _verdict_of(report),
     }

@@ -1,7 +1,9 @@
 """Builds the records of a run step by step, with the model of etcd as the store."""
 
+from msgspec.structs import replace
+
 from minik8s.store.verify.etcd_model import ModelState, execute_request
-from minik8s.store.verify.history import CallResponse, Event, Operation
+from minik8s.store.verify.history import CallResponse, Compare, Event, Operation, Put, Txn
 from minik8s.store.verify.run_format import (
     FORMAT,
     FollowedSpan,
@@ -59,6 +61,16 @@ class Run:
         answer = fields.pop("answer", answer if outcome == "ok" else CallResponse())
         self.records.append(ProgramCall(begin_s, self.now_s, request, outcome, answer, **fields))
 
+    def overlap(self, count: int) -> None:
+        """Let the last calls all be open from the begin of the first one to the end of the last one."""
+        calls = self.records[-count:]
+        self.records[-count:] = [replace(call, begin_s=calls[0].begin_s, end_s=calls[-1].end_s) for call in calls]
+
+    def swap(self, key: str, value: str) -> Txn:
+        """Return a put under the condition that the key stays as it is now."""
+        kv = self.state.get(key)
+        return Txn((Compare(key, "mod", kv.mod_revision if kv else 0),), (Put(key, value),))
+
     def watch(self, key: str, end: str = "", **fields) -> None:
         self.records.append(WatchStart(1, self.now_s, key, end, **fields))
 
@@ -81,11 +93,12 @@ class Run:
             FollowedSpan(*EVERYTHING, covered_from or self._first, revision),
         ]
 
-    def judge(self) -> RunReport:
-        return judge_run(self.finished())
+    def judge(self, **start_fields) -> RunReport:
+        start, *records = self.finished()
+        return judge_run([replace(start, **start_fields), *records])
 
-    def mistakes(self) -> list[str]:
+    def mistakes(self, **start_fields) -> list[str]:
         """Return the kind and the culprit of each mistake, of a run that can be judged."""
-        report = self.judge()
+        report = self.judge(**start_fields)
         assert not report.unjudged
         return [f"{mistake.culprit}: {mistake.kind}" for mistake in report.mistakes]

@@ -9,13 +9,14 @@ from minik8s.store.verify.history import (
     Compare,
     Delete,
     DeleteResult,
+    Event,
     KeyValue,
     Put,
     Range,
     RangeResult,
     Txn,
 )
-from minik8s.store.verify.run_format import ProgramCall, RecordedFault, RunEnd
+from minik8s.store.verify.run_format import ProgramCall, RecordedFault, RunEnd, WatchDelivery
 from minik8s.store.verify.run_report import judge_run
 from minik8s.store.verify.run_text import describe_run
 from tests.store.verify.runs import EVERYTHING, FAST_S, SLOW_S, Run
@@ -25,11 +26,6 @@ TWICE = "program: write applied twice"
 FAILED = "program: failed write applied"
 MISSING = "program: acknowledged write missing"
 STALE = "program: stale read"
-
-
-def swap(run: Run, key: str, value: str) -> Txn:
-    kv = run.state.get(key)
-    return Txn((Compare(key, "mod", kv.mod_revision if kv else 0),), (Put(key, value),))
 
 
 def value_only(key: str, *values: str) -> CallResponse:
@@ -44,7 +40,7 @@ def value_only(key: str, *values: str) -> CallResponse:
         ({"attempts": 4, "answer": NOTHING}, [TWICE]),
         ({"attempts": 2, "outcome": "unknown"}, [TWICE]),
         ({"attempts": 2, "layer": "stub"}, [TWICE]),
-        ({"attempts": 2, "layer": "client"}, ["store: write applied twice"]),
+        ({"attempts": 2, "layer": "client"}, []),
         ({"attempts": 0}, [MISSING]),
         ({"attempts": 0, "layer": "stub", "answer": CallResponse(5)}, ["store: acknowledged write missing"]),
         ({"outcome": "failed"}, [FAILED]),
@@ -74,8 +70,7 @@ def test_attempt_can_arrive_long_after_its_call(outcome, mistakes):
 
 def test_repeated_transaction_whose_condition_fails_because_of_its_first_attempt_is_named():
     run = Run(Put("count", "0"))
-    run.call(swap(run, "count", "1"))
-    run.call(swap(run, "count", "2"), attempts=2)
+    run.call(run.swap("count", "1"), attempts=2)
     assert run.mistakes() == [FAILED]
 
 
@@ -90,7 +85,7 @@ def test_losing_a_race_to_a_writer_of_the_same_value_is_no_mistake(takes_s, has_
     run = Run(Put("count", "0"))
     if has_other_writes:
         run.apply(Put("count", "1"))
-    increment = swap(run, "count", "2")
+    increment = run.swap("count", "2")
     run.apply(increment)
     run.call(increment, takes_s=takes_s)
     assert run.mistakes() == []
@@ -98,9 +93,9 @@ def test_losing_a_race_to_a_writer_of_the_same_value_is_no_mistake(takes_s, has_
 
 def test_update_that_is_repeated_with_a_new_value_is_applied_twice():
     run = Run(Put("count", "0"))
-    first = swap(run, "count", "1")
+    first = run.swap("count", "1")
     run.apply(first)
-    run.call(swap(run, "count", "2"), earlier=(first,), takes_s=SLOW_S)
+    run.call(run.swap("count", "2"), earlier=(first,), takes_s=SLOW_S)
     assert run.mistakes() == [TWICE]
 
 
@@ -258,6 +253,72 @@ def test_watch_must_not_end_by_itself_while_the_program_writes(end, mistakes):
     assert run.mistakes() == mistakes
 
 
+def test_watch_of_an_only_writer_must_not_end_before_a_repeated_value():
+    run = Run()
+    run.watch("a")
+    run.call(Put("a", "up"))
+    run.deliver(2)
+    run.end_watch("ended")
+    run.call(Put("a", "up"))
+    assert run.mistakes(only_writer=True) == ["program: watch fell silent"]
+    assert not run.mistakes() and run.judge().notes
+
+
+def test_event_with_a_wrong_value_is_a_wrong_answer():
+    run = Run()
+    run.watch("a", start_revision=2)
+    run.apply(Put("a", "1"))
+    run.records.append(WatchDelivery(1, run.now_s, (Event("put", KeyValue("a", "other", 2, 2, 1)),)))
+    assert run.mistakes() == ["program: wrong answer"]
+
+
+def test_lines_of_events_count_in_the_order_of_their_times():
+    run = Run()
+    run.watch("a", start_revision=2)
+    for value in "12":
+        run.apply(Put("a", value))
+    run.deliver(2, 3)
+    run.records[-2:] = reversed(run.records[-2:])
+    assert run.mistakes() == []
+
+
+def test_text_that_is_not_latin_1_is_named_as_the_cause():
+    run = Run()
+    run.apply(Put("a", "café".encode().decode("latin-1")))
+    run.call(Put("a", "café"), attempts=0)
+    report = run.judge()
+    assert not report.mistakes and "Latin-1" in report.unjudged[0]
+
+
+def test_run_whose_puts_are_all_missing_is_judged_only_for_an_only_writer():
+    run = Run()
+    for value in "123":
+        run.call(Put("a", value), attempts=0)
+    assert "`only_writer`" in run.judge().unjudged[0]
+    assert run.mistakes(only_writer=True) == [MISSING] * 3
+
+
+@pytest.mark.parametrize("succeeded", [True, False])
+def test_condition_on_the_value_of_a_secret_is_not_checked(succeeded):
+    secret = "/registry/secrets/default/a"
+    run = Run(Put(secret, ""))
+    if succeeded:
+        run.apply(Put("a", "1"))
+    request = Txn((Compare(secret, "value", "", "not_equal" if succeeded else "equal"),), (Put("a", "1"),))
+    run.call(request, attempts=0, answer=CallResponse(run.state.revision, (), succeeded), layer="stub")
+    report = run.judge(only_writer=True)
+    assert report.has_passed and "value of a Secret" in report.notes[0]
+
+
+def test_report_has_no_control_characters_and_counts_the_notes_that_it_leaves_out():
+    run = Run()
+    run.call(Put("a", "1"), outcome="failed", source="app\x1b[2J", error="line\nbreak")
+    report = run.judge()
+    report.notes = ["\a"] * 12
+    lines = describe_run(report).splitlines()
+    assert all(line.isprintable() for line in lines) and "(line\\nbreak)" in lines[2] and "  and 2 more" in lines
+
+
 def test_event_that_the_store_withholds_from_the_recorder_is_not_blamed_on_the_program():
     run = Run()
     for value in "123":
@@ -302,7 +363,7 @@ def random_request(rng: random.Random, run: Run, value: str):
             Range(key),
             Range("a", "g", limit=rng.choice([0, 2])),
             Range("a", "g", only="count"),
-            swap(run, key, value),
+            run.swap(key, value),
             Txn((Compare(key, "version", 0),), (Put(key, value), Put(other, value)), (Range(key), Delete(other))),
             Txn((Compare(key, "version", 0, "greater"),), (Delete(key),), (Range(other),)),
         ]

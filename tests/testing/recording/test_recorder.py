@@ -136,6 +136,29 @@ def test_block_fails_with_each_mistake_of_a_program(endpoint, client):
     kinds += ["watch with a gap", "watch with a repeat", "watch fell silent"]
     assert headings == {f"{kind}: a mistake of the program" for kind in kinds}
     assert 'put "a" = "twice" (test_recorder.py:' in str(failure.value)
+    assert "1 failed, 1 of unknown outcome" in str(failure.value) and '"unknown"' not in str(failure.value)
+
+
+def test_only_writer_is_held_to_every_change_of_its_keys(endpoint, client):
+    with (
+        pytest.raises(AssertionError, match='no recorded call has put "a/2"'),
+        verified_calls(endpoint, prefix="a/", only_writer=True) as recorder,
+    ):
+        recorded = recorder.wrap(client)
+        with recorded.lease(60) as lease:
+            recorded.put("a/1", "leased", lease=lease)
+        client.put("a/2", "bypassed")
+
+
+def test_own_update_may_return_any_version(endpoint, client):
+    def update(key, decide):
+        old = client.get(key)
+        client.put(key, decide(old))
+        return old
+
+    client.put("a", "1")
+    with verified_calls(endpoint) as recorder:
+        recorder.wrap(update)("a", lambda kv: "2")
 
 
 @pytest.mark.parametrize(
@@ -236,7 +259,8 @@ def test_asyncio_client_and_stubs_are_recorded(endpoint, client, tmp_path):
             stream = stub.Watch()
             await stream.write(rpc_pb2.WatchRequest(create_request={"key": b"a"}))
             assert (await stream.read()).created
-            await stub.Put(rpc_pb2.PutRequest(key=b"a", value=b"3"))
+            put = stub.Put(rpc_pb2.PutRequest(key=b"a", value=b"3"))
+            assert await put == await put and await put.code() == grpc.StatusCode.OK
             assert (await stream.read()).events
             stream.cancel()
 
@@ -246,11 +270,53 @@ def test_asyncio_client_and_stubs_are_recorded(endpoint, client, tmp_path):
     assert (code, report["acked"], report["events"]) == (0, 3, 3), report
 
 
-def test_call_that_cannot_be_recorded_leaves_the_run_unjudged_even_if_the_program_goes_on(endpoint, client):
-    with pytest.raises(AssertionError, match="cannot be judged"), verified_calls(endpoint) as recorder:
-        recorder.wrap(client).put("a", "1")
-        with pytest.raises(TypeError, match="lacks the parameter `key` or `value`"):
-            recorder.wrap(lambda name, text: None, "put")("a", "2")
+@pytest.mark.parametrize(
+    "name, function, arguments, reason",
+    [
+        ("put", lambda name, text: 1, ("a", "2"), "lacks the parameter `key` or `value`"),
+        ("put", lambda key, value: 1, ("a", 2), "str or bytes, not int"),
+        ("put", lambda key, value: (False, "error"), ("a", "2"), "not tuple"),
+        ("get", lambda key: [b"1"], ("a",), "not list"),
+        ("update", lambda key, decide: decide(None), ("a", lambda kv: 1), "not int"),
+        ("update", lambda key, change: 1, ("a", str), "`decide`"),
+        ("watch", lambda key: ([], print), ("a",), "must be an iterator"),
+        ("watch", lambda key, kind: [], ("a", "PUT"), "filters its events"),
+        ("", lambda key: 1, ("a",), "is not named put"),
+    ],
+)
+def test_call_that_cannot_be_recorded_works_and_leaves_the_run_unjudged(
+    endpoint, tmp_path, name, function, arguments, reason
+):
+    with CallRecorder(tmp_path / "history", endpoint) as recorder:
+        assert recorder.wrap(function, name)(*arguments) == function(*arguments)
+    code, report = verify(tmp_path / "history")
+    assert code == 3 and reason in report["unjudged"][0]
+
+
+def test_watch_passes_on_events_that_the_recorder_cannot_read(endpoint, tmp_path):
+    with CallRecorder(tmp_path / "history", endpoint) as recorder:
+        assert list(recorder.wrap(lambda key: [{"key": key}, 2], "watch")("a")) == [{"key": "a"}, 2]
+    code, report = verify(tmp_path / "history")
+    assert code == 3 and "must deliver events" in report["unjudged"][0]
+
+
+class Settings(CarelessClient):
+    def set(self, key, value):
+        self._client.put(key, value)
+
+    def __setitem__(self, key, value):
+        self._client.put(key, value)
+
+
+@pytest.mark.parametrize("only_writer, code", [(False, 0), (True, 3)])
+def test_report_names_the_methods_that_are_not_recorded(endpoint, client, tmp_path, only_writer, code):
+    with CallRecorder(tmp_path / "history", endpoint, prefix="a", only_writer=only_writer) as recorder:
+        settings = recorder.wrap(Settings(client))
+        settings.set("a", "1")
+        settings["a"] = "2"
+        settings.get("a")
+    result, report = verify(tmp_path / "history")
+    assert result == code and report["notes"][0].endswith("not checked: __setitem__, set.")
 
 
 @pytest.mark.long

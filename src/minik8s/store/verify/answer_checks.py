@@ -1,38 +1,35 @@
 """Checks the answer of each acknowledged call against the store's account. Pure.
 
-An answer is right if it was true at some revision between the call's floor and its ceiling. The code of a program may
-build an answer itself, for example after it has read a key to learn the outcome of a write. So it is not held to the
-revision and the counts that it reports for a write, whereas a stub or the store's client is.
+An answer is right if it was true at some revision between the call's floor and its ceiling, and at the revision that it
+states. The code of a program may build the answer to a write itself, after it has read the key to learn the outcome. So
+it may state a later revision at which its write was still in effect, whereas a stub or the store's client may not.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
-from heapq import merge
-from itertools import chain
-
-from minik8s.store.verify.etcd_model import ModelState, execute_request, range_result
-from minik8s.store.verify.history import (
-    Delete,
-    DeleteResult,
-    KeyValue,
-    Operation,
-    OperationResult,
-    Put,
-    PutResult,
-    Range,
-    RangeResult,
-    Txn,
-    TxnResult,
-)
-from minik8s.store.verify.mistakes import Mistake, MistakeKind, call_mistake, describe_version, quote
+from minik8s.store.verify.call_bounds import PlacedCall
+from minik8s.store.verify.etcd_model import range_result
+from minik8s.store.verify.history import Delete, Operation, Put, Range, RangeResult, Txn
+from minik8s.store.verify.mistakes import Mistake, MistakeKind, call_mistake, culprit_of, describe_version, quote
 from minik8s.store.verify.revision_bounds import RevisionFloors
 from minik8s.store.verify.run_format import ProgramCall, named_ranges
 from minik8s.store.verify.store_account import StoreAccount
-from minik8s.store.verify.write_claims import PlacedCall, may_have_changed_nothing
+from minik8s.store.verify.true_answers import (
+    is_answer_at,
+    is_true_unchanged,
+    needs_no_change,
+    reads_agree,
+    states,
+    states_during,
+    versions_agree,
+)
 from minik8s.store.verify.write_effects import (
     is_in_effect,
     keys_written,
     possible_revisions,
-    reported_branch,
+    reported_deletions,
+    reported_operations,
+    reported_puts,
+    reports_change,
+    takes_reported_branches,
     writes_in,
 )
 
@@ -45,52 +42,74 @@ class AnswerChecker:
     def __init__(self, account: StoreAccount) -> None:
         self.permitted_stale_reads = 0
         """The number of stale reads whose callers have asked for serializable ones."""
+        self.later_revisions: list[ProgramCall] = []
+        """The writes that state a revision at which they were in effect, but were not applied."""
+        self.earlier_rounds: list[ProgramCall] = []
+        """The updates that account for the change of another round than their last one."""
         self._account = account
-        self._floors = RevisionFloors(0)  # What a read has returned, no later read may lack.
+        # What a read has returned, no later read may lack. The store is held only to its own answers.
+        self._floors = {"program": RevisionFloors(0), "store": RevisionFloors(0)}
 
     def check(self, placed: PlacedCall) -> Mistake | None:
         call = placed.call
         request = call.request
-        floor = max(placed.floor, self._floors.before(call.begin_s))
-        ceiling = max(floor, placed.ceiling)
         if isinstance(request, Range):
-            return self._check_read(call, request, floor, ceiling)
-        if placed.revision and call.layer == "program":
+            floor = max(placed.floor, self._floors[culprit_of(call.layer)].before(call.begin_s))
+            return self._check_read(call, request, floor, max(floor, placed.ceiling))
+        if placed.revision > placed.ceiling:
+            text = f"was acknowledged before it was applied at revision {placed.revision}, after a later call's write."
+            return call_mistake(MistakeKind.MISSING, call, text)
+        if placed.revision and self._has_results_of_change(placed):
+            return self._check_revision_of_change(placed)
+        if needs_no_change(self._account, placed) or self._shares_put(placed):
+            return self._check_revision_without_change(placed)
+        if _is_serializable(request) and self._has_old_answer(placed):
+            self.permitted_stale_reads += 1
             return None
-        if placed.revision and not may_have_changed_nothing(call) and call.answer.revision in (0, placed.revision):
-            return self._check_results_of_write(call, placed.revision)
-        return self._check_call_without_change(placed)
+        return self._write_mistake(placed)
 
     def _check_read(self, call: ProgramCall, request: Range, floor: int, ceiling: int) -> Mistake | None:
-        answered = call.answer.revision
+        stated = call.answer.revision
         result = next((result for result in call.answer.results if isinstance(result, RangeResult)), None)
         if result is None:
             return None
 
         def is_true_at(revision: int) -> bool:
-            return _reads_agree(request, self._read(request, revision), result)
+            return reads_agree(request, self._read(request, revision), result)
+
+        def mistake(kind: MistakeKind, revision: int, moment: str = "") -> Mistake:
+            return call_mistake(
+                kind, call, _describe_read(request, result, self._read(request, revision), revision, moment)
+            )
 
         if request.revision > 0:
-            if is_true_at(request.revision):
-                return None
-            return self._read_mistake(MistakeKind.WRONG_ANSWER, call, request, result, request.revision)
-        if floor <= answered <= ceiling and is_true_at(answered):
+            return None if is_true_at(request.revision) else mistake(MistakeKind.WRONG_ANSWER, request.revision)
+        if stated > ceiling:
+            return _future_revision(call)
+        if stated >= floor and is_true_at(stated):
             return None
+        if stated and self._knows(request, stated) and not is_true_at(stated):
+            is_stale = stated >= floor and not is_true_at(floor) and self._is_old(request, result, floor)
+            kind = MistakeKind.STALE_READ if is_stale and not request.serializable else MistakeKind.WRONG_ANSWER
+            return mistake(kind, stated, ", which its answer states,")
 
         # No revision before the newest version in the result can have been read.
         first = min(ceiling, max([floor, *(kv.mod_revision for kv in result.kvs or ())]))
-        last = floor if 0 < answered < floor else ceiling
-        for revision in self._states(request, min(first, last), last):
+        last = floor if stated else ceiling
+        for revision in states(self._account, request, min(first, last), last):
             if is_true_at(revision):
-                self._floors.add(call.end_s, revision)
+                self._floors["program"].add(call.end_s, revision)
+                if revision > floor and call.layer != "program":
+                    self._floors["store"].add(call.end_s, revision)
                 return None
 
         is_old = self._is_old(request, result, floor)
         if is_old and request.serializable:
             self.permitted_stale_reads += 1
             return None
-        kind = MistakeKind.STALE_READ if is_old else MistakeKind.WRONG_ANSWER
-        return self._read_mistake(kind, call, request, result, floor)
+        return mistake(
+            MistakeKind.STALE_READ if is_old else MistakeKind.WRONG_ANSWER, floor, ", before the call began,"
+        )
 
     def _is_old(self, request: Range, result: RangeResult, floor: int) -> bool:
         """Whether a result was true before `floor`, or can have been true at a revision that is not tried."""
@@ -99,54 +118,57 @@ class AnswerChecker:
             return False
         if not self._account.covers(request.key, request.end, newest, floor):
             return True
-        for tried, revision in enumerate(self._states(request, newest, floor)):
-            if tried == _EARLIER_STATES_MAX or _reads_agree(request, self._read(request, revision), result):
+        for tried, revision in enumerate(states(self._account, request, newest, floor)):
+            if tried == _EARLIER_STATES_MAX or reads_agree(request, self._read(request, revision), result):
                 return True
         return False
 
-    def _read_mistake(
-        self, kind: MistakeKind, call: ProgramCall, request: Range, result: RangeResult, revision: int
-    ) -> Mistake:
-        expected = self._read(request, revision)
-        moment = f"at revision {revision}" if request.revision else f"at revision {revision}, before the call began,"
-        actual_kvs = {kv.key: kv for kv in result.kvs or ()}
-        expected_kvs = {kv.key: kv for kv in expected.kvs or ()}
-        for key in sorted(actual_kvs.keys() | expected_kvs.keys()):
-            if not _versions_agree(expected_kvs.get(key), actual_kvs.get(key)):
-                subject = f" for {quote(key)}" if request.end else ""
-                returned = describe_version(actual_kvs.get(key))
-                stored = describe_version(expected_kvs.get(key))
-                return call_mistake(kind, call, f"returned {returned}{subject}, but {moment} the store had {stored}.")
-        counts = [len(read.kvs or ()) + read.omitted for read in (result, expected)]
-        return call_mistake(kind, call, f"counted {counts[0]} keys, but {moment} the store had {counts[1]}.")
-
-    def _check_results_of_write(self, call: ProgramCall, revision: int) -> Mistake | None:
-        if isinstance(call.request, Put) and not call.request.has_previous:
-            return None
-        if isinstance(call.request, Delete) and not call.answer.revision:  # The change can be another deletion's.
-            return None
-        if self._is_answer_at(call, revision - 1):
-            return None
-        text = f"was applied at revision {revision}, but its results are not those of that revision."
-        return call_mistake(MistakeKind.WRONG_ANSWER, call, text)
-
-    def _check_call_without_change(self, placed: PlacedCall) -> Mistake | None:
-        """Check a write that has found no change of its own, or a transaction that has only read."""
+    def _has_results_of_change(self, placed: PlacedCall) -> bool:
         call = placed.call
-        writes = writes_in(reported_branch(call))
-        if self._needs_no_change(placed, writes):
+        if call.earlier and not self._can_have_made(call, placed.revision):
+            self.earlier_rounds.append(call)
+            return True
+        if is_answer_at(self._account, call, placed.revision - 1):
+            return True
+        if call.layer != "program" and call.answer.revision:
+            return False
+        # Its change can be another one that fits as well, or its code has read the results later.
+        return any(is_answer_at(self._account, call, revision) for revision in states_during(self._account, placed))
+
+    def _check_revision_of_change(self, placed: PlacedCall) -> Mistake | None:
+        call = placed.call
+        stated = call.answer.revision
+        if stated in (0, placed.revision):
             return None
-        if _is_serializable(call.request) and self._has_old_answer(placed):
-            self.permitted_stale_reads += 1
+        if stated > placed.ceiling:
+            return _future_revision(call)
+        certain = writes_in(operation for operation in reported_operations(call) if not isinstance(operation, Txn))
+        is_in_place = all(is_in_effect(self._account, write, stated) for write in certain)
+        if self._knows(call.request, stated) and not is_in_place:
+            text = f"states revision {stated}, but was applied at revision {placed.revision}."
+            return call_mistake(MistakeKind.WRONG_ANSWER, call, text)
+        if reports_change(call):
+            self.later_revisions.append(call)
+        return None
+
+    def _check_revision_without_change(self, placed: PlacedCall) -> Mistake | None:
+        call = placed.call
+        stated = call.answer.revision
+        if stated > placed.ceiling:
+            return _future_revision(call)
+        if not stated or not self._knows(call.request, stated) or self._shares_put(placed):
             return None
-        if writes and not self._has_ignored_condition(placed):
-            told = f" as revision {call.answer.revision}" if call.answer.revision else ""
-            text = f"was acknowledged{told}, but the store has no such change after revision {placed.floor}."
-            return call_mistake(MistakeKind.MISSING, call, text)
-        verb = "succeeded" if call.answer.succeeded else "not succeeded"
-        text = f"has {verb}, says its answer, which fits no revision from {placed.floor} to {placed.ceiling}."
-        is_old = not writes and 0 < call.answer.revision < placed.floor
-        return call_mistake(MistakeKind.STALE_READ if is_old else MistakeKind.WRONG_ANSWER, call, text)
+        if is_true_unchanged(self._account, call, stated):
+            return None
+        return call_mistake(MistakeKind.WRONG_ANSWER, call, f"states revision {stated}, at which its answer is false.")
+
+    def _shares_put(self, placed: PlacedCall) -> bool:
+        """Whether the client has taken an equal put for its own, as it can in a store without write ids."""
+        call = placed.call
+        is_put_of_client = call.layer == "client" and isinstance(call.request, Put)
+        return (
+            is_put_of_client and call.answer.revision > placed.floor and self._can_have_made(call, call.answer.revision)
+        )
 
     def _has_old_answer(self, placed: PlacedCall) -> bool:
         """Whether the answer of a transaction was true before its floor, or the account cannot tell."""
@@ -154,64 +176,71 @@ class AnswerChecker:
         revision = call.answer.revision
         if revision >= placed.floor:
             return False
-        is_known = all(self._account.covers(key, end, revision, revision) for key, end, _ in named_ranges(call.request))
-        return not is_known or self._is_answer_at(call, revision)
+        return not self._knows(call.request, revision) or is_answer_at(self._account, call, revision)
 
-    def _needs_no_change(self, placed: PlacedCall, writes: Sequence[Put | Delete]) -> bool:
-        """Whether the answer of a call is true without a change of its own."""
+    def _write_mistake(self, placed: PlacedCall) -> Mistake:
+        """Say what is wrong with a write or a transaction whose answer is true at no revision."""
         call = placed.call
-        request = call.request
         account = self._account
+        if placed.revision:
+            text = f"was applied at revision {placed.revision}, but its results are not those of that revision."
+            if isinstance(call.request, Delete):
+                count = len(keys_written(account, call.request, placed.revision))
+                text = (
+                    f"counted {reported_deletions(call)} deleted keys, but had {count} at revision {placed.revision}."
+                )
+            return call_mistake(MistakeKind.WRONG_ANSWER, call, text)
 
-        def states() -> Iterator[int]:
-            answered = [call.answer.revision] if placed.floor <= call.answer.revision <= placed.ceiling else []
-            return chain(answered, self._states(request, placed.floor, placed.ceiling))
+        operations = reported_operations(call)
+        writes = writes_in(operations)
+        branch = Txn(success=tuple(operations))
+        fitting = possible_revisions(account, reported_puts(call) or writes, placed.floor, placed.ceiling)
+        for revision in fitting:
+            if self._can_have_made(call, revision) and call.answer.revision in (0, revision):
+                text = f"was acknowledged, but its change at revision {revision} is that of another call, too."
+                return call_mistake(MistakeKind.MISSING, call, text)
+            if keys_written(account, branch, revision) and not takes_reported_branches(account, call, revision - 1):
+                text = f"was applied at revision {revision}, where its conditions choose the other branch."
+                return call_mistake(MistakeKind.WRONG_ANSWER, call, text)
+        if writes_in(operation for operation in operations if not isinstance(operation, Txn)):
+            told = f" as revision {call.answer.revision}" if call.answer.revision else ""
+            text = f"was acknowledged{told}, but the store has no such change after revision {placed.floor}."
+            return call_mistake(MistakeKind.MISSING, call, text)
+        verb = "succeeded" if call.answer.succeeded else "not succeeded"
+        text = f"has {verb}, says its answer, which fits no revision from {placed.floor} to {placed.ceiling}."
+        is_old = 0 < call.answer.revision < placed.floor
+        return call_mistake(MistakeKind.STALE_READ if is_old else MistakeKind.WRONG_ANSWER, call, text)
 
-        def are_in_effect(revision: int) -> bool:
-            return all(is_in_effect(account, write, revision) for write in writes)
+    def _can_have_made(self, call: ProgramCall, revision: int) -> bool:
+        has_keys = bool(keys_written(self._account, call.request, revision))
+        return has_keys and takes_reported_branches(self._account, call, revision - 1)
 
-        if writes and call.layer == "program":
-            # A program that finds the keys as it wants them cannot tell whether its own first attempt has done that.
-            has_chosen_branch = not isinstance(request, Txn) or any(
-                account.succeeds(request, revision) == call.answer.succeeded for revision in states()
-            )
-            return has_chosen_branch and any(map(are_in_effect, states()))
-        if any(isinstance(write, Put) for write in writes):
-            return False
-        return any(are_in_effect(revision) and self._is_answer_at(call, revision) for revision in states())
-
-    def _has_ignored_condition(self, placed: PlacedCall) -> bool:
-        """Whether the writes of a transaction's answer were applied, although its conditions chose the other branch."""
-        request = placed.call.request
-        if not isinstance(request, Txn):
-            return False
-        branch = Txn(success=reported_branch(placed.call))
-        for revision in possible_revisions(self._account, writes_in((branch,)), placed.floor, placed.ceiling):
-            is_other_branch = self._account.succeeds(request, revision - 1) != placed.call.answer.succeeded
-            if is_other_branch and keys_written(self._account, branch, revision):
-                return True
-        return False
-
-    def _is_answer_at(self, call: ProgramCall, revision: int) -> bool:
-        """Whether the model gives the call's answer for the keys of a revision."""
-        account = self._account
-        request = call.request
-        kvs = {kv.key: kv for key, end, _ in named_ranges(request) for kv in account.select(key, end, revision)}
-        leases = frozenset(write.lease for write in writes_in((request,)) if isinstance(write, Put))
-        state = ModelState(revision, keys=tuple(kvs[key] for key in sorted(kvs)), leases=leases)
-        expected = execute_request(state, request, lambda past, key, end: account.select(key, end, past)).answer
-        if isinstance(request, Txn) and expected.succeeded != call.answer.succeeded:
-            return False
-        return _results_agree(reported_branch(call), expected.results, call.answer.results)
+    def _knows(self, request: Operation, revision: int) -> bool:
+        return all(self._account.covers(key, end, revision, revision) for key, end, _ in named_ranges(request))
 
     def _read(self, request: Range, revision: int) -> RangeResult:
         return range_result(request, self._account.select(request.key, request.end, revision))
 
-    def _states(self, request: Operation, first: int, last: int) -> Iterator[int]:
-        """Yield `first`, and each later revision at which the keys of a request have changed."""
-        yield first
-        ranges = {(key, end) for key, end, _ in named_ranges(request)}
-        yield from merge(*(self._account.changed_revisions(key, end, first, last) for key, end in ranges))
+
+def _future_revision(call: ProgramCall) -> Mistake:
+    text = f"states revision {call.answer.revision}, which did not exist when it returned."
+    return call_mistake(MistakeKind.WRONG_ANSWER, call, text)
+
+
+def _describe_read(request: Range, actual: RangeResult, expected: RangeResult, revision: int, moment: str) -> str:
+    actual_kvs = {kv.key: kv for kv in actual.kvs or ()}
+    expected_kvs = {kv.key: kv for kv in expected.kvs or ()}
+    contrast = f"but at revision {revision}{moment} the store had"
+    for key in sorted(actual_kvs.keys() | expected_kvs.keys()):
+        if not versions_agree(expected_kvs.get(key), actual_kvs.get(key)):
+            subject = f" for {quote(key)}" if request.end else ""
+            returned = describe_version(actual_kvs.get(key))
+            stored = describe_version(expected_kvs.get(key))
+            if stored == returned:
+                stored = "another version number or create revision"
+            return f"returned {returned}{subject}, {contrast} {stored}."
+    counts = [len(read.kvs or ()) + read.omitted for read in (actual, expected)]
+    return f"counted {counts[0]} keys, {contrast} {counts[1]}."
 
 
 def _is_serializable(request: Operation) -> bool:
@@ -219,51 +248,3 @@ def _is_serializable(request: Operation) -> bool:
     if isinstance(request, Txn):
         return all(map(_is_serializable, (*request.success, *request.failure)))
     return isinstance(request, Range) and request.serializable
-
-
-def _results_agree(
-    operations: Sequence[Operation], expected: Sequence[OperationResult], actual: Sequence[OperationResult]
-) -> bool:
-    """Compare the results that a call has reported. Without one for each operation, they cannot be told apart."""
-    if not len(operations) == len(expected) == len(actual):
-        return True
-    return all(map(_result_agrees, operations, expected, actual))
-
-
-def _result_agrees(operation: Operation, expected: OperationResult, actual: OperationResult) -> bool:
-    match operation, expected, actual:
-        case Range(), RangeResult(), RangeResult():
-            return _reads_agree(operation, expected, actual)
-        case _, DeleteResult(), DeleteResult():
-            return expected.count == actual.count
-        case _, PutResult(), PutResult(previous=KeyValue()):
-            return _versions_agree(expected.previous, actual.previous)
-        case Txn(), TxnResult(), TxnResult():
-            branch = operation.success if actual.succeeded else operation.failure
-            return expected.succeeded == actual.succeeded and _results_agree(branch, expected.results, actual.results)
-        case _:
-            return True
-
-
-def _reads_agree(request: Range, expected: RangeResult, actual: RangeResult) -> bool:
-    if request.only == "count":
-        return expected.omitted == actual.omitted
-    expected_kvs = expected.kvs or ()
-    actual_kvs = actual.kvs or ()
-    if expected_kvs == actual_kvs:
-        return True
-    if len(expected_kvs) != len(actual_kvs):
-        return False
-    return all(map(_versions_agree, _by_key(expected_kvs), _by_key(actual_kvs)))
-
-
-def _by_key(kvs: Iterable[KeyValue]) -> list[KeyValue]:
-    return sorted(kvs, key=lambda kv: kv.key)
-
-
-def _versions_agree(expected: KeyValue | None, actual: KeyValue | None) -> bool:
-    """Compare a version with what a caller was told of it, which may be only the value."""
-    if expected is None or actual is None:
-        return expected is actual
-    has_same_value = (expected.key, expected.value) == (actual.key, actual.value)
-    return has_same_value and actual.mod_revision in (0, expected.mod_revision)

@@ -22,6 +22,8 @@ class MistakeKind(StrEnum):
     FAILED_BUT_APPLIED = "failed write applied"
     STALE_READ = "stale read"
     WRONG_ANSWER = "wrong answer"
+    DELETED_TOO_MUCH = "other keys deleted"
+    NO_CALL = "change without a call"
     WATCH_GAP = "watch with a gap"
     WATCH_REPEAT = "watch with a repeat"
     WATCH_SILENT = "watch fell silent"
@@ -34,7 +36,7 @@ CURES = {
     ),
     MistakeKind.MISSING: (
         "Report success only after the store has acknowledged the write. Pass errors on, and do not assume that a "
-        "write without a response was applied."
+        "write without a response was applied. Write an update under the condition that the key is unchanged."
     ),
     MistakeKind.FAILED_BUT_APPLIED: (
         "After a timeout or a lost connection, report the outcome as unknown, or find it out with a write id. If the "
@@ -45,8 +47,16 @@ CURES = {
         "answers serializable reads with old data."
     ),
     MistakeKind.WRONG_ANSWER: (
-        "Pass on what the store has answered. Read all pages of a range at the revision of the first page, and send "
-        "the conditions of a transaction together with its writes."
+        "Pass on what the store has answered. Read all pages of a range at the revision of the first page, report "
+        "that revision, and send the conditions of a transaction together with its writes."
+    ),
+    MistakeKind.DELETED_TOO_MUCH: (
+        "The range of a prefix ends at the prefix with its last byte raised by one, and a single key has no range end. "
+        "If the call is meant to delete further keys, record it as a transaction that names them."
+    ),
+    MistakeKind.NO_CALL: (
+        "Make every write through the recorder, with its key and its value as they reach the store. If others write "
+        "these keys, too, leave out `only_writer`."
     ),
     MistakeKind.WATCH_GAP: (
         "Resume a watch at the revision of the last delivered event plus one, and not from now on or from the revision "
@@ -69,6 +79,7 @@ class Mistake(NamedTuple):
     text: str
     begin_s: float = 0.0
     end_s: float = 0.0
+    is_assumed: bool = False  # It is a mistake only if nobody else writes the program's values.
 
 
 def culprit_of(layer: Layer) -> Culprit:
@@ -78,8 +89,11 @@ def culprit_of(layer: Layer) -> Culprit:
 
 def call_mistake(kind: MistakeKind, call: ProgramCall, text: str, culprit: Culprit | None = None) -> Mistake:
     """Return the mistake of a call. `text` continues a sentence that begins with the call."""
-    sentence = f"{describe_request(call.request)}{describe_source(call.source)} {text}"
-    return Mistake(kind, culprit or culprit_of(call.layer), sentence, call.begin_s, call.end_s)
+    return Mistake(kind, culprit or culprit_of(call.layer), f"{describe_call(call)} {text}", call.begin_s, call.end_s)
+
+
+def describe_call(call: ProgramCall) -> str:
+    return f"{describe_request(call.request)}{describe_source(call.source)}"
 
 
 def describe_request(request: Operation) -> str:
@@ -98,7 +112,7 @@ def describe_range(key: str, end: str) -> str:
 
 
 def describe_source(source: str) -> str:
-    return f" ({source})" if source else ""
+    return f" ({printable(source)})" if source else ""
 
 
 def describe_version(kv: KeyValue | None) -> str:
@@ -117,6 +131,11 @@ def describe_revisions(revisions: Sequence[int]) -> str:
 
 def shortened(items: Sequence[str]) -> str:
     return ", ".join([*items[:_ITEMS_MAX], "…"] if len(items) > _ITEMS_MAX else items)
+
+
+def printable(text: str) -> str:
+    """Return a text of the history with escapes in place of its control characters."""
+    return "".join(character if character.isprintable() else repr(character)[1:-1] for character in text)
 
 
 def quote(latin_1: str) -> str:

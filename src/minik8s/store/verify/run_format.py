@@ -6,14 +6,15 @@ are those of `history`, whose files have no `RunStart`, and must contain every w
 """
 
 from collections.abc import Iterable, Iterator
-from typing import Annotated, Literal, TypeAlias
+from typing import Annotated, Any, Literal, TypeAlias
 
 import msgspec
 from msgspec.structs import replace
 
 from minik8s.store.verify.history import BadHistory, CallResponse, Compare, Event, KeyValue, Operation, Txn
 
-FORMAT = 1
+FORMAT = 2
+SECRETS = "/registry/secrets/"  # A history has no value below this prefix.
 
 Layer: TypeAlias = Literal["program", "stub", "client"]
 """What has answered a call: code of the program, a bare gRPC stub, or the store's own client."""
@@ -33,6 +34,7 @@ class RunStart(_Record, frozen=True, tag="run"):
     revision: Annotated[int, msgspec.Meta(ge=1, le=2**63 - 1)]  # An empty store is at revision 1.
     prefixes: tuple[str, ...] = ()  # All keys below them are the program's, so that one watch can follow many keys.
     has_account: bool = False  # The file contains the store's account.
+    only_writer: bool = False  # Nobody else changes the keys below the prefixes, and those that the calls write.
 
 
 class ProgramCall(_Record, frozen=True, tag="call"):
@@ -126,6 +128,13 @@ class RecordingProblem(_Record, frozen=True, tag="problem"):
     text: str
 
 
+class UnrecordedMethod(_Record, frozen=True, tag="unrecorded"):
+    """The program has called a method whose calls the history lacks."""
+
+    name: str
+    can_write: bool = True  # False if it is known to change no key, other than by ending a lease.
+
+
 RunRecord: TypeAlias = (
     RunStart
     | ProgramCall
@@ -138,14 +147,17 @@ RunRecord: TypeAlias = (
     | FollowedSpan
     | RecordedFault
     | RecordingProblem
+    | UnrecordedMethod
 )
 
 
 class _Heading(msgspec.Struct):
-    """What the first line of every format has."""
+    """What the first line of every format has, and the fields that only the later lines of a run have."""
 
     type: str = ""
-    format: int = FORMAT
+    format: Any = FORMAT
+    outcome: Any = None
+    id: Any = None
 
 
 # JavaScript has etcd's 64-bit numbers as strings, which a decoder accepts unless it is strict.
@@ -154,14 +166,22 @@ encode_records = msgspec.json.Encoder().encode_lines
 
 
 def is_run(first_line: bytes) -> bool:
-    """Whether a file with this first line has the format of a run. Raises BadHistory if that is too new."""
+    """Whether a file with this first line has the format of a run. Raises BadHistory if that cannot be read."""
     try:
         heading = msgspec.json.decode(first_line, type=_Heading)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return False
-    if heading.type == "run" and heading.format > FORMAT:
-        raise BadHistory(f"it has format {heading.format}: install the release of minik8s that has recorded it")
-    return heading.type == "run"
+    if heading.type == "end" or heading.outcome is not None or heading.id is not None:
+        raise BadHistory('its first line must have the type "run"')
+    if heading.type != "run":
+        return False
+    try:
+        number = msgspec.convert(heading.format, int, strict=False)
+    except msgspec.ValidationError:
+        raise BadHistory(f"its format must be a number, not {heading.format!r}") from None
+    if number > FORMAT:
+        raise BadHistory(f"it has format {number}: install the release of minik8s that has recorded it")
+    return True
 
 
 def read_run(lines: Iterable[bytes]) -> Iterator[RunRecord]:

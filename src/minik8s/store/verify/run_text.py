@@ -4,11 +4,12 @@ import textwrap
 from collections import defaultdict
 from collections.abc import Sequence
 
-from minik8s.store.verify.mistakes import CURES, STORE_CURE, Culprit, Mistake, MistakeKind
+from minik8s.store.verify.mistakes import CURES, STORE_CURE, Culprit, Mistake, MistakeKind, printable
 from minik8s.store.verify.run_format import RecordedFault
 from minik8s.store.verify.run_report import RunReport
 
-_EXAMPLES_MAX = 3  # of each kind of mistake, and of the notes
+_EXAMPLES_MAX = 3  # of each kind of mistake
+_REMARKS_MAX = 10  # of the notes, and of the reasons why a run is not judged
 _FAULTS_MAX = 2
 _FAULT_DELAY_S = 1.0  # A fault is recorded a moment after it strikes, and a client notices it a moment later.
 _WIDTH = 110
@@ -27,12 +28,13 @@ def describe_run(report: RunReport) -> str:
         lines.append(f"{kind}: a mistake of the {culprit}")
         for mistake in mistakes[:_EXAMPLES_MAX]:
             lines.append(f"  {mistake.text}")
-            lines += [f"    fault at that time: {text}" for text in faults_during(mistake, report.faults)]
+            lines += [f"    fault at that time: {printable(text)}" for text in faults_during(mistake, report.faults)]
         if len(mistakes) > _EXAMPLES_MAX:
             lines.append(f"  and {len(mistakes) - _EXAMPLES_MAX} more")
         lines += textwrap.wrap(cure_of(mistakes[0]), _WIDTH, initial_indent="  cure: ", subsequent_indent=" " * 8)
-    lines += [f"note: {note}" for note in report.notes[:_EXAMPLES_MAX]]
-    lines += [f"not judged: {reason}" for reason in report.unjudged[:_EXAMPLES_MAX]]
+    lines += _remarks("note", report.notes)
+    lines += _remarks("not judged", report.unjudged)
+    lines += _remarks("assumed", report.assumptions)
     return "\n".join([*lines, f"verdict: {verdict_of(report)}"])
 
 
@@ -56,3 +58,10 @@ def faults_during(mistake: Mistake, faults: Sequence[RecordedFault]) -> list[str
     # A fault that has begun after the mistake is named only if there is no other.
     earlier = [fault for fault in lasting if fault.at_s <= mistake.end_s]
     return [fault.text for fault in (earlier or lasting)[-_FAULTS_MAX:]]
+
+
+def _remarks(label: str, texts: Sequence[str]) -> list[str]:
+    lines = [f"{label}: {printable(text)}" for text in texts[:_REMARKS_MAX]]
+    if len(texts) > _REMARKS_MAX:
+        lines.append(f"  and {len(texts) - _REMARKS_MAX} more")
+    return lines

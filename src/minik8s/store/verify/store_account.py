@@ -7,6 +7,7 @@ of all writes, so a run needs no search: each call is compared with this account
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 from heapq import merge
 
 from minik8s.store.verify.etcd_model import ModelState, execute_request
@@ -25,6 +26,8 @@ class StoreAccount:
         self._revisions: dict[str, list[int]] = defaultdict(list)  # by key, ascending
         self._versions: dict[str, list[KeyValue | None]] = defaultdict(list)  # at those revisions
         self._put_revisions: dict[tuple[str, str], list[int]] = defaultdict(list)  # by key and value
+        self._deletions: dict[str, list[int]] = defaultdict(list)  # by key
+        self._deleted_keys: dict[int, list[str]] = defaultdict(list)  # by revision
         self._spans: dict[KeyRange, list[FollowedSpan]] = defaultdict(list)
         for span in spans:
             self._spans[span.key, span.end].append(span)
@@ -60,6 +63,24 @@ class StoreAccount:
         """Yield the revisions up to `last` at which a range has changed, ascending. A revision can be repeated."""
         return merge(*(_between(self._revisions.get(name, ()), after, last) for name in self._keys_in(key, end)))
 
+    def deletion_revisions(self, key: str, end: str, after: int, last: int) -> Iterator[int]:
+        """Yield the revisions up to `last` at which a key of a range was deleted, like `changed_revisions`."""
+        return merge(*(_between(self._deletions.get(name, ()), after, last) for name in self._keys_in(key, end)))
+
+    def changes_at(self, revision: int) -> Sequence[Event]:
+        return self._changes_by_revision.get(revision, ())
+
+    def deleted_keys(self, revision: int) -> Sequence[str]:
+        return self._deleted_keys.get(revision, ())
+
+    def can_be_end_of_lease(self, revision: int) -> bool:
+        """Whether a revision does nothing but delete keys of one lease."""
+        deleted = self.deleted_keys(revision)
+        if not deleted or len(deleted) < len(self.changes_at(revision)):
+            return False
+        leases = {kv.lease if (kv := self.get(key, revision - 1)) else 0 for key in deleted}
+        return len(leases) == 1 and 0 not in leases
+
     def put_revisions(self, key: str, value: str, after: int, last: int) -> Iterator[int]:
         """Yield the revisions up to `last` at which a key got a value, ascending."""
         return _between(self._put_revisions.get((key, value), ()), after, last)
@@ -88,6 +109,13 @@ class StoreAccount:
         for operation in request.success if self.succeeds(request, revision) else request.failure:
             yield from self.chosen_operations(operation, revision)
 
+    @cached_property
+    def _changes_by_revision(self) -> dict[int, list[Event]]:
+        changes = defaultdict(list)
+        for (revision, _), change in self.changes.items():
+            changes[revision].append(change)
+        return changes
+
     def _keys_in(self, key: str, end: str) -> Sequence[str]:
         if not end:
             return (key,)
@@ -104,6 +132,9 @@ class StoreAccount:
         self._versions[kv.key].append(kv if event.kind == "put" else None)
         if event.kind == "put":
             self._put_revisions[kv.key, kv.value].append(kv.mod_revision)
+        else:
+            self._deletions[kv.key].append(kv.mod_revision)
+            self._deleted_keys[kv.mod_revision].append(kv.key)
 
     def _add_snapshot(self, snapshot: StoreSnapshot) -> None:
         revision = snapshot.revision

@@ -1,136 +1,202 @@
 """Gives each write of a program its change in the store's account. Pure.
 
-Acknowledged writes choose first: those that name their revision, and then the others in the order of their ends, each
-the earliest change that is left. Then each write of unknown outcome may take one. An acknowledged write that finds no
-change is judged by `answer_checks`. A change that is left over is judged by `surplus_changes`.
+This is a maximum matching of calls and changes. A call takes the revision that it states, or else the first free change
+of its last round. If none is free, other calls move to other changes that fit them. So a call stays without a change
+(`answer_checks`), or a change without a call (`surplus_changes`), only if no other assignment would avoid that.
 """
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections import deque
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
-from minik8s.store.verify.history import Delete, DeleteResult, Operation, Put, Txn
-from minik8s.store.verify.revision_bounds import RevisionCeilings, RevisionFloors
+from minik8s.store.verify.call_bounds import PlacedCall
+from minik8s.store.verify.history import Operation, Put, TxnResult
 from minik8s.store.verify.run_format import ProgramCall
 from minik8s.store.verify.store_account import StoreAccount
+from minik8s.store.verify.true_answers import needs_no_change
 from minik8s.store.verify.write_effects import (
-    is_in_effect,
     keys_written,
     possible_revisions,
-    reported_branch,
+    reported_operations,
+    reported_results,
+    reports_change,
+    rounds_of,
+    takes_reported_branches,
     writes_in,
 )
 
 
-@dataclass(slots=True)
-class PlacedCall:
-    """A call with its place among the store's revisions."""
+class _Claim(NamedTuple):
+    """A call, and the changes that it can have made."""
 
-    call: ProgramCall
-    floor: int
-    ceiling: int = 0
-    revision: int = 0  # at which its write was applied; 0 if there is none
+    placed: PlacedCall
+    revision: int
+    keys: list[str]
+
+
+_Searched = dict[tuple[Operation, tuple[bool, ...]], tuple[int, int]]
+"""For a request and its reported branches, the revisions between which all fitting changes were looked at."""
 
 
 class WriteClaims:
-    """The changes that calls account for. It sets the bounds and the revision of the calls, which are sorted by end."""
+    """The changes that calls account for. It sets the revision of the calls, which are sorted by their ends."""
 
     def __init__(self, account: StoreAccount, calls: Sequence[PlacedCall], end_revision: int) -> None:
-        self.claimed: set[tuple[int, str]] = set()
-        """The revision and the key of each change that a call accounts for."""
+        self.owners: dict[tuple[int, str], PlacedCall] = {}
+        """The call that accounts for a change, by the revision and the key."""
         self._account = account
         self._end_revision = end_revision
+        self._needs_change: dict[PlacedCall, bool] = {}
+        self._allows_partial = False
+        self._taken: _Searched = {}
+
         acknowledged = [placed for placed in calls if placed.call.outcome == "ok"]
+        writes = [placed for placed in acknowledged if writes_in(reported_operations(placed.call))]
+        for placed in sorted(writes, key=lambda placed: placed.call.layer == "program"):
+            if reports_change(placed.call) and (claim := self._stated_claim(placed)) and not self._rivals(claim):
+                self._grant(claim)
+        unknown = [placed for placed in calls if placed.call.outcome == "unknown"]
+        self._match(writes, unknown)
+        # Only now may a call take a part of a revision, or what can be the end of a lease. These need no call.
+        self._allows_partial = True
+        self._taken = {}
+        self._match(writes, unknown)
 
-        certain_writes = []
-        for placed in acknowledged:
-            if revision := self._claim_named_revision(placed) or self._only_possible_revision(placed):
-                certain_writes.append((placed.call.begin_s, revision))
-        ceilings = RevisionCeilings(end_revision, certain_writes)
+        for placed in writes:
+            if not placed.revision and self._must_have_change(placed):  # It can have been acknowledged too early.
+                self._take_free(placed, rounds_of(placed.call), end_revision)
 
-        optional = []
-        floors = RevisionFloors(0)  # It adds the revisions that the answers do not name.
-        for placed in calls:
-            call = placed.call
-            placed.floor = max(placed.floor, floors.before(call.begin_s))
-            placed.ceiling = max(placed.floor, ceilings.at(call.end_s))
-            if call.outcome == "unknown":
-                optional.append(placed)
-            elif call.outcome == "ok" and not placed.revision and (writes := writes_in(reported_branch(call))):
-                if may_have_changed_nothing(call):
-                    optional.append(placed)
-                elif self._claim_acknowledged(placed, writes):
-                    floors.add(call.end_s, placed.revision)
+    def _match(self, writes: Sequence[PlacedCall], unknown: Sequence[PlacedCall]) -> None:
+        for placed in _without_change(writes):
+            self._take_free(placed, (placed.call.request,), placed.ceiling)
+        for placed in _without_change(writes):
+            if self._must_have_change(placed):
+                self._make_room(placed, set(), {}, may_evict=True)
+        # The calls that a search has tried in vain stay stuck, until another search succeeds.
+        stuck: set[PlacedCall] = set()
+        searched: _Searched = {}
+        for placed in _without_change([*writes, *unknown]):
+            if self._take_free(placed, rounds_of(placed.call), self._last_revision(placed)):
+                continue
+            if self._make_room(placed, stuck, searched, may_evict=False):
+                stuck.clear()
+                searched.clear()
 
-        optional.sort(key=lambda placed: (placed.call.outcome == "unknown", placed.floor))
-        # A value tells whose write it is, whereas any deletion can take another one's place. So puts choose first.
-        for kind in (Put, Delete):
-            for placed in optional:
-                call = placed.call
-                writes = [write for write in writes_in(_possible_operations(call)) if isinstance(write, kind)]
-                if writes and not placed.revision:
-                    self._claim_earliest(placed, writes, end_revision if call.outcome == "unknown" else placed.ceiling)
-
-    def _claim_named_revision(self, placed: PlacedCall) -> int:
-        call = placed.call
-        revision = call.answer.revision
-        if revision <= placed.floor:
-            return 0
-        has_puts = any(isinstance(write, Put) for write in writes_in(reported_branch(call)))
-        # The revision of a deletion that has found no key is that of another write.
-        if has_puts or _deleted_count(call):
-            self._claim(placed, revision)
-        return placed.revision
-
-    def _only_possible_revision(self, placed: PlacedCall) -> int:
-        """Return the revision of a put whose value the key has got only once, unless that was before the call."""
-        put = placed.call.request
-        if not isinstance(put, Put) or self._account.put_count(put.key, put.value) != 1:
-            return 0
-        if is_in_effect(self._account, put, placed.floor):
-            return 0
-        return next(self._account.put_revisions(put.key, put.value, placed.floor, self._end_revision), 0)
-
-    def _claim_acknowledged(self, placed: PlacedCall, writes: Sequence[Put | Delete]) -> bool:
-        """Take a change for a write. Returns whether that proves that the revision existed when the call ended."""
-        was_in_effect = all(is_in_effect(self._account, write, placed.floor) for write in writes)
-        # A put can arrive after its acknowledgement. It is not missing then, but the reads before it are stale.
-        may_be_late = not was_in_effect and any(isinstance(write, Put) for write in writes)
-        all_forms = writes_in(_possible_operations(placed.call))
-        self._claim_earliest(placed, all_forms, self._end_revision if may_be_late else placed.ceiling)
-        return not was_in_effect and 0 < placed.revision <= placed.ceiling
-
-    def _claim_earliest(self, placed: PlacedCall, writes: Sequence[Put | Delete], last: int) -> None:
-        puts = [write for write in writes if isinstance(write, Put)]
-        for revision in possible_revisions(self._account, puts or writes, placed.floor, last):
-            if self._claim(placed, revision):
-                return
-
-    def _claim(self, placed: PlacedCall, revision: int) -> bool:
-        """Give the changes of a revision to a call, if it can have made them and no other call has them."""
-        call = placed.call
-        for request in (call.request, *call.earlier):
-            is_answered = call.outcome == "ok"
-            if is_answered and isinstance(request, Txn):
-                has_succeeded = self._account.succeeds(request, revision - 1)
-                if has_succeeded != call.answer.succeeded:
-                    continue
-            places = [(revision, key) for key in keys_written(self._account, request, revision)]
-            if places and self.claimed.isdisjoint(places):
-                self.claimed.update(places)
-                placed.revision = revision
+    def _take_free(self, placed: PlacedCall, rounds: Sequence[Operation], last: int) -> bool:
+        for claim in self._claims(placed, rounds, last, self._taken):
+            if not self._rivals(claim):
+                self._grant(claim)
                 return True
         return False
 
+    def _make_room(self, first: PlacedCall, seen: set[PlacedCall], searched: _Searched, *, may_evict: bool) -> bool:
+        """Search for a chain of calls, each of which takes the change of the next one, and move them."""
+        displaced_by: dict[PlacedCall, _Claim] = {}
+        waiting = deque([first])
+        seen.add(first)
+        while waiting:
+            placed = waiting.popleft()
+            for claim in self._claims(placed, rounds_of(placed.call), self._last_revision(placed), searched):
+                rivals = self._rivals(claim)
+                if len(rivals) > 1 or rivals & seen:
+                    continue
+                rival = rivals.pop() if rivals else None
+                if rival and not (may_evict and not self._must_have_change(rival)):
+                    seen.add(rival)
+                    displaced_by[rival] = claim
+                    waiting.append(rival)
+                    continue
+                if rival:
+                    self._release(rival)
+                self._move_along(claim, displaced_by)
+                return True
+        return False
 
-def may_have_changed_nothing(call: ProgramCall) -> bool:
-    """Whether an acknowledged call has no put, and does not say that it has deleted a key."""
-    writes = writes_in(reported_branch(call))
-    return all(isinstance(write, Delete) for write in writes) and not _deleted_count(call)
+    def _move_along(self, last: _Claim, displaced_by: dict[PlacedCall, _Claim]) -> None:
+        claim: _Claim | None = last
+        while claim:
+            self._release(claim.placed)
+            self._grant(claim)
+            claim = displaced_by.get(claim.placed)
+        self._taken = {}
+
+    def _claims(
+        self, placed: PlacedCall, rounds: Sequence[Operation], last: int, searched: _Searched
+    ) -> Iterator[_Claim]:
+        """Yield what a call can have changed up to the revision `last`."""
+        call = placed.call
+        if call.layer != "program" and call.answer.revision:
+            operations = reported_operations(call)
+            if reports_change(call) or any(isinstance(write, Put) for write in writes_in(operations)):
+                yield from filter(None, [self._stated_claim(placed)])
+                return
+        if call.earlier and self._stated_claim(placed):
+            rounds = (call.request,)
+        for request in rounds:
+            for revision in self._revisions(placed, request, last, searched):
+                claim = self._claim(placed, request, revision)
+                if claim and (self._allows_partial or not self._is_partial(claim)):
+                    yield claim
+
+    def _revisions(self, placed: PlacedCall, request: Operation, last: int, searched: _Searched) -> Iterator[int]:
+        """Yield the revisions that can fit a request. Thousands of equal calls need not all look at the same ones."""
+        floor = placed.floor
+        results = reported_results(placed.call) if _is_answered(placed.call, request) else ()
+        search = (request, tuple(result.succeeded for result in results if isinstance(result, TxnResult)))
+        low, high = searched.get(search, (floor, floor))
+        if not low <= floor <= high:
+            low = high = floor
+        previous = 0
+        for revision in possible_revisions(self._account, writes_in((request,)), high, last):
+            if revision == previous:
+                continue
+            searched[search] = (low, revision)
+            previous = revision
+            yield revision
+
+    def _stated_claim(self, placed: PlacedCall) -> _Claim | None:
+        revision = placed.call.answer.revision
+        return self._claim(placed, placed.call.request, revision) if revision > placed.floor else None
+
+    def _claim(self, placed: PlacedCall, request: Operation, revision: int) -> _Claim | None:
+        call = placed.call
+        keys = keys_written(self._account, request, revision)
+        if not keys or (_is_answered(call, request) and not takes_reported_branches(self._account, call, revision - 1)):
+            return None
+        return _Claim(placed, revision, keys)
+
+    def _is_partial(self, claim: _Claim) -> bool:
+        account = self._account
+        return len(set(claim.keys)) < len(account.changes_at(claim.revision)) or account.can_be_end_of_lease(
+            claim.revision
+        )
+
+    def _rivals(self, claim: _Claim) -> set[PlacedCall]:
+        return {owner for key in claim.keys if (owner := self.owners.get((claim.revision, key)))}
+
+    def _grant(self, claim: _Claim) -> None:
+        claim.placed.revision = claim.revision
+        for key in claim.keys:
+            self.owners[claim.revision, key] = claim.placed
+
+    def _release(self, placed: PlacedCall) -> None:
+        for change in self._account.changes_at(placed.revision):
+            if self.owners.get((placed.revision, change.kv.key)) is placed:
+                del self.owners[placed.revision, change.kv.key]
+        placed.revision = 0
+
+    def _must_have_change(self, placed: PlacedCall) -> bool:
+        if placed not in self._needs_change:
+            self._needs_change[placed] = placed.call.outcome == "ok" and not needs_no_change(self._account, placed)
+        return self._needs_change[placed]
+
+    def _last_revision(self, placed: PlacedCall) -> int:
+        return placed.ceiling if placed.call.outcome == "ok" else self._end_revision
 
 
-def _possible_operations(call: ProgramCall) -> tuple[Operation, ...]:
-    return (*(reported_branch(call) if call.outcome == "ok" else (call.request,)), *call.earlier)
+def _is_answered(call: ProgramCall, request: Operation) -> bool:
+    return call.outcome == "ok" and request is call.request
 
 
-def _deleted_count(call: ProgramCall) -> int:
-    return sum(result.count for result in call.answer.results if isinstance(result, DeleteResult))
+def _without_change(calls: Sequence[PlacedCall]) -> list[PlacedCall]:
+    return [placed for placed in calls if not placed.revision]

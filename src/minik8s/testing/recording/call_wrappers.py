@@ -2,6 +2,8 @@
 
 A wrapped call within another one is an attempt of the outer call, and is not recorded itself. If the outer call only
 passes on the result of one attempt, it takes over the attempt's layer, so that the report can blame the store.
+
+A wrapper raises no error of its own. What it cannot read, it passes on, and the history says so.
 """
 
 import functools
@@ -14,16 +16,24 @@ from typing import Any
 
 from minik8s.store.client import AsyncStoreClient, OutcomeUnknown, StoreClient, StoreError
 from minik8s.store.verify.history import CallResponse, Operation, Range, Txn
-from minik8s.store.verify.run_format import Layer, RecordingProblem
+from minik8s.store.verify.run_format import Layer, RecordingProblem, UnrecordedMethod
 from minik8s.testing.recording.deferred_calls import CallShape, DeferredCall, can_keep, shape_of
 from minik8s.testing.recording.etcd_messages import message_name, request_of, text_of
-from minik8s.testing.recording.python_calls import answer_from, request_from, update_request
+from minik8s.testing.recording.python_calls import UNREADABLE, answer_from, request_from, update_request
 from minik8s.testing.recording.run_file import ENCLOSING_CALL, OpenCall, Outcome, RunFile
-from minik8s.testing.recording.watch_wrappers import WatchLog, WatchOpener
+from minik8s.testing.recording.stand_ins import StandIn
+from minik8s.testing.recording.watch_log import WatchLog
+from minik8s.testing.recording.watch_wrappers import WatchOpener
 
 _REQUEST_KINDS = ("put", "get", "range", "delete", "txn")
 KINDS = (*_REQUEST_KINDS, "update", "watch")
-_CLOSING_METHODS = ("close", "aclose", "stop", "cancel")
+_CLOSING_METHODS = ("close", "aclose", "stop", "cancel", "__exit__", "__aexit__")
+_ITEM_METHODS = ("__getitem__", "__setitem__", "__delitem__")
+# These methods of the store's client and of a stub change no key, other than by ending a lease.
+_METHODS_WITHOUT_WRITES = (
+    "compact", "grant_lease", "leader", "lease", "observe", "renew_lease", "revoke_lease", "status", "time_to_live",
+    "Compact", "LeaseGrant", "LeaseKeepAlive", "LeaseLeases", "LeaseRevoke", "LeaseTimeToLive", "Status",
+)  # fmt: skip
 _STUB_VARIANTS = ("future", "with_call")
 _STUB_MODULES = ("grpc._channel", "grpc.aio._channel")
 
@@ -61,9 +71,8 @@ class Wrapping:
 
         for variant in _STUB_VARIANTS:
             if hasattr(function, variant):
-                setattr(
-                    recorded_at_once, variant, self.wrap_function(getattr(function, variant), "", must_record=False)
-                )
+                recorded_variant = self.wrap_function(getattr(function, variant), name, must_record=False)
+                setattr(recorded_at_once, variant, recorded_variant)
         return recorded_at_once
 
     def close_watches(self) -> None:
@@ -84,40 +93,47 @@ class Wrapping:
         self._run.end_call(call, outcome, error=type(error).__name__)
 
 
-class RecordedObject:
+class RecordedObject(StandIn):
     """Stands for a client or a stub, and records the calls of its methods."""
 
-    def __init__(self, target: Any, wrapping: Wrapping) -> None:
-        vars(self).update(_recorded_target=target, _recorded_by=wrapping)
+    _recorded_by: Wrapping
 
-    def __getattr__(self, name: str) -> Any:
-        attribute = getattr(self._recorded_target, name)
-        if name.startswith("_") or not callable(attribute) or isinstance(attribute, type):
-            return attribute
+    def __init__(self, target: Any, wrapping: Wrapping) -> None:
+        vars(self)["_recorded_by"] = wrapping
+
+    def _recorded(self, name: str, attribute: Any) -> Any:
         if name in _CLOSING_METHODS:
-            return self._recorded_by.with_closing_of_watches(attribute)
+            return self._recorded_by.with_closing_of_watches(attribute) if callable(attribute) else attribute
+        if name == "__enter__":
+            return lambda: self._recorded_entry(attribute())
+        if name == "__aenter__":
+            return functools.partial(self._recorded_async_entry, attribute)
+        is_special = name.startswith("__") and name not in _ITEM_METHODS
+        if is_special or not callable(attribute) or isinstance(attribute, type):
+            return attribute
         wrapper = vars(self)[name] = self._recorded_by.wrap_function(attribute, name, must_record=False)
         return wrapper
 
-    def __setattr__(self, name: str, value: object) -> None:
-        vars(self).pop(name, None)
-        setattr(self._recorded_target, name, value)
+    def _recorded_entry(self, entered: Any) -> Any:
+        """Return the value of a `with` statement, which can be a session with the same methods."""
+        if entered is self._recorded_target:
+            return self
+        return entered if type(entered).__module__ == "builtins" else RecordedObject(entered, self._recorded_by)
 
-    def __enter__(self) -> "RecordedObject":
-        self._recorded_target.__enter__()
-        return self
+    async def _recorded_async_entry(self, enter: Callable[[], Awaitable[Any]]) -> Any:
+        return self._recorded_entry(await enter())
 
-    def __exit__(self, *error: object) -> Any:
-        self._recorded_by.close_watches()
-        return self._recorded_target.__exit__(*error)
 
-    async def __aenter__(self) -> "RecordedObject":
-        await self._recorded_target.__aenter__()
-        return self
+class _RecordedAwaitable(StandIn):
+    """Stands for a pending call, such as one of grpc.aio, whose record ends when it is first awaited."""
 
-    async def __aexit__(self, *error: object) -> Any:
-        self._recorded_by.close_watches()
-        return await self._recorded_target.__aexit__(*error)
+    def __init__(self, pending: Any, await_and_record: Callable[[], Awaitable[Any]]) -> None:
+        vars(self)["_recorded_await"] = await_and_record
+
+    def _recorded(self, name: str, attribute: Any) -> Any:
+        if name == "__await__" and (await_and_record := vars(self).pop("_recorded_await", None)):
+            return await_and_record().__await__
+        return attribute
 
 
 class _FunctionWrapper:
@@ -151,7 +167,11 @@ class _FunctionWrapper:
         if self._name == "txn":  # The conditions and the operations are read twice.
             args = tuple(map(_as_list, args))
             kwargs = {name: _as_list(value) for name, value in kwargs.items()}
-        request = self._read(self._find_request, args, kwargs)
+        try:
+            request = self._find_request(args, kwargs)
+        except UNREADABLE as error:
+            self._note_problem(error)
+            return function(*args, **kwargs)
         if request is None and self._name == "update":
             return self._update(args, kwargs, self._bind(args, kwargs), source)
         if request is None:
@@ -199,8 +219,7 @@ class _FunctionWrapper:
             self._as_open_call(deferred)
             return
         call = OpenCall(self._request_of(deferred), deferred.source, self._layer, deferred.begin_s)
-        with suppress(TypeError):  # The history has the problem, and the caller is gone.
-            self._run.write_call(call, deferred.end_s, *self._outcome_of(call, deferred.original_result()))
+        self._run.write_call(call, deferred.end_s, *self._outcome_of(call, deferred.original_result()))
 
     def _request_of(self, deferred: DeferredCall) -> Operation:
         request = self._find_request(deferred.original_args(), deferred.kwargs)
@@ -212,20 +231,32 @@ class _FunctionWrapper:
     ) -> Any:
         opener = WatchOpener(self._run, self._wrapping.watches, source, self._layer)
         if opener.is_watch(self._name, self._function, (*args, *kwargs.values())):
-            self._read(opener.start, self._name, (*args, *kwargs.values()), arguments)
+            try:
+                opener.start(self._name, (*args, *kwargs.values()), arguments)
+            except UNREADABLE as error:
+                self._note_problem(error)
+                return self._function(*args, **kwargs)
             return opener.open(self._function, args, kwargs)
         if self._name == "compact" or any(message_name(value) == "CompactionRequest" for value in args):
             self._run.catch_up()
         elif self._must_record and not any(map(message_name, (*args, *kwargs.values()))):
-            raise self._problem(f"it gets no request of etcd's API, and is not named {', '.join(KINDS)}")
+            self._note_problem(f"it gets no request of etcd's API, and is not named {', '.join(KINDS)}")
+        else:
+            self._run.note_omission(self._unrecorded_method((*args, *kwargs.values())))
         return self._function(*args, **kwargs)
+
+    def _unrecorded_method(self, values: tuple[Any, ...]) -> UnrecordedMethod:
+        request_name = next(filter(None, map(message_name, values)), "").removesuffix("Request")
+        name = request_name if self._must_record else self._name
+        is_known = self._layer != "program" or bool(request_name)
+        return UnrecordedMethod(name, can_write=not (is_known and (request_name or name) in _METHODS_WITHOUT_WRITES))
 
     def _call_as_attempt(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         enclosing = ENCLOSING_CALL.get()
         attempts = enclosing.attempts if isinstance(enclosing, OpenCall | DeferredCall) else []
         attempts.append((None, "program", None))
         result = self._function(*args, **kwargs)
-        with suppress(TypeError):
+        with suppress(*UNREADABLE):
             attempts[-1] = (self._find_request(args, kwargs), self._layer, result)
         return result
 
@@ -247,24 +278,32 @@ class _FunctionWrapper:
     def _update(self, args: tuple[Any, ...], kwargs: dict[str, Any], arguments: dict[str, Any], source: str) -> Any:
         """Record a read-modify-write as the write that its function has asked for last."""
         decide = arguments.get("decide")
-        if decide is None or "key" not in arguments:
-            raise self._problem("it lacks the parameter `key` or `decide`")
-        key = self._read(text_of, arguments["key"])
+        if decide is None or not isinstance(arguments.get("key"), str | bytes):
+            self._note_problem("it lacks the parameter `key` or `decide`")
+            return self._function(*args, **kwargs)
+        key = text_of(arguments["key"])
         call = self._run.begin_call(Range(key), source, self._layer)
         last_reads: list[Any] = []  # the version of which the function has made no value, if it has just done so
 
-        def recorded_decide(current: Any) -> Any:
-            value = decide(current)
+        @functools.wraps(decide, updated=())
+        def recorded_decide(current: Any, *more: Any, **options: Any) -> Any:
+            value = decide(current, *more, **options)
             last_reads[:] = [current] if value is None else []
-            if value is not None:
-                if isinstance(call.request, Txn) and self._layer != "client":
-                    call.earlier += (call.request,)
-                call.request = self._read(update_request, key, current, value)
+            if value is None:
+                return None
+            if isinstance(call.request, Txn) and self._layer != "client":
+                call.earlier += (call.request,)
+            try:
+                call.request = update_request(key, current, value)
+            except UNREADABLE as error:
+                call.request = Range(key)
+                self._note_problem(error)
             return value
 
         def end(call: OpenCall, result: Any) -> None:
             if not last_reads and isinstance(call.request, Txn):
-                answer = CallResponse(getattr(result, "mod_revision", 0), succeeded=True)
+                # A program's own loop can return any version, such as the one that it has replaced.
+                answer = CallResponse(result.mod_revision if self._layer == "client" else 0, succeeded=True)
                 self._run.end_call(call, "failed" if result is False else "ok", answer)
             elif last_reads and (isinstance(call.request, Range) or self._layer == "client"):
                 call.request = Range(key)
@@ -288,8 +327,10 @@ class _FunctionWrapper:
 
         if hasattr(result, "add_done_callback") and hasattr(result, "result"):
             result.add_done_callback(lambda future: self._end_with_future(call, future, end))
-        elif hasattr(result, "__await__"):
+        elif inspect.iscoroutine(result):
             return self._await(call, result, end)
+        elif hasattr(result, "__await__"):
+            return _RecordedAwaitable(result, functools.partial(self._await, call, result, end))
         else:
             end(call, result)
         return result
@@ -326,20 +367,19 @@ class _FunctionWrapper:
             self._kept_types[type(result)] = bool(message_name(result))
 
     def _outcome_of(self, call: OpenCall, result: Any) -> tuple[Outcome, CallResponse, str]:
-        answer = self._read(answer_from, call.request, result)
+        try:
+            answer = answer_from(call.request, result)
+        except UNREADABLE as error:
+            self._note_problem(error)
+            return "unknown", CallResponse(), ""
         return ("failed", CallResponse(), "False") if answer is None else ("ok", answer, "")
 
-    def _read(self, convert: Callable[..., Any], *values: Any) -> Any:
-        try:
-            return convert(*values)
-        except TypeError as error:
-            raise self._problem(str(error)) from None
-
-    def _problem(self, reason: str) -> TypeError:
-        """Return the error for the program, and note it in the history, because the program may swallow it."""
-        text = f"a call of {self._name or 'a function'} cannot be recorded: {reason}"
-        self._run.write(RecordingProblem(text))
-        return TypeError(f"{text}. See docs/reference/verify.md")
+    def _note_problem(self, reason: object) -> None:
+        # The texts of other errors than ours can contain the program's values.
+        reason = reason if isinstance(reason, str | TypeError) else "it has unknown types"
+        self._run.note_omission(
+            RecordingProblem(f"a call of {self._name or 'a function'} cannot be recorded: {reason}")
+        )
 
 
 def _layer_of(function: Callable[..., Any]) -> Layer:
@@ -353,7 +393,10 @@ def _layer_of(function: Callable[..., Any]) -> Layer:
 
 def _parameters_of(function: Callable[..., Any], kind: str) -> tuple[list[str], dict[str, Any]]:
     """Return the names of the positional parameters, and the defaults. With only `*args`, they are the client's."""
-    parameters = list(inspect.signature(function).parameters.values())
+    try:
+        parameters = list(inspect.signature(function).parameters.values())
+    except ValueError:  # A function that is written in C need not tell.
+        return [], {}
     if parameters and parameters[0].kind is inspect.Parameter.VAR_POSITIONAL:
         parameters = list(inspect.signature(getattr(StoreClient, kind)).parameters.values())[1:]
     positional = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)

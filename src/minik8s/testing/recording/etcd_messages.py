@@ -22,8 +22,8 @@ from minik8s.store.verify.history import (
     Txn,
     TxnResult,
 )
+from minik8s.store.verify.run_format import SECRETS
 
-_SECRETS = "/registry/secrets/"
 _SORT_TARGETS: tuple[Literal["key", "version", "create_revision", "mod_revision", "value"], ...] = (
     "key", "version", "create_revision", "mod_revision", "value"
 )  # fmt: skip
@@ -53,7 +53,7 @@ def text_of(data: object) -> str:
 
 def value_of(key: str, data: object) -> str:
     """Return the value of a key as a history has it. That of a Secret is left out, even if the program reads it."""
-    return "" if key.startswith(_SECRETS) else text_of(data)
+    return "" if key.startswith(SECRETS) else text_of(data)
 
 
 def key_value_of(kv: Any) -> KeyValue:
@@ -61,8 +61,16 @@ def key_value_of(kv: Any) -> KeyValue:
     return KeyValue(key, value_of(key, kv.value), kv.create_revision, kv.mod_revision, kv.version, kv.lease)
 
 
+def is_event(value: object) -> bool:
+    return hasattr(value, "kv")
+
+
 def event_of(event: Any) -> Event:
-    return Event("delete" if event.type in (1, "DELETE") else "put", key_value_of(event.kv))
+    """Raises TypeError or AttributeError for anything but an event. Those of aetcd have a `kind`."""
+    kind = event.type if hasattr(event, "type") else event.kind
+    if kind not in (0, 1, "PUT", "DELETE"):
+        raise TypeError(f"an event is a PUT or a DELETE, not {kind!r}")
+    return Event("delete" if kind in (1, "DELETE") else "put", key_value_of(event.kv))
 
 
 def request_of(message: Any) -> Operation | None:

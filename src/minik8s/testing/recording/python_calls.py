@@ -1,10 +1,10 @@
 """Reads a request from the arguments of a program's function, and an answer from its result. Pure.
 
 The function has the name and the parameters of a method of the store's client. Its result may tell less than that of
-the client, for example only a value. All functions here raise TypeError for what they cannot read.
+the client, for example only a value. The functions here raise one of `UNREADABLE` for what they cannot read.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from minik8s.store.client.operations import set_order
@@ -36,6 +36,7 @@ from minik8s.testing.recording.etcd_messages import (
 )
 from minik8s.wire.etcd import rpc_pb2
 
+UNREADABLE = (TypeError, ValueError, AttributeError)
 _NO_DETAILS = CallResponse()
 
 
@@ -93,6 +94,9 @@ def answer_from(request: Operation, result: Any) -> CallResponse | None:
         return response_of(result)
     if message_name(result).endswith("Response") or hasattr(result, "mod_revision") or hasattr(result, "succeeded"):
         return _NO_DETAILS  # The program has made the write with another call, which only it can interpret.
+    if hasattr(result, "header"):  # Other clients copy the fields of a response into a class of their own.
+        has_count = isinstance(request, Delete) and hasattr(result, "deleted")
+        return CallResponse(result.header.revision, (DeleteResult(result.deleted),) if has_count else ())
     raise TypeError(f"a write must return a revision or a count, a response, a bool or None, not {_kind_of(result)}")
 
 
@@ -135,7 +139,11 @@ def _read_answer(request: Range, result: Any) -> CallResponse:
     if isinstance(result, Mapping) and request.end:
         kvs = tuple(_version_from(text_of(key), value) for key, value in result.items())
         return CallResponse(0, (RangeResult(kvs),))
-    if hasattr(result, "__len__") and all(hasattr(kv, "mod_revision") for kv in result):
+    if (
+        hasattr(result, "__len__")
+        and not isinstance(result, Iterator)
+        and all(hasattr(kv, "mod_revision") for kv in result)
+    ):
         return CallResponse(0, (RangeResult(tuple(map(key_value_of, result))),))
     raise TypeError(f"a read must return key-value pairs, values, a response or None, not {_kind_of(result)}")
 
@@ -158,7 +166,8 @@ def _txn_answer(request: Txn, result: Any) -> CallResponse:
     branch = request.success if result.succeeded else request.failure
     ranges = list(result.ranges)
     has_one_deletion = sum(isinstance(operation, Delete) for operation in branch) == 1
-    if len(ranges) != sum(isinstance(operation, Range) for operation in branch):
+    is_nested = any(isinstance(operation, Txn) for operation in branch)
+    if is_nested or len(ranges) != sum(isinstance(operation, Range) for operation in branch):
         return CallResponse(result.revision, (), result.succeeded)
     results: list[OperationResult] = []
     for operation in branch:

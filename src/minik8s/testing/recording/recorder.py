@@ -19,7 +19,7 @@ from minik8s.testing.recording.cluster_faults import faults_of_store
 from minik8s.testing.recording.etcd_messages import text_of
 from minik8s.testing.recording.python_calls import key_range_of
 from minik8s.testing.recording.run_file import RunFile
-from minik8s.testing.recording.watch_wrappers import WatchLog, start_watch_log
+from minik8s.testing.recording.watch_log import WatchLog, start_watch_log
 
 if TYPE_CHECKING:
     from minik8s.testing.cluster_handle import ClusterHandle
@@ -39,6 +39,8 @@ class CallRecorder:
     under which all keys are the program's. `store` is a StoreCluster, a Cluster, or endpoints; it and the credentials
     default to the variables of `minik8s env`. The run ends with `close`, with a `with` block, or with the process.
 
+    With `only_writer`, the recorded calls must be the only writers of the program's keys, and are judged exactly.
+
     Raises StoreError if the store does not answer within `timeout_s`, and OSError or ValueError as StoreClient does.
     """
 
@@ -48,6 +50,7 @@ class CallRecorder:
         store: "StoreCluster | ClusterHandle | str | Sequence[str] | None" = None,
         *,
         prefix: str | bytes | Sequence[str | bytes] = (),
+        only_writer: bool = False,
         cacert: File | None = None,
         cert: File | None = None,
         key: File | None = None,
@@ -57,7 +60,9 @@ class CallRecorder:
     ) -> None:
         target, faults = _locate(store, StoreTarget(None, cacert, cert, key, user, password))
         prefixes = [prefix] if isinstance(prefix, str | bytes) else prefix
-        self._run = RunFile(Path(path), target, list(map(text_of, prefixes)), faults, timeout_s)
+        self._run = RunFile(
+            Path(path), target, list(map(text_of, prefixes)), faults, timeout_s, only_writer=only_writer
+        )
         atexit.register(self.close)
 
     def wrap(self, target: _T, name: str = "", *, failed: _Errors = ()) -> _T:
@@ -65,7 +70,7 @@ class CallRecorder:
 
         A call is recognized by an argument that is a request of etcd's API, or else by the name and the parameters of
         a method of StoreClient. `name` replaces the name of a function. `failed` has the program's own exceptions that
-        tell a caller that a write was not applied. Calls that cannot be recorded raise TypeError.
+        tell a caller that a write was not applied. The report names what could not be recorded.
         """
         if name and name not in KINDS:
             raise ValueError(f"name is one of {', '.join(KINDS)}, not {name!r}")

@@ -23,6 +23,7 @@ from minik8s.store.verify.run_format import (
     RunEnd,
     RunRecord,
     RunStart,
+    UnrecordedMethod,
     encode_records,
     named_ranges,
     prefix_range,
@@ -65,6 +66,8 @@ class RunFile:
         prefixes: Sequence[str],
         read_faults: Callable[[], Iterable[LoggedFault]],
         timeout_s: float,
+        *,
+        only_writer: bool,
     ) -> None:
         clock = RunClock()
         self.now_s = clock.now_s
@@ -81,6 +84,7 @@ class RunFile:
         self._started_s = clock.now_s()
         self._pid = os.getpid()
         self._is_closing = False
+        self._omissions: set[RecordingProblem | UnrecordedMethod] = set()
         self._deferred: deque[DeferredCall] = deque()
         self._unwritten: deque[RunRecord] = deque()
         self._lock = threading.Lock()
@@ -93,7 +97,9 @@ class RunFile:
             self.follower = StoreFollower(target, self._write_at_once, clock, timeout_s)
             stack.callback(self.follower.close)
             revision = self.follower.read_revision(prefixes[0] if prefixes else "")
-            self._write_at_once([RunStart(FORMAT, revision, tuple(prefixes), has_account=True)])
+            self._write_at_once(
+                [RunStart(FORMAT, revision, tuple(prefixes), has_account=True, only_writer=only_writer)]
+            )
             self.follower.start_at(revision)
             for prefix in prefixes:
                 self.follower.follow(*prefix_range(prefix), revision)
@@ -139,6 +145,12 @@ class RunFile:
         self._unwritten.append(record)
         if len(self._unwritten) > _UNWRITTEN_RECORDS_MAX:
             self._write_at_once(())
+
+    def note_omission(self, record: RecordingProblem | UnrecordedMethod) -> None:
+        """Write once that the history lacks something, however often that happens."""
+        if self.is_recording and record not in self._omissions:
+            self._omissions.add(record)
+            self.write(record)
 
     def catch_up(self) -> None:
         """Let the account reach the store's revision, before the program compacts the store."""

@@ -1,92 +1,27 @@
-"""Records what the caller of a watch gets, and how the watch ends for it."""
+"""Stands between a watch and its caller, and tells the `WatchLog` what passes.
 
+A call opens either one watch, which its arguments describe, or a stream, on which each request creates one. A watch of
+a stream is first `_uncreated`, and gets its id from the next response that says "created". The caller of a watch is
+either waiting, inside `waiting`, or away. Only the time that it waits can make a watch silent.
+"""
+
+import inspect
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Any, Literal
+from functools import partial
+from typing import Any
 
-from msgspec.structs import replace
-
-from minik8s.store.verify.run_format import Layer, RecordingProblem, WatchDelivery, WatchEnd, WatchStart
-from minik8s.testing.recording.etcd_messages import event_of, message_name, text_of
+from minik8s.store.verify.run_format import Layer
+from minik8s.testing.recording.etcd_messages import message_name, text_of
 from minik8s.testing.recording.python_calls import key_range_of
 from minik8s.testing.recording.run_file import ENCLOSING_CALL, RunFile
+from minik8s.testing.recording.stand_ins import StandIn
+from minik8s.testing.recording.watch_log import EventKinds, WatchLog, start_watch_log
 
-_FILTERS: tuple[Literal["put", "delete"], ...] = ("put", "delete")  # by the number of etcd's filter
-
-
-class WatchLog:
-    """The record of one watch. Call `deliver` with what the caller gets, and `close` or `fail` at the end."""
-
-    def __init__(self, run: RunFile, start: WatchStart) -> None:
-        self._run = run
-        self._start = start
-        self._end_reason = ""  # empty while the watch lasts
-        self._last_revision = 0
-        self._stopped_waiting_s: float | None = None  # None while the caller waits, as that of a callback always does
-        run.write(start)
-        run.at_end.append(self.close)
-
-    def deliver(self, events: Any) -> None:
-        """Record an event, a list of events or a WatchResponse. Raises TypeError for anything else."""
-        self._deliver(events, may_resume=False)
-
-    def fail(self) -> None:
-        """Record that the caller was told of a failure, so that the watch owes it nothing more."""
-        self._end("error", self._run.now_s())
-
-    def close(self) -> None:
-        """Record that the caller wants no more events."""
-        self._end("closed", self._stopped_waiting_s or self._run.now_s())
-
-    def _deliver(self, events: Any, *, may_resume: bool) -> None:
-        is_resuming = may_resume and self._end_reason == "error"
-        if (self._end_reason and not is_resuming) or not self._run.is_recording or events is None:
-            return
-        response = events if message_name(events) == "WatchResponse" else None
-        events = response.events if response else [events] if hasattr(events, "kv") else events
-        if not hasattr(events, "__len__") or not all(hasattr(event, "kv") for event in events):
-            text = f"a watch cannot be recorded: it must deliver events or responses, not {type(events).__name__}"
-            self._run.write(RecordingProblem(text))
-            raise TypeError(f"{text}. See docs/reference/verify.md")
-        if delivered := tuple(map(event_of, events)):
-            if is_resuming:
-                self._resume_at(delivered[0].kv.mod_revision)
-            self._last_revision = delivered[-1].kv.mod_revision
-            self._run.write(WatchDelivery(self._start.id, self._run.now_s(), delivered))
-        if response and response.canceled:
-            self.fail()
-        elif response and response.created:
-            self._note_creation(response.header.revision)
-
-    def _resume_at(self, revision: int) -> None:
-        """Record a watch that goes on after an error as a new one, because the error excuses only what came before."""
-        self._start = replace(self._start, id=next(self._run.watch_ids), start_revision=0)
-        self._end_reason = ""
-        self._run.write(self._start)
-        self._note_creation(max(revision - 1, self._last_revision))  # The error can have split a revision.
-
-    def _note_creation(self, revision: int) -> None:
-        self._run.write(WatchDelivery(self._start.id, self._run.now_s(), created_revision=revision))
-
-    def _end(self, reason: Literal["closed", "error", "ended"], at_s: float) -> None:
-        if not self._end_reason:
-            self._end_reason = reason
-            self._run.write(WatchEnd(self._start.id, at_s, reason))
-
-
-def start_watch_log(
-    run: RunFile,
-    key_range: tuple[str, str],
-    start_revision: int,
-    *,
-    without: tuple[Literal["put", "delete"], ...] = (),
-    source: str = "",
-    layer: Layer = "program",
-) -> WatchLog:
-    key, end = key_range
-    run.follower.follow(key, end, max(1, start_revision - 1) if start_revision > 0 else 0)
-    return WatchLog(run, WatchStart(next(run.watch_ids), run.now_s(), key, end, start_revision, without, source, layer))
+_FILTERS: EventKinds = ("put", "delete")  # by the number of etcd's filter
+_FILTER_PARAMETERS = ("filters", "kind")  # Clients differ in whether these name the events to keep or to drop.
+_WATCH_METHODS = ("__iter__", "__aiter__", "__next__", "__anext__", "poll", "__await__", "__enter__", "__aenter__")
 
 
 class WatchOpener:
@@ -112,12 +47,14 @@ class WatchOpener:
         self._stop_flags = [value for value in values if hasattr(value, "is_set")]
         if request := next(filter(None, map(_create_request_of, values)), None):
             self._start_by_request(request)
+        elif any(map(arguments.get, _FILTER_PARAMETERS)):
+            raise TypeError("it filters its events")
         elif name == "watch":
             self._add(key_range_of(arguments), arguments.get("start_revision") or 0, ())
         else:
             self._is_stream = True
 
-    def open(self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> "_RecordedWatch":
+    def open(self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         if self._is_stream:
             args = tuple(map(self._with_recorded_requests, args))
             kwargs = {name: self._with_recorded_requests(value) for name, value in kwargs.items()}
@@ -125,14 +62,22 @@ class WatchOpener:
             watch = function(*args, **kwargs)
         return self.opened(watch)
 
-    def opened(self, watch: Any) -> "_RecordedWatch":
-        if not any(hasattr(watch, name) for name in ("__iter__", "__aiter__", "poll", "__await__", "__enter__")):
-            text = "a watch cannot be recorded: it must be iterable. For callbacks, use the recorder's `watch_log`"
-            self._run.write(RecordingProblem(text))
-            raise TypeError(text)
+    def opened(self, watch: Any) -> Any:
+        """Return what the caller gets in place of a watch, or of something that leads to one."""
+        if inspect.iscoroutine(watch):
+            return self.opened_later(watch)
+        if isinstance(watch, tuple) or not any(hasattr(watch, name) for name in _WATCH_METHODS):
+            for log in self._logs:
+                log.give_up("it must be an iterator. For callbacks, use the recorder's `watch_log`")
+            return watch
         if self._layer == "client" and hasattr(watch, "resume_revision"):
-            self._logs[0]._note_creation(watch.resume_revision - 1)
+            self._logs[0].note_creation(watch.resume_revision - 1)
         return _RecordedWatch(watch, self)
+
+    async def opened_later(self, opening: Awaitable[Any]) -> Any:
+        with self.waiting():
+            watch = await opening
+        return self.opened(watch)
 
     @contextmanager
     def waiting(self) -> Iterator[None]:
@@ -158,11 +103,14 @@ class WatchOpener:
         # The client's own watch ends only if it is closed, perhaps through another reference to the client.
         is_meant = self._layer == "client" or any(flag.is_set() for flag in self._stop_flags)
         for log in self._logs:
-            log._end("closed" if is_meant else "ended", self._run.now_s())
+            if is_meant:
+                log.close()
+            else:
+                log.note_end_of_events()
 
     def deliver(self, item: Any) -> None:
         if not self._is_stream:
-            self._logs[0]._deliver(item, may_resume=True)
+            self._logs[0].deliver(item)
         elif message_name(item) != "WatchResponse":  # An asyncio stream returns a mark at its end.
             self.end_without_error()
         else:
@@ -198,11 +146,15 @@ class WatchOpener:
         without = tuple(_FILTERS[number] for number in request.filters)
         return self._add((text_of(request.key), text_of(request.range_end)), request.start_revision, without)
 
-    def _add(
-        self, key_range: tuple[str, str], start_revision: int, without: tuple[Literal["put", "delete"], ...]
-    ) -> WatchLog:
+    def _add(self, key_range: tuple[str, str], start_revision: int, without: EventKinds) -> WatchLog:
         log = start_watch_log(
-            self._run, key_range, start_revision, without=without, source=self._source, layer=self._layer
+            self._run,
+            key_range,
+            start_revision,
+            without=without,
+            source=self._source,
+            layer=self._layer,
+            may_resume=not self._is_stream,
         )
         self._logs.append(log)
         self._all_logs.append(log)
@@ -210,86 +162,70 @@ class WatchOpener:
 
     def _set_stopped_waiting(self, at_s: float | None) -> None:
         for log in self._logs:
-            log._stopped_waiting_s = at_s
+            log.stopped_waiting_s = at_s
 
 
-class _RecordedWatch:
-    """Stands for a watch of any kind: a generator, the client's watch, or a stream of grpcio."""
+class _RecordedWatch(StandIn):
+    """Stands for a watch of any kind, or for its iterator: a generator, the client's watch, or a stream of grpcio."""
+
+    _recorded_by: WatchOpener
 
     def __init__(self, watch: Any, opener: WatchOpener) -> None:
-        self._watch = watch
-        self._opener = opener
-        self._iterator: Any = None
+        vars(self)["_recorded_by"] = opener
 
-    def __getattr__(self, name: str) -> Any:
-        attribute = getattr(self._watch, name)
-        if name in ("poll", "read"):
-            return lambda *args, **kwargs: self._take(lambda: attribute(*args, **kwargs))
-        if name in ("close", "aclose", "cancel", "stop"):
-            return lambda *args, **kwargs: self._close(attribute, *args, **kwargs)
-        if name == "write":
-            return lambda request: self._write(attribute, request)
-        return attribute
+    def _recorded(self, name: str, attribute: Any) -> Any:
+        opener = self._recorded_by
+        match name:
+            case "poll" | "read" | "__next__" | "__anext__":
+                return partial(_take, opener, attribute)
+            case "close" | "aclose" | "cancel" | "stop" | "__exit__" | "__aexit__":
+                return partial(_close, opener, attribute)
+            case "write":
+                return partial(_write, opener, attribute)
+            case "__iter__" | "__aiter__":
+                return lambda: self._recorded_or_self(attribute())
+            case "__enter__":
+                return partial(self._recorded_entry, attribute)
+            case "__aenter__":
+                return lambda: opener.opened_later(attribute())
+            case "__await__":
+                return lambda: opener.opened_later(self._recorded_target).__await__()
+            case _:
+                return attribute
 
-    def __iter__(self) -> "_RecordedWatch":
-        return self
+    def _recorded_entry(self, enter: Callable[[], Any]) -> Any:
+        with self._recorded_by.waiting():
+            watch = enter()
+        return self if watch is self._recorded_target else self._recorded_by.opened(watch)
 
-    def __next__(self) -> Any:
-        if self._iterator is None:
-            self._iterator = iter(self._watch)
-        return self._take(self._iterator.__next__)
+    def _recorded_or_self(self, iterator: Any) -> Any:
+        return self if iterator is self._recorded_target else _RecordedWatch(iterator, self._recorded_by)
 
-    def __aiter__(self) -> "_RecordedWatch":
-        return self
 
-    def __anext__(self) -> Any:
-        if self._iterator is None:
-            self._iterator = aiter(self._watch)
-        return self._take(self._iterator.__anext__)
+def _take(opener: WatchOpener, take: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    with opener.waiting():
+        item = take(*args, **kwargs)
+    if hasattr(item, "__await__"):
+        return _take_later(opener, item)
+    opener.deliver(item)
+    return item
 
-    def __await__(self) -> Generator[Any, None, "_RecordedWatch"]:
-        return self._open(self._watch).__await__()
 
-    def __enter__(self) -> "_RecordedWatch":
-        with self._opener.waiting():
-            watch = self._watch.__enter__()
-        return self if watch is self._watch else self._opener.opened(watch)
+async def _take_later(opener: WatchOpener, pending: Awaitable[Any]) -> Any:
+    with opener.waiting():
+        item = await pending
+    opener.deliver(item)
+    return item
 
-    def __exit__(self, *error: object) -> Any:
-        return self._close(self._watch.__exit__, *error)
 
-    async def __aenter__(self) -> "_RecordedWatch":
-        return await self._open(self._watch.__aenter__())
+def _write(opener: WatchOpener, write: Callable[[Any], Any], request: Any) -> Any:
+    opener.note_request(request)
+    return write(request)
 
-    async def __aexit__(self, *error: object) -> Any:
-        return await self._close(self._watch.__aexit__, *error)
 
-    async def _open(self, opening: Awaitable[Any]) -> "_RecordedWatch":
-        with self._opener.waiting():
-            watch = await opening
-        return self._opener.opened(watch)
-
-    def _take(self, take: Callable[[], Any]) -> Any:
-        with self._opener.waiting():
-            item = take()
-        if hasattr(item, "__await__"):
-            return self._take_later(item)
-        self._opener.deliver(item)
-        return item
-
-    async def _take_later(self, pending: Awaitable[Any]) -> Any:
-        with self._opener.waiting():
-            item = await pending
-        self._opener.deliver(item)
-        return item
-
-    def _write(self, write: Callable[[Any], Any], request: Any) -> Any:
-        self._opener.note_request(request)
-        return write(request)
-
-    def _close(self, close: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        self._opener.close()
-        return close(*args, **kwargs)
+def _close(opener: WatchOpener, close: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    opener.close()
+    return close(*args, **kwargs)
 
 
 def _create_request_of(value: Any) -> Any:

@@ -1,0 +1,214 @@
+"""A change that no call accounts for is a mistake, or gets a note. A guess only chooses the note."""
+
+import uuid
+
+import pytest
+
+from minik8s.store.verify.history import CallResponse, Compare, Delete, DeleteResult, Put, Range, Txn
+from minik8s.store.verify.run_format import UnrecordedMethod
+from minik8s.store.verify.run_report import ONLY_WRITER, OWN_VALUES
+from minik8s.store.verify.run_text import describe_run
+from tests.store.verify.runs import FAST_S, SLOW_S, Run
+
+TWICE = "program: write applied twice"
+FAILED = "program: failed write applied"
+NO_CALL = "program: change without a call"
+DELETED = "program: other keys deleted"
+
+
+def is_only_noted(run: Run) -> bool:
+    report = run.judge()
+    return report.has_passed and "`only_writer`" in report.notes[0]
+
+
+def test_failed_writes_are_named_although_all_calls_are_slow():
+    run = Run()
+    for number in range(12):
+        run.call(Put(f"orders/{number}", f"worker-{uuid.UUID(int=number)}"), outcome="failed", layer="stub")
+    assert run.mistakes() == [FAILED] * 12
+
+
+def test_report_says_what_it_assumes():
+    run = Run()
+    run.call(Put("a", "1"))
+    assert run.judge().assumptions == []
+    run.call(Put("a", "2"), answer=CallResponse())
+    assert run.judge().assumptions == [OWN_VALUES]
+    run.call(Put("a", "3"), attempts=2)
+    assert run.judge(only_writer=True).assumptions == [ONLY_WRITER]
+    assert describe_run(run.judge()).splitlines()[-2] == f"assumed: {OWN_VALUES}"
+
+
+def test_client_is_blamed_for_a_repetition_only_if_nobody_else_can_have_written():
+    run = Run()
+    run.call(Put("a", "ready"), attempts=2, layer="client")
+    assert is_only_noted(run)
+    assert run.mistakes(only_writer=True) == ["store: write applied twice"]
+    run.apply(Put("a", "other"))
+    assert run.mistakes(only_writer=True) == [NO_CALL]
+
+
+def counter_that_is_incremented_twice(run: Run) -> None:
+    run.call(run.swap("count", "1"))
+    first = run.swap("count", "2")
+    run.apply(first)
+    run.call(run.swap("count", "3"), earlier=(first,), takes_s=SLOW_S)
+
+
+def fast_update(run: Run) -> None:
+    first = run.swap("list", "x")
+    run.apply(first)
+    run.call(run.swap("list", "xx"), earlier=(first,), takes_s=FAST_S)
+
+
+def repeated_value(run: Run) -> None:
+    for _ in range(2):
+        run.call(Put("state", "up"), attempts=2)
+
+
+def late_repeated_value(run: Run) -> None:
+    for _ in range(2):
+        run.call(Put("state", "up"), takes_s=SLOW_S)
+    run.call(Put("other", "x"))
+    run.apply(Put("state", "up"))
+
+
+def lost_races(run: Run) -> None:
+    for number in range(2):
+        run.call(run.swap(f"jobs/{number}", f"result {number}"), attempts=2)
+
+
+def late_values(run: Run) -> None:
+    for number in range(2):
+        run.call(Put(f"jobs/{number}", f"result {number}"))
+    run.call(Put("other", "x"))
+    for number in range(2):
+        run.apply(Put(f"jobs/{number}", f"result {number}"))
+
+
+def failed_number(run: Run) -> None:
+    run.call(Put("count", "1"))
+    run.call(Put("count", "2"), outcome="failed")
+
+
+def conditional_deletion(run: Run) -> None:
+    run.call(Put("job", "x"))
+    run.call(Txn((Compare("job", "version", 1),), (Delete("job"),)), outcome="failed")
+
+
+def failed_deletion_after_an_unknown_one(run: Run) -> None:
+    for key, outcome in (("a", "unknown"), ("b", "failed")):
+        run.call(Put(key, "x"))
+        run.call(Delete(key), outcome=outcome)
+
+
+def half_a_transaction(run: Run) -> None:
+    run.call(Txn(success=(Put("a", "x"), Put("b", "x"))), attempts=0, outcome="unknown")
+    run.apply(Put("a", "x"))
+
+
+@pytest.mark.parametrize(
+    "program",
+    [
+        counter_that_is_incremented_twice,
+        fast_update,
+        repeated_value,
+        late_repeated_value,
+        lost_races,
+        late_values,
+        failed_number,
+        conditional_deletion,
+        failed_deletion_after_an_unknown_one,
+        half_a_transaction,
+    ],
+)
+def test_what_another_writer_can_have_done_gets_a_note_and_is_a_mistake_of_an_only_writer(program):
+    run = Run()
+    program(run)
+    assert is_only_noted(run)
+    mistakes = run.mistakes(only_writer=True)
+    assert mistakes and NO_CALL not in mistakes
+
+
+@pytest.mark.parametrize(
+    "other, is_named",
+    [(Put("a", "w2-9"), True), (Put("b", "w1-9"), True), (Put("a", "w1-9"), False), (Put("b", "w1-1"), False)],
+    ids=str,
+)
+def test_writer_of_similar_values_turns_a_repetition_into_a_note(other, is_named):
+    run = Run()
+    run.call(Put("a", "w1-1"))
+    run.call(Put("a", "w1-2"), attempts=2)
+    run.apply(other)
+    assert run.mistakes() == [TWICE] if is_named else is_only_noted(run)
+
+
+def test_all_calls_that_fit_a_change_are_named():
+    run = Run()
+    run.call(Put("a", "up"), outcome="failed", attempts=0, source="first")
+    run.call(Put("b", "other"))
+    run.call(Put("a", "up"), attempts=2, source="second")
+    (mistake,) = run.judge(only_writer=True).mistakes
+    assert mistake.text.startswith('put "a" = "up" (second)') and mistake.text.endswith('fits put "a" = "up" (first).')
+
+
+@pytest.mark.parametrize("states_revision", [False, True])
+def test_keys_that_the_revision_of_a_deletion_has_deleted_are_its_deed(states_revision):
+    run = Run(Put("a", "1"), Put("b", "1"))
+    answer = run.apply(Delete("a", "\0"))
+    run.call(Delete("a"), attempts=0, answer=CallResponse(answer.revision * states_revision, (DeleteResult(1),)))
+    assert run.mistakes(only_writer=True) == [DELETED]
+    assert run.mistakes() == [DELETED] if states_revision else is_only_noted(run)
+
+
+def test_deletion_of_nothing_but_other_keys_is_named_with_the_open_call():
+    run = Run(Put("p/b", "1"))
+    run.apply(Delete("p/a", "\0"))
+    run.call(Delete("p/a"), attempts=0, source="app.py:7")
+    assert is_only_noted(run)
+    (mistake,) = run.judge(only_writer=True, prefixes=("p/",)).mistakes
+    assert '"p/b"' in mistake.text and "app.py:7" in mistake.text
+
+
+@pytest.mark.parametrize("added, notes", [(Put("marker", "1"), 0), (Delete("marker"), 1)], ids=str)
+def test_put_may_change_further_keys_in_its_revision(added, notes):
+    run = Run(Put("marker", "0"))
+    run.apply(Txn(success=(Put("a", "1"), added)))
+    run.call(Put("a", "1"), attempts=0)
+    report = run.judge(only_writer=True, prefixes=("",))
+    assert (report.has_passed, report.foreign, len(report.notes)) == (True, 0, notes)
+
+
+def test_end_of_a_lease_needs_no_call_but_gets_a_note_if_a_failed_call_fits():
+    run = Run(Put("a", "1", lease=7))
+    run.call(Delete("a"), outcome="failed")
+    report = run.judge(only_writer=True)
+    assert report.has_passed and "end of a lease" in report.notes[0]
+
+
+@pytest.mark.parametrize("key, is_own", [("p/1", True), ("written", True), ("range/1", True), ("read", False)])
+def test_only_writer_owns_its_prefixes_and_the_keys_that_it_writes(key, is_own):
+    run = Run()
+    for request in (Put("written", "1"), Delete("range/", "range0"), Range("read")):
+        run.call(request)
+    run.apply(Put(key, "other"))
+    assert run.mistakes(only_writer=True, prefixes=("p/",)) == [NO_CALL] * is_own
+
+
+@pytest.mark.parametrize("can_write", [False, True])
+def test_change_without_a_call_is_not_judged_if_an_unrecorded_method_can_have_made_it(can_write):
+    run = Run()
+    run.records.append(UnrecordedMethod("replace", can_write))
+    run.call(Put("a", "1"))
+    run.apply(Put("a", "2"))
+    report = run.judge(only_writer=True)
+    assert (bool(report.unjudged), bool(report.mistakes)) == (can_write, not can_write)
+
+
+@pytest.mark.parametrize("layer, mistakes", [("program", [TWICE] * 2), ("client", [])])
+def test_unrecorded_method_without_a_sign_of_writes_protects_only_the_store(layer, mistakes):
+    run = Run()
+    run.records.append(UnrecordedMethod("lock"))
+    for _ in range(2):
+        run.call(Put("state", "up"), attempts=2, layer=layer)
+    assert run.mistakes(only_writer=True) == mistakes
