@@ -1,6 +1,7 @@
 """Programs of each style are recorded as their callers see them, and judged by what a real store has done."""
 
 import asyncio
+import copy
 import json
 import os
 import queue
@@ -312,7 +313,7 @@ class Settings(CarelessClient):
 def test_report_names_the_methods_that_are_not_recorded(endpoint, client, tmp_path, only_writer, code):
     with CallRecorder(tmp_path / "history", endpoint, prefix="a", only_writer=only_writer) as recorder:
         settings = recorder.wrap(Settings(client))
-        settings.set("a", "1")
+        copy.copy(settings).set("a", "1")
         settings["a"] = "2"
         settings.get("a")
     result, report = verify(tmp_path / "history")

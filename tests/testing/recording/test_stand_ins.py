@@ -1,5 +1,6 @@
 """A program cannot tell a stand-in from its target."""
 
+import copy
 from collections.abc import Iterator, Sized
 
 from minik8s.testing.recording.stand_ins import StandIn
@@ -25,5 +26,6 @@ def test_stand_in_lacks_what_its_target_lacks():
     assert stand_in and not isinstance(stand_in, Sized | Iterator) and not hasattr(stand_in, "__enter__")
     stand_in.timeout_s = 2
     assert target.timeout_s == 2 and {target: 1}[stand_in]
+    assert copy.deepcopy(stand_in).timeout_s == 2
     del stand_in.timeout_s
     assert target.timeout_s == 1

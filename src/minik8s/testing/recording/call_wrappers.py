@@ -6,6 +6,7 @@ passes on the result of one attempt, it takes over the attempt's layer, so that 
 A wrapper raises no error of its own. What it cannot read, it passes on, and the history says so.
 """
 
+import copy
 import functools
 import inspect
 import sys
@@ -100,6 +101,9 @@ class RecordedObject(StandIn):
 
     def __init__(self, target: Any, wrapping: Wrapping) -> None:
         vars(self)["_recorded_by"] = wrapping
+
+    def __copy__(self) -> "RecordedObject":
+        return RecordedObject(copy.copy(self._recorded_target), self._recorded_by)
 
     def _recorded(self, name: str, attribute: Any) -> Any:
         if name in _CLOSING_METHODS:

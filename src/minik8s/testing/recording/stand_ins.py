@@ -6,7 +6,7 @@ that the target has, and a program that asks for a length, an index or a class c
 
 import functools
 from collections.abc import Callable
-from typing import Any, Self
+from typing import Any, Self, SupportsIndex
 
 _SPECIAL_METHODS = (
     "__aenter__", "__aexit__", "__aiter__", "__anext__", "__await__", "__bool__", "__contains__", "__delitem__",
@@ -43,6 +43,10 @@ class StandIn:
     @property  # type: ignore[misc]
     def __class__(self) -> type:
         return type(self._recorded_target)
+
+    def __reduce_ex__(self, protocol: SupportsIndex) -> Any:
+        """A deep copy or a pickle is one of the target alone, because it can end up in another process."""
+        return self._recorded_target.__reduce_ex__(protocol)
 
     def __dir__(self) -> list[str]:
         return dir(self._recorded_target)
