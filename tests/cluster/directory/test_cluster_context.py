@@ -33,6 +33,7 @@ class User:
         self.notes = Notes()
         self._monkeypatch = monkeypatch
         monkeypatch.chdir(home)
+        monkeypatch.setenv("HOME", str(home))
         monkeypatch.setenv("KUBECONFIG", f"{home}/a:{home}/b")
 
     def create(self, file: str = "a", place: str = "data") -> str:
@@ -55,6 +56,17 @@ class User:
     def delete(self, file: str = "a", place: str = "data") -> None:
         self._select(place)
         clusters.delete_cluster("ci", self.home / file, self.notes)
+
+    def up(self, place: str = "data") -> str | None:
+        """Adds the context of the ordinary cluster `x`, as its start does. Returns its CA."""
+        directory = self.home / place / "x"
+        cluster = resolve_settings(directory, RequestedSettings(name="x"))
+        ClusterLauncher(cluster, directory, self.notes)._add_context(ClusterCertificates(cluster, directory / "pki"))
+        return cluster_of()
+
+    def down(self, place: str = "data") -> None:
+        directory = self.home / place / "x"
+        ClusterTeardown(load_cluster(directory), directory).run()
 
     def _select(self, place: str) -> None:
         self._monkeypatch.setenv("XDG_DATA_HOME", str(self.home / place))
@@ -194,6 +206,14 @@ def test_read_only_file_is_hidden_unless_its_contexts_would_change_their_cluster
     user.delete()
 
     Path("b").unlink()
+    prepared = write("b", "prepared", has_cluster=False)
+    Path("b").chmod(0o444)
+    own = user.create()
+    assert cluster_of("prepared") == own
+    user.delete()
+    assert read("b") == prepared
+
+    Path("b").unlink()
     write("b", NAME, "derived")
     Path("b").chmod(0o444)
     with pytest.raises(kubeconfig.KubeconfigError, match="b is read-only, and has contexts"):
@@ -220,14 +240,69 @@ def test_kubeconfig_in_the_directory_of_the_cluster_is_deleted_with_it(user: Use
 def test_cluster_of_up_takes_no_context_from_a_namesake(user: User, file: str, contexts: list[str]) -> None:
     write("a", has_cluster=False)
     write(file, *contexts, name="minik8s-x")
-    directory = user.home / "x"
-    cluster = resolve_settings(directory, RequestedSettings(name="x"))
-    ClusterLauncher(cluster, directory, user.notes)._add_context(ClusterCertificates(cluster, directory / "pki"))
+    user.up()
     add_context("a", "ours", "minik8s-x")
     assert cluster_of("ours") == cluster_of() != FOREIGN
     assert [cluster_of(name) for name in ("minik8s-x.displaced", *contexts[1:])] == [FOREIGN] * len(contexts)
-    ClusterTeardown(cluster, directory).run()
+    user.down()
     assert [cluster_of("ours"), *map(cluster_of, contexts)] == [None, *[FOREIGN] * len(contexts)]
+
+
+def test_cluster_of_up_replaces_a_namesake_that_no_context_needs(user: User) -> None:
+    write("a", "minik8s-x", name="minik8s-x")
+    user.up()
+    assert [entry["name"] for entry in read("a")["clusters"]] == ["minik8s-x"]
+
+
+def test_namesakes_of_up_keep_their_contexts_in_any_order(user: User) -> None:
+    write("a", has_cluster=False)
+    first = user.up("first")
+    add_context("a", "derived", "minik8s-x")
+    user.up("second")
+    user.up("first")
+    assert (cluster_of("derived"), len(read("a")["clusters"])) == (first, 2)
+    user.up("second")
+    user.down("first")
+    assert (cluster_of("derived"), len(read("a")["clusters"])) == (None, 1)
+    user.down("second")
+    user.up("first")
+    assert cluster_of("derived") == first
+
+
+def test_stopped_cluster_leaves_the_context_to_one_that_was_restored_from_it(user: User) -> None:
+    own = user.create()
+    shutil.copytree("data", "restored")
+    for file in Path(f"restored/minik8s/{NAME}/pki").glob("admin.*"):
+        file.unlink()
+    user.export(place="restored")
+    user.stop()
+    assert cluster_of() == own
+
+
+def test_context_that_the_user_has_chosen_meanwhile_stays_current(user: User) -> None:
+    write("a", NAME, "derived", current=NAME)
+    user.create()
+    kubeconfig.edit_file(Path("a"), lambda document: document | {"current-context": "derived"})
+    user.delete()
+    assert read("a")["current-context"] == "derived"
+
+
+def test_stop_gives_back_names_in_the_files_that_kubeconfig_had(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    write("a", has_cluster=False)
+    before = write("b", NAME)
+    user.create()
+    monkeypatch.delenv("KUBECONFIG")
+    user.stop()
+    assert read("b") == before
+
+
+def test_references_follow_the_first_file_that_has_the_name(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    user.create("suite")
+    write("a", NAME)
+    write("b", "derived", has_cluster=False)
+    monkeypatch.setenv("KUBECONFIG", "a:suite:b")
+    user.delete()
+    assert cluster_of("derived") == FOREIGN
 
 
 class Sequence:

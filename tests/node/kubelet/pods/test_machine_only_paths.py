@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
+from minik8s.node.kubelet.logs import log_links
 from minik8s.node.kubelet.pods.machine_only_paths import report_if_only_on_machine
 from minik8s.node.kubelet.volumes.node_files import HostPathUse, NodeFiles
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
@@ -48,3 +49,8 @@ def test_empty_directory_gets_a_warning_until_the_node_has_files_there(files: No
 @pytest.mark.parametrize("path", ["/etc", "missing", "cluster/kubelet"])
 def test_paths_that_extra_mounts_need_not_give_get_no_warning(files: NodeFiles, tmp_path: Path, path: str) -> None:
     assert warnings_for(files, tmp_path / path) == []
+
+
+def test_directory_of_the_kubelet_gets_no_warning(files: NodeFiles, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(log_links, "DIRECTORIES", {tmp_path / "fixtures": "logs"})
+    assert warnings_for(files, tmp_path / "fixtures") == []

@@ -148,6 +148,14 @@ def test_read_only_mount_within_a_writable_one_covers_its_files(
     assert mounts_of(files, "/home", subPath="src/out") == {"/v": ("src/out", is_covered)}
     assert mounts_of(files, "/home/notes") == {"/v": ("", False)}
 
+    own = [VolumeMount(name="v", mountPath="/v"), VolumeMount(name="other", mountPath="/v/src/out")]
+    volume = Volume(name="v", hostPath=HostPathVolumeSource(path="/home"))
+    assert with_read_only_mounts(own, [volume], files.root, files.isolation) == own
+
+
+def test_directory_of_the_cluster_stays_writable(files: NodeFiles) -> None:
+    assert mounts_of(files, str(files.root)) == {"/v": ("", False)}
+
 
 @pytest.mark.parametrize(("target", "is_read_only"), [("../..", True), (".", False)])
 def test_link_out_of_a_writable_mount_is_only_read(
