@@ -2,22 +2,28 @@
 
 import threading
 
+import pytest
+
 from minik8s.store.client.grpc_transports import BlockingTransport
 from minik8s.store.client.transport import run_blocking
 
 
+@pytest.mark.long
 def test_wait_returns_also_if_its_time_runs_out_as_it_begins():
     signal = BlockingTransport(None).new_signal()
     results = []
 
     def wait_briefly():
-        for nanoseconds in [*range(-100, 3000, 10), *range(3000, 30_000, 100)] * 3:
-            results.append(run_blocking(signal.wait(nanoseconds / 1e9)))
+        for _ in range(100_000):  # The time runs out early only if the thread is interrupted at the right moment.
+            results.append(run_blocking(signal.wait(1e-9)))
 
     thread = threading.Thread(target=wait_briefly, daemon=True)
     thread.start()
-    thread.join(30)
-    assert not thread.is_alive()
+    count = -1
+    while thread.is_alive():
+        assert len(results) > count, "a wait does not return"
+        count = len(results)
+        thread.join(10)
     assert set(results) == {False}
 
 
