@@ -12,6 +12,7 @@ import grpc
 import pytest
 
 from minik8s.store import errors, write_ids
+from minik8s.store.backups.restore_member_data import LEAP
 from minik8s.store.client import AsyncStoreClient
 from minik8s.store.services.membership import ClusterMembershipService
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -27,6 +28,7 @@ WITHOUT_RECORD = "0.3.0"
 WITHOUT_SESSIONS = "0.4.0"
 WITH_SESSIONS = "0.5.0"
 WITHOUT_ROSTER = "0.7.0"
+WITHOUT_PREDECESSORS = "0.9.0"
 
 
 @pytest.fixture
@@ -148,7 +150,7 @@ async def test_rolling_upgrade_under_writes_with_ids_loses_and_doubles_none(old_
             assert {kv.version for kv in response.kvs} == {1}
 
 
-@pytest.mark.parametrize("old_source", [WITH_SESSIONS], indirect=True)
+@pytest.mark.parametrize("old_source", [WITH_SESSIONS, WITHOUT_PREDECESSORS], indirect=True)
 @scenario
 async def test_python_client_knows_each_outcome_during_a_rolling_upgrade(old_source: Path, tmp_path: Path) -> None:
     store = Replicas(tmp_path)
@@ -204,3 +206,23 @@ async def test_member_of_an_earlier_release_admits_only_members_with_a_name(old_
     finally:
         old.kill()
         await old.wait()
+
+
+@pytest.mark.parametrize("old_source", [WITHOUT_PREDECESSORS], indirect=True)
+@scenario
+async def test_forced_store_opens_whole_in_the_next_and_the_previous_release(old_source: Path, tmp_path: Path) -> None:
+    store = Replicas(tmp_path, count=1)
+    old_release = {"PYTHONPATH": str(old_source)}
+    store.environment = old_release
+    revisions = {}
+    async with store:
+        for environment, is_forced in ((old_release, True), ({}, False), ({}, True), (old_release, False)):
+            key = f"key-{len(revisions)}".encode()
+            await until(lambda: store.status("s0"))
+            revisions[key] = await send(store, "s0", rpc.PutRequest(key=key))
+            store.environment = environment
+            store.flags = {"force-new-cluster": is_forced}
+            await store.restart("s0")
+            response = await store.call("s0", "KV/Range", rpc.RangeRequest(key=b"k", range_end=b"l"), rpc.RangeResponse)
+            assert {kv.key: kv.mod_revision for kv in response.kvs} == revisions
+    assert response.header.revision > 2 * LEAP

@@ -156,7 +156,7 @@ ORDER = {
     "rehearsal": "errors observation setup verdict runs events reports production_runs rehearsal",
     "store": """
         errors write_ids steps step_runner protobuf_encoding initial_cluster state raft etcd_data cluster_record
-        join_rules joining consensus backups services in_process_store servers member
+        predecessors successor_check join_rules joining consensus backups services in_process_store servers member
         client embedded verify
     """,
     "store/raft": """

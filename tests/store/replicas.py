@@ -32,6 +32,8 @@ class Replicas:
         self.client_identity: Identity = self._authority.issue("client", user="client")
         self.environment: dict[str, str] = {}
         """Further variables for the members that are started."""
+        self.flags: dict[str, object] = {}
+        """Further flags for them."""
         self._joining: set[str] = set()
         self._processes: dict[str, Process] = {}
         self._channels: dict[str, grpc.aio.Channel] = {}
@@ -85,6 +87,7 @@ class Replicas:
             "peer-cert-file": peer_identity.cert_file,
             "peer-key-file": peer_identity.key_file,
             "peer-trusted-ca-file": peer_identity.ca_file,
+            **self.flags,
         }
         args = [f"--{flag}={value}" for flag, value in flags.items() if flag not in without]
         with (self.directory / f"{name}.log").open("ab") as log:

@@ -3,6 +3,7 @@
 import gc
 import importlib
 import os
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -142,8 +143,8 @@ Example, a cluster of one without certificates:
     "--force-new-cluster",
     show_default=True,
     help="After the loss of the quorum, continue with this member as the only one of a new cluster. It keeps its whole "
-    "log; writes that only other members had are lost. Its peer URL is that in --initial-cluster or "
-    "--initial-advertise-peer-urls, or else the one of its first start. Ignored if --data-dir has no data, or if the "
+    "log; writes that only other members had are lost. It keeps its name and peer URL, unless --name, "
+    "--initial-cluster or --initial-advertise-peer-urls give others. Ignored if --data-dir has no data, or if the "
     "member's last start had this flag, too.",
 )
 @click.option(
@@ -352,7 +353,9 @@ def command(
     from minik8s.store.member import Config
 
     data_dir = (data_dir or Path(f"{name}.etcd")).absolute()
-    recorded_urls = _recorded_peer_urls(data_dir, name) if force_new_cluster else ""
+    recorded_urls = ""
+    if force_new_cluster:
+        name, recorded_urls = _forced_member(data_dir, name, initial_cluster)
     peer_urls = initial_advertise_peer_urls or recorded_urls or listen_peer_urls
     try:
         members = initial_cluster or ",".join(f"{name}={url}" for url in parse_urls(peer_urls))
@@ -409,18 +412,48 @@ def command(
     if client_identity and not client_cert_auth:
         log.warning("unlike in etcd, --trusted-ca-file admits clients without a certificate: add --client-cert-auth")
 
+    _take_name(config, cluster.peer_urls if initial_cluster else {})
     member = _build_member(config)
     tune_garbage_collector()
     return member
 
 
-def _recorded_peer_urls(data_dir: Path, name: str) -> str:
-    """Returns the peer URLs of a member's first start, separated by commas; "" if its directory does not have them."""
+def _forced_member(data_dir: Path, name: str, initial_cluster: str | None) -> tuple[str, str]:
+    """Returns the name of a member with --force-new-cluster, and the recorded peer URLs that it keeps, or "".
+
+    The recorded name replaces the default one. A new name gets the URL at which it is told to listen, if any.
+    """
+    from minik8s.store.backups.forced_cluster import recorded_member
     from minik8s.store.cluster_record import read_cluster
 
     with exit_with_message_on_error(StartError):
         recorded = read_cluster(data_dir)
-    return ",".join(recorded.peer_urls.get(name, ())) if recorded else ""
+        recorded_name, urls = recorded_member(data_dir)
+    is_listed = f",{name}=" in f",{initial_cluster}"
+    if recorded_name and not _is_given("name") and not is_listed:
+        name = recorded_name
+    if recorded and name in recorded.peer_urls:
+        return name, ",".join(recorded.peer_urls[name])
+    return name, "" if _is_given("listen_peer_urls") else ",".join(urls)
+
+
+def _is_given(option: str) -> bool:
+    return click.get_current_context().get_parameter_source(option) is not click.core.ParameterSource.DEFAULT
+
+
+def _take_name(config: "Config", listed_urls: Mapping[str, tuple[str, ...]]) -> None:
+    """Gives --name to the member in the directory if it is the only one of its store. Forcing does that itself."""
+    from minik8s.store.backups import forced_cluster
+    from minik8s.store.backups.restored_member import has_restored_data
+    from minik8s.store.backups.sole_member import rename_sole_member
+
+    data_dir = config.data_dir
+    if forced_cluster.is_due(data_dir, has_flag=config.forces_new_cluster):
+        return
+    if len(listed_urls) > 1 and has_restored_data(data_dir) and not forced_cluster.had_flag(data_dir):
+        return  # It was restored under another name, and founds a store with the members in its flags.
+    with exit_with_message_on_error(StartError):
+        rename_sole_member(data_dir, config.name, listed_urls)
 
 
 def _build_member(config: "Config") -> "Member":

@@ -16,7 +16,7 @@ from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import MemberDataLost
 from minik8s.store.raft.messages import Message, PeerHandshake, Roster
 from minik8s.store.raft.peer_protocol import peer_tls_contexts
-from minik8s.store.raft.roster_query import query_roster
+from minik8s.store.raft.peer_queries import query_roster
 from minik8s.store.raft.snapshots import RESTORED_INDEX, RESTORED_TERM
 
 

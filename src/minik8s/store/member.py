@@ -39,6 +39,7 @@ from minik8s.store.services.periodic_tasks import PeriodicTasks, PeriodicTasksCo
 from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state import commands, snapshot
 from minik8s.store.state.state_machine import StoreStateMachine
+from minik8s.store.successor_check import StoreReplaced, SuccessorCheck
 from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger(__name__)
@@ -116,6 +117,8 @@ class Member(StoreIdentity):
         self.is_recorded = config.cluster is recorded  # whether the data directory has this list of members
         self._config = config
         self._may_accept_clients = Event()
+        self._successor_check = SuccessorCheck(config.name, config.data_dir)
+        self._has_asked_origins = Event()
 
         self.registry = CollectorRegistry()
         self.measurements = RaftMetrics(self.registry, clock_without_offset(clock), self._member_id).measurements
@@ -279,7 +282,25 @@ class Member(StoreIdentity):
         return cluster
 
     def on_listening(self) -> None:
+        self._stop_if_replaced()
         self._may_accept_clients.set()
+
+    def on_peer_origin(self, address: tuple[str, int], origin: str) -> None:
+        host, port = address
+        self._successor_check.on_peer_origin(f"{host}:{port}", origin)
+        self._stop_if_replaced()
+
+    def on_origins_asked(self) -> None:
+        self._has_asked_origins.set()
+
+    def _stop_if_replaced(self) -> None:
+        raft = self._raft
+        revision = self.service.mvcc.revision
+        try:
+            self._successor_check.raise_if_replaced(raft.journal, cluster_id=raft.known_cluster_id, revision=revision)
+        except StoreReplaced:
+            raft.life.update(is_removed=True)  # It refuses calls while it stops.
+            raise
 
     def cluster_id(self, *, is_alone: bool) -> int:
         # Until the log has the id, that of the flags tells whether the first members agree. Old data may get any flags.
@@ -305,6 +326,9 @@ class Member(StoreIdentity):
             await self._record_cluster()
 
     async def before_serving(self, *, has_changed_members: bool) -> None:
+        await self._has_asked_origins.wait()
+        self._stop_if_replaced()
+
         machine = self.service.machine
         should_record = not self.is_recorded and cluster_record.is_confirmed(
             self._config.cluster,

@@ -19,6 +19,10 @@ from click.testing import CliRunner
 
 from minik8s.cli.envtest import command
 from minik8s.kit.crypto import tls
+from minik8s.store.backups.restored_member import write_restored_member
+from minik8s.store.cluster_record import read_cluster
+from minik8s.store.initial_cluster import parse_cluster
+from minik8s.store.state.state_machine import StoreStateMachine
 from tests.conformance.etcd.processes import needs_etcd
 from tests.helpers.ports import free_port
 from tests.helpers.waiting import wait_until
@@ -286,3 +290,56 @@ def test_executable_works_if_the_path_of_python_has_a_space(members, tmp_path):
     members.start("a", program=[f"{folder.strip()}/etcd"])
     members.wait_for("a")
     assert Path(f"/proc/{members.processes['a'].pid}/cmdline").read_text().startswith("etcd\0--name=a\0")
+
+
+@pytest.mark.parametrize("program", [(), STORE], ids=["etcd", "store"])
+@pytest.mark.parametrize("name_flags", [[], ["--name=mistyped"]], ids=["no name", "wrong name"])
+def test_unit_starts_after_the_short_force_command_and_stops_the_lost_member(members, program, name_flags):
+    urls = {name: new_url() for name in "ab"}
+    cluster = "--initial-cluster=" + ",".join(map("=".join, urls.items()))
+
+    def start_unit(name: str) -> str:
+        flags = [f"--listen-peer-urls={urls[name]}", f"--initial-advertise-peer-urls={urls[name]}"]
+        return members.start(name, cluster, *flags, program=program)
+
+    url, _ = map(start_unit, urls)
+    wait_until(lambda: call(url, "put"), failures=OSError)
+    for process in members.processes.values():
+        process.kill()
+        process.wait()
+
+    line = [*(program or [members.executable]), "--force-new-cluster", "--data-dir=a.etcd", *name_flags]
+    line += [f"--listen-peer-urls={new_url()}", f"--listen-client-urls={url}", f"--advertise-client-urls={url}"]
+    members.processes["forced"] = forced = subprocess.Popen(line, cwd=members.directory)
+    wait_until(lambda: call(url, "put"), failures=OSError)
+    assert [name for name, _ in listed_members(url)] == ["mistyped" if name_flags else "a"]
+    forced.kill()
+    forced.wait()
+
+    url = start_unit("a")
+    wait_until(lambda: members.processes["a"].poll() or call(url, "range"), failures=OSError)
+    assert members.processes["a"].poll() is None, members.log("a")
+    assert [kv["version"] for kv in call(url, "range")["kvs"]] == ["2"]
+    assert listed_members(url) == [("a", [urls["a"]])]
+
+    start_unit("b")
+    assert members.processes["b"].wait(60) == 1
+    assert "the store of b was replaced" in members.log("b")
+    assert "Traceback" not in members.log("b")
+
+
+def listed_members(url: str) -> list[tuple[str, list[str]]]:
+    with urllib.request.urlopen(f"{url}/v3/cluster/member/list", b"{}", 60) as response:
+        return [(member["name"], member["peerURLs"]) for member in json.load(response)["members"]]
+
+
+@pytest.mark.parametrize("is_renamed", [True, False], ids=["alone", "with peers"])
+def test_store_renames_a_restored_sole_member_unless_its_flags_found_a_larger_store(members, tmp_path, is_renamed):
+    write_restored_member(StoreStateMachine(), tmp_path / "a.etcd", parse_cluster("restored=http://127.0.0.1:1", ""))
+    peers = [] if is_renamed else [f"--initial-cluster=a={new_url()},b={new_url()}"]
+    url = members.start("a", *peers, program=STORE)
+    members.wait_for("a", "raft started")
+    recorded = read_cluster(tmp_path / "a.etcd")
+    assert list(recorded.peer_urls) == ["a" if is_renamed else "restored"]
+    if is_renamed:
+        assert wait_until(lambda: call(url, "put"), failures=OSError)

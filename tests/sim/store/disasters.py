@@ -9,6 +9,7 @@ import copy
 import functools
 import itertools
 import random
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from minik8s.store.state.state_machine import StoreStateMachine
@@ -16,6 +17,7 @@ from tests.sim.store import raft_rules
 from tests.sim.store.administration import are_all_sound
 from tests.sim.store.calls import Client
 from tests.sim.store.files import Directory
+from tests.sim.store.lost_members import LostMembers
 from tests.sim.store.machines import Machine, MemberProcess, peer_url
 from tests.sim.store.plan import MOMENTS
 from tests.sim.store.seams import Halted
@@ -41,6 +43,7 @@ class Disaster(NamedTuple):
     survivor: str
     expected: StoreStateMachine
     cluster_id: int
+    ahead: frozenset[str]  # the members whose disks have committed writes that the survivor lacks
 
 
 def remains_of(machine: Machine) -> Remains:
@@ -95,13 +98,33 @@ async def strike(root: Client, duration_s: float) -> Disaster | None:
         world.scheduler.reach("a survivor with uncommitted entries")
     if index < world.rules.commit_index:
         world.scheduler.reach("a survivor that is behind")
-    expected = StoreStateMachine()
-    for entry in world.rules.entries_up_to(index, term):
+    entries = world.rules.entries_up_to(index, term)
+
+    share_of_disks = rng.choice((0, 0.7, 1, 1))
+    with_disk = [machine for machine in candidates if machine is survivor or rng.random() < share_of_disks]
+    remains = {machine.name: Remains(machine.peers, machine.joins, Directory()) for machine in candidates}
+    remains |= {machine.name: remains_of(machine) for machine in with_disk}
+    ahead = frozenset(machine.name for machine in with_disk if _has_committed_more(machine, entries))
+    return Disaster(remains, survivor.name, _state_after(entries), max(cluster_ids, default=0), ahead)
+
+
+def _state_after(entries: Iterable[bytes]) -> StoreStateMachine:
+    state = StoreStateMachine()
+    for entry in entries:
         for command in raft_rules.commands_of(entry):
-            expected.apply(command)
-    names = [machine.name for machine in candidates if machine is survivor or rng.random() < 0.7]
-    remains = {name: remains_of(world.machines[name]) for name in names}
-    return Disaster(remains, survivor.name, expected, max(cluster_ids, default=0))
+            state.apply(command)
+    return state
+
+
+def _has_committed_more(machine: Machine, other_entries: list[bytes]) -> bool:
+    """Whether a machine's log is committed, and changes keys after the part that it shares with another log."""
+    term, index = machine.log.position_with_snapshot()
+    if not machine.world.rules.is_committed(index, term):
+        return False
+    entries = machine.world.rules.entries_up_to(index, term)
+    pairs = itertools.takewhile(lambda pair: pair[0] == pair[1], zip(entries, other_entries, strict=False))
+    shared_state = _state_after(entry for entry, _ in pairs)
+    return _state_after(entries).space.mvcc.revision > shared_state.space.mvcc.revision
 
 
 def recover(earlier: World, disaster: Disaster) -> None:
@@ -118,8 +141,7 @@ async def _force_and_grow(disaster: Disaster, world: World) -> None:
     root = Client(world, world.seed)
     survivor = world.machines[disaster.survivor]
     others = [machine for machine in world.machines.values() if machine is not survivor]
-    for machine in others:
-        start(machine, may_exit=True)
+    lost_members = LostMembers(survivor, others, disaster.ahead, start)
 
     world.scheduler.tell(f"{survivor.name} is started with --force-new-cluster")
     for _ in range(root.rng.choice((0, 1, 1, 3))):
@@ -144,6 +166,8 @@ async def _force_and_grow(disaster: Disaster, world: World) -> None:
     sharing = sorted(name for name in cluster_ids if cluster_ids[name] == cluster_id)
     if sharing != sorted(machine.name for machine in members) or cluster_id == disaster.cluster_id:
         world.scheduler.fail(_ONE_IDENTITY, f"the old id is {disaster.cluster_id}, and the members have {cluster_ids}")
+    await lost_members.expect_all_to_end()
+    await expect_ready(world, "a forced cluster works", members)
 
 
 def _crash_while_forcing(machine: Machine, rng: random.Random) -> None:

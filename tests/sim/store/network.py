@@ -34,6 +34,7 @@ class Network:
         """The machine at each address that is not its name."""
         self.drops: Callable[[bytes], bool] = lambda data: False
         """Lets a test lose single messages, which TCP cannot."""
+        self.on_received: Callable[[Socket, bytes], None] = lambda socket, data: None
 
     def is_open(self, sender: str, receiver: str) -> bool:
         return not self.cuts.get((sender, receiver)) and receiver not in self.powerless
@@ -169,6 +170,7 @@ class Socket(asyncio.Transport):
             self._unread_bytes -= len(data)
             if peer._is_full:
                 peer.loop.call_soon(peer._resume_writing)
+            self.loop.network.on_received(self, data)
             self.protocol.data_received(data)
         if not pieces[-1]:
             self.vanish()

@@ -7,10 +7,15 @@ from typing import Any
 from msgspec.msgpack import decode
 
 from minik8s.store.raft.messages import Message
+from tests.sim.store import disasters
 from tests.sim.store.calls import Client
+from tests.sim.store.disasters import Remains, expect_ready, start
+from tests.sim.store.files import Directory
 from tests.sim.store.machines import MemberProcess
 from tests.sim.store.plan import Settings
 from tests.sim.store.world import World
+
+_NAMES = ["m0", "m1", "m2"]
 
 Scene = Callable[[World, MemberProcess, list[MemberProcess]], Coroutine[Any, Any, None]]
 
@@ -28,6 +33,29 @@ def play(scene: Scene, seed: int = 1, **settings: Any) -> None:
     world = World(seed, Settings(**settings))
     world.run(story)
     assert not world.scheduler.violation, world.scheduler.violation
+
+
+def play_without_rules(story, **settings) -> None:
+    """Run a story with three machines that have not started yet."""
+    world = disasters.world_after(
+        World(1, Settings(**settings)), dict.fromkeys(_NAMES, Remains(_NAMES, False, Directory()))
+    )
+    world.run(lambda world: story(world, *world.machines.values()))
+    assert not world.scheduler.violation, world.scheduler.violation
+
+
+async def start_all(*machines, **flags) -> None:
+    for machine in machines:
+        start(machine, **flags)
+    await expect_ready(machines[0].world, "the store works", list(machines))
+
+
+async def expect_complaint(machine, text: str) -> None:
+    def complaint() -> object:
+        said = machine.process.why_not_ready() if machine.process else machine.last_exit
+        return text not in said and f"{machine.name} says {said!r}"
+
+    await machine.world.expect("a member that cannot go on says why", complaint, within_s=20)
 
 
 async def writes(process: MemberProcess, within_s: float = 30) -> bool:

@@ -36,7 +36,11 @@ def test_cluster_that_is_forced_at_a_random_moment_keeps_the_survivors_log():
         world = simulate(plan := plan_of(seed, theme="disasters"))
         assert not world.scheduler.violation, describe(plan, world)
         reached.update(world.scheduler.reached)
-    assert reached >= {"a survivor that does not know of a commit", "a crash while a cluster is forced"}
+    assert reached >= {
+        "a survivor that does not know of a commit",
+        "a crash while a cluster is forced",
+        "an exit with StoreReplaced",
+    }
 
 
 @pytest.mark.long

@@ -5,42 +5,13 @@ import asyncio
 import pytest
 
 from minik8s.store.initial_cluster import InitialCluster
-from tests.sim.store import disasters
 from tests.sim.store.administration import id_of
 from tests.sim.store.calls import Client
-from tests.sim.store.disasters import FORCE, Remains, expect_ready, start
-from tests.sim.store.files import Directory
+from tests.sim.store.disasters import start
 from tests.sim.store.machines import TOKEN, peer_url
-from tests.sim.store.plan import Settings
-from tests.sim.store.scenes import play
-from tests.sim.store.world import World
+from tests.sim.store.scenes import expect_complaint, play, play_without_rules, start_all
 
 pytestmark = pytest.mark.long
-
-NAMES = ["m0", "m1", "m2"]
-
-
-def play_without_rules(story, **settings) -> None:
-    """Run a story with three machines that have not started yet."""
-    world = disasters.world_after(
-        World(1, Settings(**settings)), dict.fromkeys(NAMES, Remains(NAMES, False, Directory()))
-    )
-    world.run(lambda world: story(world, *world.machines.values()))
-    assert not world.scheduler.violation, world.scheduler.violation
-
-
-async def start_all(*machines, **flags) -> None:
-    for machine in machines:
-        start(machine, **flags)
-    await expect_ready(machines[0].world, "the store works", list(machines))
-
-
-async def expect_complaint(machine, text: str) -> None:
-    def complaint() -> object:
-        said = machine.process.why_not_ready() if machine.process else machine.last_exit
-        return text not in said and f"{machine.name} says {said!r}"
-
-    await machine.world.expect("a member that cannot go on says why", complaint, within_s=20)
 
 
 @pytest.mark.parametrize("has_successor", [False, True])
@@ -71,18 +42,6 @@ def test_removed_member_ends_although_a_peer_without_a_quorum_has_admitted_it():
         await expect_complaint(removed, "MemberRemoved")
 
     play(scene)
-
-
-def test_old_member_of_a_forced_cluster_says_why_it_is_refused():
-    async def story(world, survivor, old, lost):
-        await start_all(survivor, old)
-        old.kill()
-        await start_all(survivor, **FORCE)
-        start(old)
-        await expect_complaint(old, "started with --force-new-cluster")
-        assert len(old.process.raft.life.problems) == 1
-
-    play_without_rules(story)
 
 
 @pytest.mark.parametrize("was_wrong", ["existing", "new"])

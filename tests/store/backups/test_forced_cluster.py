@@ -12,34 +12,13 @@ from minik8s.store.backups import forced_cluster
 from minik8s.store.backups.restore_member_data import LEAP, read_stopped_member
 from minik8s.store.cluster_record import read_cluster
 from minik8s.store.initial_cluster import parse_cluster
-from minik8s.store.raft.journal import Journal
-from minik8s.store.raft.messages import CommandBatch, encode_batch
-from minik8s.store.raft.wal import LogSegments
 from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.factories import scenario
-from tests.helpers.waiting import until
+from tests.store.backups.member_logs import put, write_log
 from tests.store.whole_members import WholeMembers
 
 FLAGS = parse_cluster("a=http://127.0.0.1:1,b=http://127.0.0.1:2", "token")
-
-
-def put(key: bytes) -> bytes:
-    return commands.PUT + rpc.PutRequest(key=key).SerializeToString()
-
-
-def write_log(data_dir, *logged: bytes, assigned_name: str = "") -> None:
-    """Leave the log of a member `a` that was killed before it recorded any commit."""
-    journal = Journal()
-    journal.setCurrentTerm(1, None)
-    journal.add(b"\1", 1, 0)
-    for index, command in enumerate(logged, 2):
-        journal.add(encode_batch(CommandBatch("a", 1, index, [command])), index, 1)
-    segments = LogSegments(data_dir / "wal", member="a", segment_bytes=1000)
-    segments.open()
-    segments.assigned_name = assigned_name
-    segments.append(journal.take_new_records(), journal.segment_start_records(), journal.last_index)
-    segments.close()
 
 
 def force(data_dir, name: str = "a") -> None:
@@ -153,6 +132,7 @@ async def test_old_member_cannot_join_with_its_data_even_if_it_is_added_by_name(
         await members.stop_all()
         members.start("a", "ab", forces_new_cluster=True)
         await members.add("b", at="a", by_name=True, is_learner=True)
-        life = members.start("b", "ab", joins=True).service.life
-        await until(lambda: life.problems or life.abilities.is_ready)
-        assert "started with --force-new-cluster" in str(life.why_not_ready())
+        members.start("b", "ab", joins=True)
+        with pytest.raises(ExceptionGroup) as refusal:
+            await members.ready("b")
+        assert refusal.group_contains(StartError, match="started with --force-new-cluster")

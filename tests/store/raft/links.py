@@ -109,6 +109,7 @@ class WiredMember(Inbox):
         super().__init__()
         self.network = network
         self.is_reachable = False
+        self.takes_queries = True  # Otherwise the connections of `peer_queries` fail, and are not noted.
         self.dialled_ports = []
         self.dialled_wires = []
 
@@ -123,6 +124,8 @@ class WiredMember(Inbox):
         return SimpleNamespace(sockets=[], close=lambda: None)
 
     async def create_connection(self, make_link, host, port, **options):
+        if not isinstance(make_link(), PeerLink) and not self.takes_queries:
+            raise ConnectionRefusedError
         self.dialled_ports.append(port)
         if not self.is_reachable:
             raise ConnectionRefusedError
@@ -144,6 +147,7 @@ def without_sockets(network=None):
 async def wired_member(config=None, **options):
     """Run the network of a member."""
     member = without_sockets(SocketNetwork(config or config_of_a(), random.Random(1), **options))
+    member.takes_queries = False
     async with running(member.network.run(member)):
         await asyncio.sleep(0)
         yield member

@@ -235,3 +235,13 @@ async def test_network_of_a_sole_member_runs_until_the_cluster_grows():
         a.network.set_peers({"b": ("h", 2)})
         await asyncio.sleep(1)
         assert set(a.dialled_ports) == {2}
+
+
+@in_virtual_time
+async def test_origin_in_a_handshake_counts_only_if_the_peer_was_dialled_and_has_the_token():
+    heard = []
+    async with wired_member(on_origin=lambda *told: heard.append(told)) as a:
+        a.connect(hello("\0of a caller"))
+        a.connect(hello("other token\0of a stranger"), dialled="b")
+        a.connect(hello("\0of the peer"), dialled="b")
+        assert heard == [(("h", 2), "of the peer")]

@@ -1,6 +1,6 @@
 """Turns the values of etcd's flags into the settings of a store member, with etcd's defaults and checks."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +11,8 @@ from minik8s.cli.store import parse_retention
 from minik8s.kit.crypto.tls_policy import addresses_of
 from minik8s.kit.net.own_address import reachable_address
 from minik8s.store.backups import forced_cluster
-from minik8s.store.backups.restored_member import has_restored_data, rename_sole_member
+from minik8s.store.backups.restored_member import has_restored_data
+from minik8s.store.backups.sole_member import rename_sole_member
 from minik8s.store.cluster_record import read_cluster
 from minik8s.store.etcd_data import has_own_log, refuse_etcd_data, refuse_etcd_log
 from minik8s.store.initial_cluster import InitialCluster, is_https, parse_cluster, parse_url
@@ -39,7 +40,10 @@ def member_config(values: FlagValues) -> Config:
     refuse_etcd_data(data_dir)  # before certificates are written there
     if "wal-dir" in values:
         refuse_etcd_log(Path(values["wal-dir"]), data_dir)
-    rename_sole_member(data_dir, name)
+    forces_new_cluster = values.get("force-new-cluster", False)
+    if forces_new_cluster and "name" not in values:
+        recorded_name, _ = forced_cluster.recorded_member(data_dir)
+        name = recorded_name or name
 
     heartbeat_ms = values.get("heartbeat-interval", 100)
     election_ms = values.get("election-timeout", 1000)
@@ -53,8 +57,10 @@ def member_config(values: FlagValues) -> Config:
     peer_urls = values.get("listen-peer-urls", (PEER_URL,))
     metrics_urls = values.get("listen-metrics-urls", ())
     bound_peer_urls = urls_to_bind("listen-peer-urls", peer_urls)
-    forces_new_cluster = values.get("force-new-cluster", False)
-    if forced_cluster.is_due(data_dir, has_flag=forces_new_cluster):
+    is_forced = forced_cluster.is_due(data_dir, has_flag=forces_new_cluster)
+    if not is_forced:
+        rename_sole_member(data_dir, name, _listed_peer_urls(values))
+    if is_forced:
         cluster = _sole_member(values, name, data_dir, peer_urls)
         _check_peer_schemes(cluster, name, peer_urls)
     elif recorded := read_cluster(data_dir):
@@ -132,6 +138,14 @@ def _overridden_cluster(values: FlagValues, name: str) -> InitialCluster | None:
     return cluster if name in cluster.peer_urls else None
 
 
+def _listed_peer_urls(values: FlagValues) -> Mapping[str, tuple[str, ...]]:
+    """Returns the peer URLs in --initial-cluster by name; none if that flag is missing or unusable."""
+    try:
+        return parse_cluster(values.get("initial-cluster", ""), "").peer_urls
+    except ValueError:
+        return {}
+
+
 def _limits(values: FlagValues) -> dict[str, Any]:
     """Returns the limits that the user has set, by their fields of Config."""
     limits = {}
@@ -184,7 +198,8 @@ def _sole_member(values: FlagValues, name: str, data_dir: Path, listen_urls: Seq
     urls = tuple(_advertised_urls(values, "initial-advertise-peer-urls", PEER_URL, listen_urls))
     recorded = read_cluster(data_dir)
     if recorded and "initial-advertise-peer-urls" not in values:
-        urls = recorded.peer_urls.get(name, urls)
+        _, recorded_urls = forced_cluster.recorded_member(data_dir)
+        urls = recorded.peer_urls.get(name) or recorded_urls or urls
     return InitialCluster(values.get("initial-cluster-token", "etcd-cluster"), {name: urls})
 
 

@@ -1,10 +1,11 @@
 """Turns the data of a stopped member into that of a new store with only this member, for `--force-new-cluster`.
 
-    whole log ─▶ DIR/snap/FORCED ─▶ delete log and snapshots ─▶ record the member ─▶ FORCED becomes the snapshot
+    whole log ─▶ DIR/snap/FORCED ─▶ record the member ─▶ delete log and snapshots ─▶ FORCED becomes the snapshot
 
 The file snap/FORCED appears in one step. Before that, the old data is unchanged. After that, any start completes the
 switch, with or without the flag. The new store has a random cluster id, and so another origin than the old one and than
-any other that was forced from the same data. It keeps the token, so that old members can be told why they are refused.
+any other that was forced from the same data. Its origin names the old store as one of its `predecessors`, and it keeps
+the token, so that it can tell old members to stop.
 
 The flag acts once. The empty file DIR/wal/FORCED says that the member's last start had the flag, and makes the next one
 ignore it. Otherwise a flag that was left in a unit file would split the store. The functions block.
@@ -12,18 +13,22 @@ ignore it. Otherwise a flag that was left in a unit file would split the store. 
 
 import os
 import random
+from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.store import cluster_record
+from minik8s.store import cluster_record, successor_check
 from minik8s.store.backups import backup, restore_member_data
+from minik8s.store.backups.restore_member_data import StoppedMemberState
 from minik8s.store.initial_cluster import InitialCluster
+from minik8s.store.predecessors import Predecessor, predecessors_in
 from minik8s.store.raft.disk import FIRST_STATE_FILE
 from minik8s.store.raft.frames import sync_directory
 from minik8s.store.raft.snapshots import RESTORED_INDEX, SnapshotDirectory
 from minik8s.store.raft.wal import LogSegments, read_owner
+from minik8s.store.state.state_machine import StoreStateMachine
 
 log = get_logger(__name__)
 
@@ -51,8 +56,8 @@ def force_new_cluster(data_dir: Path, name: str, flags: InitialCluster, rng: ran
                 segments.lock()
                 log.warning("completing a --force-new-cluster that was interrupted")
             else:
-                _stage_snapshot(data_dir, segments, name, cluster_id=rng.randrange(1, 1 << 64))
-            _replace_old_data(data_dir, segments, cluster)
+                _stage_forced_state(data_dir, segments, name, recorded or flags, cluster_id=rng.randrange(1, 1 << 64))
+            replace_old_data(data_dir, segments, cluster, has_flag=True)
     except OSError as error:
         raise StartError(
             f"cannot force a new cluster in {data_dir}: {error.strerror}. Nothing is lost. Make room or repair the "
@@ -94,21 +99,55 @@ def record_flag(data_dir: Path, *, has_flag: bool) -> None:
         raise StartError(f"cannot change {mark}: {error.strerror}") from error
 
 
-def _stage_snapshot(data_dir: Path, segments: LogSegments, name: str, *, cluster_id: int) -> None:
+def recorded_member(data_dir: Path) -> tuple[str, tuple[str, ...]]:
+    """Return the name of the directory's member, and the peer URLs of its first start. Each is empty if it is unknown.
+
+    Raises DataFormatTooNewError.
+    """
+    recorded = cluster_record.read_cluster(data_dir)
+    peer_urls = recorded.peer_urls if recorded else {}
+    if len(peer_urls) == 1:
+        ((name, urls),) = peer_urls.items()
+        return name, urls
+    try:
+        owner = read_owner(data_dir / "wal") or ""
+    except OSError:  # Opening the log reports a directory that cannot be used.
+        owner = ""
+    return owner, peer_urls.get(owner, ())
+
+
+def stage_snapshot(data_dir: Path, machine: StoreStateMachine, predecessors: Sequence[Predecessor]) -> None:
+    """Write the state that is to replace the data. The caller holds the lock of the log. Raises OSError."""
+    with closing(SnapshotDirectory(data_dir / "snap").new_draft("forced")) as draft:
+        restore_member_data.write_restored_snapshot(machine, draft, predecessors)
+        draft.keep_as(_staged_snapshot(data_dir))
+
+
+def replace_old_data(data_dir: Path, segments: LogSegments, cluster: InitialCluster, *, has_flag: bool) -> None:
+    """Leave the directory as a restore of the staged state does. After an interruption, all steps can be repeated."""
+    sync_directory(data_dir / "snap")  # A killed process may have staged the snapshot, and not synced that.
+    cluster_record.write_cluster(data_dir, cluster)  # While the log is there, it still has the member's name.
+    successor_check.record_path(data_dir).unlink(missing_ok=True)
+    segments.delete_all()
+    (data_dir / FIRST_STATE_FILE).unlink(missing_ok=True)
+    sync_directory(data_dir)
+    record_flag(data_dir, has_flag=has_flag)
+    SnapshotDirectory(data_dir / "snap").replace_all(_staged_snapshot(data_dir), RESTORED_INDEX)
+
+
+def _stage_forced_state(
+    data_dir: Path, segments: LogSegments, name: str, first_members: InitialCluster, *, cluster_id: int
+) -> None:
     """Write the state after the whole log as that of a new store, and say what it has. Takes the lock of `segments`."""
     owner = read_owner(data_dir / "wal")
     _, state = restore_member_data.read_most_complete_member({owner or name: data_dir})
     segments.lock()
     machine = state.machine
     mvcc = machine.space.mvcc
-    last_revision = mvcc.revision
+    old_store = _describe_old_store(state, first_members)
     backup.clear_old_cluster_identity(machine, skipped_revisions=restore_member_data.LEAP)
     machine.cluster_id = cluster_id
-
-    snapshots = SnapshotDirectory(data_dir / "snap")
-    with closing(snapshots.new_draft("forced")) as draft:
-        restore_member_data.write_restored_snapshot(machine, draft)
-        draft.keep_as(_staged_snapshot(data_dir))
+    stage_snapshot(data_dir, machine, [old_store, *predecessors_in(state.origin)])
 
     _, last_index = state.position
     if owner:
@@ -119,20 +158,22 @@ def _stage_snapshot(data_dir: Path, segments: LogSegments, name: str, *, cluster
         f"--force-new-cluster has {kept}",
         keys=mvcc.key_count,
         last_entry=last_index,
-        last_revision=last_revision,
+        last_revision=old_store.revision,
         new_revision=mvcc.revision,
     )
 
 
-def _replace_old_data(data_dir: Path, segments: LogSegments, cluster: InitialCluster) -> None:
-    """Leave the directory as a restore does. After an interruption, all steps can be repeated."""
-    sync_directory(data_dir / "snap")  # A killed process may have staged the snapshot, and not synced that.
-    segments.delete_all()
-    (data_dir / FIRST_STATE_FILE).unlink(missing_ok=True)
-    sync_directory(data_dir)
-    cluster_record.write_cluster(data_dir, cluster)
-    record_flag(data_dir, has_flag=True)
-    SnapshotDirectory(data_dir / "snap").replace_all(_staged_snapshot(data_dir), RESTORED_INDEX)
+def _describe_old_store(state: StoppedMemberState, first_members: InitialCluster) -> Predecessor:
+    machine = state.machine
+    published = [member for member in machine.members.values() if member.name in state.members]
+    peer_urls = {member.givenName or member.name: tuple(member.peerURLs) for member in published}
+    last_members = InitialCluster(first_members.token, peer_urls) if peer_urls else first_members
+    return Predecessor(
+        cluster_id=machine.cluster_id or first_members.id,
+        refounded_id=last_members.id,
+        revision=machine.space.mvcc.revision,
+        log=state.log,
+    )
 
 
 def _has_data(data_dir: Path) -> bool:

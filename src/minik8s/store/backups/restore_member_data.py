@@ -12,6 +12,7 @@ from typing import BinaryIO, NamedTuple
 
 from minik8s.kit.process.run import StartError
 from minik8s.store.backups import backup
+from minik8s.store.predecessors import LogSummary, Predecessor, encode_origin, summarize_log
 from minik8s.store.raft.journal import Journal
 from minik8s.store.raft.messages import decode_batch
 from minik8s.store.raft.snapshots import (
@@ -107,6 +108,8 @@ class StoppedMemberState(NamedTuple):
     machine: StoreStateMachine
     members: dict[str, str]  # name → host of all members; empty if they never changed
     assigned_name: str = ""  # its name in Raft, if it was added without one
+    origin: str = ""
+    log: LogSummary = LogSummary()
 
 
 def read_stopped_member(data_dir: Path, name: str) -> StoppedMemberState:
@@ -140,7 +143,7 @@ def read_stopped_member(data_dir: Path, name: str) -> StoppedMemberState:
 
     hosts = {member_name: member.host for member_name, member in journal.configuration.members.items()}
     position = (journal.term_at(journal.last_index), journal.last_index)
-    return StoppedMemberState(position, machine, hosts, state.assigned_name)
+    return StoppedMemberState(position, machine, hosts, state.assigned_name, journal.origin, summarize_log(journal))
 
 
 def write_member_data(machine: StoreStateMachine, data_dir: Path) -> None:
@@ -154,11 +157,13 @@ def write_member_data(machine: StoreStateMachine, data_dir: Path) -> None:
     draft.make_current(write_restored_snapshot(machine, draft))
 
 
-def write_restored_snapshot(machine: StoreStateMachine, draft: TemporarySnapshotFile) -> SnapshotHeader:
+def write_restored_snapshot(
+    machine: StoreStateMachine, draft: TemporarySnapshotFile, predecessors: Sequence[Predecessor] = ()
+) -> SnapshotHeader:
     """Write the first snapshot of a new store, and return its header. Raises OSError."""
     framer = SnapshotFrameEncoder()
     # The snapshot has no configuration: members get it from their flags at the start.
-    header = make_header(RESTORED_INDEX, RESTORED_TERM, None, _origin(machine))
+    header = make_header(RESTORED_INDEX, RESTORED_TERM, None, encode_origin(_origin(machine), predecessors))
     draft.write(framer.encode_header(header))
     for chunk in machine.snapshot():
         draft.write(framer.encode_chunk(chunk))

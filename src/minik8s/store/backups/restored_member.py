@@ -40,14 +40,3 @@ def write_restored_member(machine: StoreStateMachine, data_dir: Path, cluster: I
 def has_restored_data(data_dir: Path) -> bool:
     """Whether the directory has a snapshot from which no member has started yet."""
     return not etcd_data.has_own_log(data_dir) and any(data_dir.glob("snap/*.snap"))
-
-
-def rename_sole_member(data_dir: Path, name: str) -> None:
-    """Give `name` to the only member of a restored store that has never started. Raises LogWriteFailed.
-
-    etcd takes the name from the start, and courses often restore under another one.
-    """
-    recorded = cluster_record.read_cluster(data_dir) if has_restored_data(data_dir) else None
-    if recorded and len(recorded.peer_urls) == 1 and name not in recorded.peer_urls:
-        (urls,) = recorded.peer_urls.values()
-        cluster_record.write_cluster(data_dir, InitialCluster(recorded.token, {name: urls}))

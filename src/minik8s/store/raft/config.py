@@ -10,11 +10,12 @@ from minik8s.kit.crypto.tls_policy import TlsPolicy
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
 
-PROTOCOLS = (3, 4, 5, 6)
+PROTOCOLS = (3, 4, 5, 6, 7)
 """The versions of the protocol between members. A release that adds a version keeps the latest one of the last
 release. Versions 4 and 5 have the messages of version 3, and tell that the member reads format 2 or 3 of the state.
-Version 6 adds the Roster, and the change that moves a member."""
+Version 6 adds the Roster, and the change that moves a member. Version 7 adds the OriginQuery."""
 PROTOCOL_WITH_ROSTER = 6
+PROTOCOL_WITH_ORIGIN_QUERY = 7
 
 ITEM_OVERHEAD_BYTES = 16
 """The most that the encoding adds to a command in an entry, or to an entry in a message."""

@@ -24,7 +24,13 @@ class StoreIdentity:
         return None
 
     def on_listening(self) -> None:
-        """Is called when the member has applied its log, and listens for peers."""
+        """Is called when the member has applied its log, and listens for peers. Raises StartError."""
+
+    def on_peer_origin(self, address: tuple[str, int], origin: str) -> None:
+        """Is called with the origin of the store at the address of a peer. Raises StartError to stop the member."""
+
+    def on_origins_asked(self) -> None:
+        """Is called once, when the peers have had their time to tell their origins."""
 
     def cluster_id(self, *, is_alone: bool) -> int:
         """Return the id of the cluster; 0 while it is unknown. A member that `is_alone` decides it."""

@@ -220,6 +220,18 @@ class Roster(Message, tag=20):
     """The members that have run, according to the sender's state."""
 
 
+class OriginQuery(Message, tag=21):
+    """Asks for the origin of the receiver's store, in place of a handshake. Another cluster token gets no answer."""
+
+    token: str
+
+
+class OriginReply(Message, tag=22):
+    """The answer to OriginQuery. The origin of a forced store names the stores that it has replaced."""
+
+    origin: str
+
+
 ROSTER_QUERY = "\1roster"  # In place of the token of a PeerHandshake, it asks for a Roster.
 
 # The values of MembershipChangeReply.number that mark a message about the connection.
@@ -251,6 +263,8 @@ AnyMessage: TypeAlias = (
     | MembershipChange
     | MembershipChangeReply
     | Roster
+    | OriginQuery
+    | OriginReply
 )
 
 

@@ -11,6 +11,7 @@ The node passes data between these parts and makes no decisions. Everything runs
 import asyncio
 import random
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -147,9 +148,11 @@ class RaftNode:
             config,
             self._rng,
             self._oldest_protocol,
-            cluster_id=self._cluster_id,
+            cluster_id=lambda: self.known_cluster_id,
             take_token=self._take_token,
             on_listening=self._identity.on_listening,
+            on_origin=partial(self._driver.call_and_schedule, self._identity.on_peer_origin),
+            on_origins_asked=self._identity.on_origins_asked,
             measurements=self._measurements,
         )
         self._elections = ElectionState(config, clock, self._rng)
@@ -416,6 +419,16 @@ class RaftNode:
         return self._journal.last_index
 
     @property
+    def journal(self) -> Journal:
+        """The log, to be read only."""
+        return self._journal
+
+    @property
+    def known_cluster_id(self) -> int:
+        """The id of the cluster; 0 while it is unknown."""
+        return self._identity.cluster_id(is_alone=self.members == (self.name,) and not self.config.joins)
+
+    @property
     def members(self) -> tuple[str, ...]:
         return tuple(sorted(self.configuration))
 
@@ -495,9 +508,6 @@ class RaftNode:
         if self._core_or_none is None:
             raise NotStarted("the member is not running")
         return self._core_or_none
-
-    def _cluster_id(self) -> int:
-        return self._identity.cluster_id(is_alone=self.members == (self.name,) and not self.config.joins)
 
     def _take_token(self, token: str) -> bool:
         return self.config.joins and self.has_empty_raft_state() and self._identity.take_token(token)

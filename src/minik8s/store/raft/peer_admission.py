@@ -18,7 +18,14 @@ from collections.abc import Callable
 
 from minik8s.kit.process.log import get_logger
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.messages import UNLISTED_NUMBER, MembershipChangeReply, PeerHandshake, Roster
+from minik8s.store.raft.messages import (
+    UNLISTED_NUMBER,
+    MembershipChangeReply,
+    OriginQuery,
+    OriginReply,
+    PeerHandshake,
+    Roster,
+)
 from minik8s.store.raft.network import MessageReceiver
 
 log = get_logger(__name__)
@@ -85,6 +92,10 @@ class PeerAdmission:
         """Create the message that tells a peer that it is no member: see `missed_removal`."""
         index = self._require_receiver().unlisted_at(peer)
         return MembershipChangeReply(UNLISTED_NUMBER, index, term=self.cluster_id(), refusal=refusal)
+
+    def build_origin_reply(self, query: OriginQuery) -> OriginReply | None:
+        """Answer a peer with the right token, whatever its name: it may be a member of a store that ours replaces."""
+        return OriginReply(self.origin() or "") if query.token == self._token else None
 
     def on_unlisted_notice(self, notice: MembershipChangeReply) -> None:
         is_of_own_store = notice.term != 0 and notice.term == self.cluster_id()

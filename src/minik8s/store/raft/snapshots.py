@@ -58,7 +58,7 @@ class SnapshotHeader(msgspec.Struct, frozen=True, array_like=True, forbid_unknow
     format: int = 1
     origin: str = ""
     """The digest of the state from which the store was restored; empty if it began without data. Logs of different
-    origins have nothing in common, even where indexes and terms are equal."""
+    origins have nothing in common, even where indexes and terms are equal. A forced store adds its `predecessors`."""
 
 
 def make_header(index: int, term: int, configuration: ClusterConfiguration | None, origin: str) -> SnapshotHeader:

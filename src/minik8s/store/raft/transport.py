@@ -6,8 +6,10 @@ for a while, as a member with an old log may not know the address of a new one.
     TLS (`peer_protocol`) ─▶ a PeerHandshake and the cluster id from each side (`peer_admission`) ─▶ Raft's messages
 
 The length of a frame is checked before its bytes are stored. If a connection cannot take a message, it is closed, and
-Raft sends the message again. A member that joins may send a `roster_query` in place of its handshake, unless
-certificates name the members.
+Raft sends the message again. A peer may send one of the `peer_queries` in place of its handshake.
+
+A member that has no connection to a peer keeps asking it for its origin, which shows whether a forced store has
+replaced this one. Only the answer of a dialled address counts, so a forced copy at other addresses has no say.
 """
 
 import asyncio
@@ -38,6 +40,7 @@ from minik8s.store.raft.messages import (
     UNLISTED_NUMBER,
     MembershipChangeReply,
     Message,
+    OriginQuery,
     PeerHandshake,
     decode_message,
 )
@@ -50,6 +53,7 @@ from minik8s.store.raft.peer_protocol import (
     encode_with_length,
     peer_tls_contexts,
 )
+from minik8s.store.raft.peer_queries import query_origin
 
 log = get_logger(__name__)
 
@@ -69,19 +73,25 @@ class SocketNetwork(PeerAdmission):
         cluster_id: Callable[[], int] = lambda: 0,
         take_token: Callable[[str], bool] = lambda token: False,
         on_listening: Callable[[], None] = lambda: None,
+        on_origin: Callable[[tuple[str, int], str], None] = lambda address, origin: None,
+        on_origins_asked: Callable[[], None] = lambda: None,
         measurements: RaftMeasurements | None = None,
     ) -> None:
         """Take the functions through which the network asks its member.
 
         `oldest_protocol` returns the version below which a peer could not apply the log. `cluster_id` returns 0 while
-        the id is unknown. `take_token` returns whether the member has made a peer's token its own.
+        the id is unknown. `take_token` returns whether the member has made a peer's token its own. `on_origin` gets
+        the origin of the store at a peer's address. `on_origins_asked` is called once, when all peers of the start
+        have answered or refused, or an election timeout has passed.
         """
         super().__init__(config, cluster_id=cluster_id, take_token=take_token)
         self._on_listening = on_listening
+        self._on_origin = on_origin
+        self._on_origins_asked = on_origins_asked
         self.oldest_protocol = oldest_protocol
         self._rng = rng
         self._measurements = measurements
-        self._dialling: dict[str, asyncio.Task[None]] = {}
+        self._dialling: dict[str, list[asyncio.Task[None]]] = {}
         self._group: asyncio.TaskGroup | None = None
         self._client_context: ssl.SSLContext | None = None
         self._links: dict[str, PeerLink] = {}
@@ -104,6 +114,7 @@ class SocketNetwork(PeerAdmission):
             self._on_listening()
             async with asyncio.TaskGroup() as self._group:
                 self._dial_peers()
+                await self._ask_origins_at_start(self._group)
                 if self._measurements:
                     await self._ping_peers(self._measurements)
                 await asyncio.Event().wait()
@@ -126,7 +137,7 @@ class SocketNetwork(PeerAdmission):
             if self._receiver:
                 self._receiver.set_problem(f"origin of {name}", None)
                 self._receiver.set_problem(f"store of {name}", None)
-            if task := self._dialling.pop(name, None):
+            for task in self._dialling.pop(name, ()):
                 task.cancel()
             if link := self._links.get(name):
                 link.abort()
@@ -145,9 +156,32 @@ class SocketNetwork(PeerAdmission):
     def _dial_peers(self) -> None:
         if self._group is None:
             return
-        for peer in self._peers:
+        for peer, address in self._peers.items():
             if peer not in self._dialling:
-                self._dialling[peer] = self._group.create_task(self._keep_connected(peer))
+                self._dialling[peer] = [
+                    self._group.create_task(self._keep_connected(peer)),
+                    self._group.create_task(self._keep_asking_origin(peer, address)),
+                ]
+
+    async def _ask_origins_at_start(self, group: asyncio.TaskGroup) -> None:
+        """Ask all peers at once. An answer that comes after the election timeout still counts."""
+        queries = [group.create_task(self._ask_origin(peer, address)) for peer, address in self._peers.items()]
+        if queries:
+            await asyncio.wait(queries, timeout=self.config.election_timeout_s)
+        self._on_origins_asked()
+
+    async def _keep_asking_origin(self, peer: str, address: tuple[str, int]) -> None:
+        while True:
+            await asyncio.sleep(self.config.dial_retry_max_s)
+            if link := self._links.get(peer):
+                await link.closed.wait()
+            else:
+                await self._ask_origin(peer, address)
+
+    async def _ask_origin(self, peer: str, address: tuple[str, int]) -> None:
+        origin = await query_origin(self.config, self._client_context, peer=peer, address=address, token=self._token)
+        if self.address_of(peer) == address:  # The peer may have moved or left meanwhile.
+            self.on_origin_of_dialled_peer(peer, origin)
 
     async def _keep_connected(self, peer: str) -> None:
         """Dial a peer, and again whenever the connection has ended, until cancelled."""
@@ -193,6 +227,10 @@ class SocketNetwork(PeerAdmission):
             self.send(peer, self.build_unlisted_notice(peer))
 
     # Called by PeerLink.
+
+    def on_origin_of_dialled_peer(self, peer: str, origin: str) -> None:
+        if origin and (address := self.address_of(peer)):
+            self._on_origin(address, origin)
 
     def on_pong(self, peer: str, sent_us: int) -> None:
         if measurements := self._measurements:
@@ -374,10 +412,12 @@ class PeerLink(asyncio.Protocol):
         assert self._transport
         if self._transport.is_closing():
             return  # It follows a handshake that was answered with a refusal.
-        if not isinstance(message, PeerHandshake):
+        if isinstance(message, OriginQuery) and not self._dialled_peer:
+            self._answer_query(self._network.build_origin_reply(message))
+        elif not isinstance(message, PeerHandshake):
             raise PeerHandshakeRefused("the first frame is not Hello")
-        if message.token == ROSTER_QUERY and not self._dialled_peer and not self._config.identity:
-            self._answer_roster_query()
+        elif message.token == ROSTER_QUERY and not self._dialled_peer and not self._config.identity:
+            self._answer_query(self._network.roster())
         else:
             self._on_handshake(message)
 
@@ -404,6 +444,8 @@ class PeerLink(asyncio.Protocol):
             self._send_handshake(peer, address=network.address_of(peer) if hello.is_blank else None)
         elif not has_same_token:
             self._hello_with_other_token = hello
+        else:
+            network.on_origin_of_dialled_peer(peer, origin_of(hello))
 
         self._has_other_origin = has_same_token and not network.has_same_origin(hello)
         is_admitted = has_same_token and not self._has_other_origin and network.neither_lost_data(hello)
@@ -419,9 +461,10 @@ class PeerLink(asyncio.Protocol):
         self._send_handshake(peer, notice=self._network.build_unlisted_notice(peer, why))
         self._transport.close()
 
-    def _answer_roster_query(self) -> None:
+    def _answer_query(self, answer: Message | None) -> None:
         assert self._transport
-        self.write(self._network.roster())
+        if answer:
+            self.write(answer)
         self._transport.close()
 
     def _on_link_message(self, peer: str, message: MembershipChangeReply) -> None:
