@@ -1,5 +1,7 @@
 """What is said to help, for each thing that a machine may lack."""
 
+from pathlib import Path
+
 import pytest
 
 from minik8s.cluster import doctor
@@ -186,3 +188,12 @@ def test_missing_basic_program_is_named_with_its_package_and_explains_unmounted_
 def test_trial_pod_is_root_only_where_there_is_no_other_user(facts: dict[str, object], engines: list[str]) -> None:
     machine = MachineFacts(**facts)
     assert [engine for engine in ("process", "oci", "fake") if doctor.has_pod_user(engine, machine, 1000)] == engines
+
+
+def test_facts_name_the_basic_programs_that_are_on_no_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "mount").symlink_to("/bin/sh")
+    monkeypatch.setattr("minik8s.kit.machine.facts.TOOL_PATH", str(tmp_path))
+    machine = collect_machine_facts()
+    assert "setpriv" in machine.missing_basics
+    assert "mount" not in machine.missing_basics
+    assert not machine.has_sudo

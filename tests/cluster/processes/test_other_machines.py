@@ -29,6 +29,7 @@ def lock(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[IO[str]]:
     monkeypatch.setattr(time, "sleep", lambda seconds: None)
     resolve_settings(tmp_path / "a", wanted(nodes=1))
     (tmp_path / "a/runtime-node-0").mkdir()
+    (tmp_path / "a/runtime-node-0/lock").touch()
     (tmp_path / "a" / STATE_FILE).write_text(json.dumps(_STATE))
     with (tmp_path / "a" / LOCK_FILE).open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
@@ -84,3 +85,8 @@ def test_state_of_another_boot_and_a_lock_that_ends_do_not_prevent_a_stop(
 ) -> None:
     monkeypatch.setattr(time, "sleep", lambda seconds: lock.close())
     assert "cluster a stopped" in run("down", tmp_path).output
+
+
+def test_command_that_asks_at_the_same_time_is_no_supervisor(lock: IO[str], tmp_path: Path) -> None:
+    fcntl.flock(lock, fcntl.LOCK_SH)
+    assert "it is not running" in run("status", tmp_path).output

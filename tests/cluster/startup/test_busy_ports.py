@@ -113,3 +113,11 @@ def test_restarted_component_that_the_state_lacks_is_no_other_program(cluster: C
             state = SupervisorState(supervisor=find_process(shell.pid), tasks=[])
             (tmp_path / "a" / STATE_FILE).write_bytes(msgspec.json.encode(state))
             assert named_ports(cluster, tmp_path / "a") == []
+
+
+def test_rootless_cluster_is_ready_without_the_port_of_its_ingress(cluster: Cluster, tmp_path: Path) -> None:
+    rootless = msgspec.structs.replace(cluster, engine="oci", is_rootless=True)
+    with socket.create_server(rootless.ingress_address(80)):
+        assert named_ports(rootless, tmp_path / "a") == ["ingress"]
+        with pytest.raises(StartupError, match="the supervisor"):  # It goes on to wait.
+            launcher_of(rootless, tmp_path).ensure_ready(0)
