@@ -111,11 +111,11 @@ spec:
     - -c
     - |
       busybox nsenter -t 1 -m touch WORK/entered
-      busybox touch /proc/1/root/WORK/entered /disk/entered
+      busybox touch /proc/1/root/WORK/entered
       busybox grep -c ^Name /proc/1/status
     securityContext: {privileged: true}
-    volumeMounts: [{name: a, mountPath: /disk}, {name: b, mountPath: /b}]
-  volumes: [{name: a, hostPath: {path: /proc/1/root/WORK}}, {name: b, hostPath: {path: WORK/logs}}]
+    volumeMounts: [{name: a, mountPath: /a}]
+  volumes: [{name: a, hostPath: {path: WORK/logs}}]
 ---
 apiVersion: v1
 kind: Pod
