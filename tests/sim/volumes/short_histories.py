@@ -57,6 +57,8 @@ class State(NamedTuple):
     files: frozenset[tuple[str, str]] = frozenset()  # the home and path of each directory that has a file
     marks: frozenset[tuple[str, str]] = frozenset()  # of release 0.8.0
     mounts: frozenset[Mount] = frozenset()
+    # The name, path and home of files that may be those of an old volume, as they were there at its first record.
+    doubtful: frozenset[tuple[str, str, str]] = frozenset()
     is_plain: bool = True  # Nothing has moved, was deleted, or was prepared by a pod's own hostPath.
 
 
@@ -115,7 +117,7 @@ def _changes(state: State) -> Iterator[tuple[str, State]]:
             yield f"bind {volume.name} again", state._replace(volumes=rest | {volume._replace(claim="2")})
         for affinity in () if volume.affinity else (*_nodes(state), SEVERAL):
             changed = state._replace(volumes=rest | {volume._replace(affinity=affinity)})
-            if state.marks and (affinity == SEVERAL or rest):  # Nothing says that it had none under release 0.8.0.
+            if state.marks:  # Nothing says that it had none under release 0.8.0.
                 changed = changed._replace(mounts=known)
             yield f"give {volume.name} an affinity for {affinity}", changed
 
@@ -184,8 +186,10 @@ def _mount(rule: Rule, state: State, volume: Volume, node: str) -> State:
     may_have_moved = volume.is_old or state.marks  # Release 0.8.0 has not recorded that.
     is_plain = state.is_plain and not (has_moved or is_asked or may_have_moved)
     assert home == node or not is_plain, "3: the volume has other files than in Kubernetes"
-    is_per_node = is_per_node or any(mount.is_per_node for mount in usable)
     after = _with_mount(state, Mount(volume.name, volume.path, node, home, True, is_per_node, is_old=False))
+    if volume.is_old and all(mount.is_old for mount in own):
+        with_files = {place for place, path in state.files if place != home and _is_within(path, volume.path)}
+        after = after._replace(doubtful=state.doubtful | {(volume.name, volume.path, place) for place in with_files})
     records = (state.records - records) | records_after
     return after._replace(records=records, mounts=after.mounts.difference(lost), is_plain=is_plain)
 
@@ -197,7 +201,8 @@ def _check_volume_stays(state: State, volume: Volume, node: str, home: str, moun
     if on_node and not (on_node[0].is_old and is_recorded):
         assert on_node[0].home == home, "1: the node has other files for the volume than before"
     elif not volume.is_old or (state.is_plain and not has_neighbor and not volume.affinity):
-        assert home in {mount.home for mount in mounts}, "1: the volume has other files than before"
+        is_doubtful = (volume.name, volume.path, home) in state.doubtful
+        assert is_doubtful or home in {mount.home for mount in mounts}, "1: the volume has other files than before"
 
 
 def _check_first_mount(state: State, volume: Volume, node: str, home: str, named: frozenset[str]) -> list[Mount]:
@@ -216,7 +221,7 @@ def _check_first_mount(state: State, volume: Volume, node: str, home: str, named
     if left and not (living or volume.affinity or any(other.is_old for other in state.volumes)):
         assert home in {mount.home for mount in left}, "it does not take over the files that were left"
     is_new_home = home not in NODES and all(place != home for place, _ in state.files)
-    is_taken = any(mount.home == node for mount in state.mounts) or state.marks
+    is_taken = any(mount.home == node for mount in state.mounts) or state.marks or state.doubtful
     assert is_taken or not is_new_home, "it gets a new directory, although no volume lives in that of its node"
     return [mount for mount in _left_mounts(state, volume) if (mount.home, mount.path) == (home, volume.path)]
 
@@ -238,7 +243,8 @@ def _mount_in_earlier_release(state: State, volume: Volume, node: str) -> State:
         with_files = [place for place in candidates if _copy(place, volume.path, state.files).has_files]
         home = node if node in with_files or not with_files else with_files[0]
         state = state._replace(marks=state.marks | {(place, volume.path) for place in (home, *with_files)})
-    after = _with_mount(state, Mount(volume.name, volume.path, node, home, True, bool(volume.affinity), is_old=True))
+    is_per_node = state.release == "0.7.0" or bool(volume.affinity)
+    after = _with_mount(state, Mount(volume.name, volume.path, node, home, True, is_per_node, is_old=True))
     return after._replace(is_plain=state.is_plain and all(mount.node == node for mount in state.mounts))
 
 

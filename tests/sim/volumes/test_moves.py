@@ -356,6 +356,16 @@ async def test_volume_keeps_its_files_if_a_new_one_around_it_has_come_while_it_w
 
 
 @in_virtual_time
+async def test_volume_that_has_followed_its_pod_has_no_files_per_node_any_more(cluster):
+    cluster.create("one", is_on_linux=True)
+    directory = await cluster.run("one", 0)
+    again = cluster.create("one")
+    await cluster.run("one", 1)
+    again.is_on_linux = True
+    assert await cluster.run("one", 0) == directory
+
+
+@in_virtual_time
 async def test_kubelet_that_may_not_list_volumes_takes_no_record_for_left_behind(cluster):
     cluster.create("one")
     directory = await cluster.run("one", 0)

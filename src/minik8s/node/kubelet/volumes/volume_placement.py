@@ -202,10 +202,12 @@ def _confirm_home(request: MountRequest, usable: Sequence[VolumeRecord]) -> Plac
     chosen = choose_copy(in_use or copies, of_node or request.node)
 
     given_up = [copy.home for copy in copies if copy != chosen and not copy.exists]  # The user has renamed them.
+    # A volume that was created again without its affinity follows its only files from now on.
+    has_files_per_node = request.volume.is_per_node or len(usable) > 1
     records = []
     for record in records_of(request.volume, request.records):
         if record.home == chosen.home and (request.is_mount or not record.node):
-            record = replace(record, node=request.node)
+            record = replace(record, node=request.node, is_per_node=has_files_per_node and record.home == of_node)
         if record.home not in given_up:
             records.append(_with_claim(record, request.volume))
     return Placement(
