@@ -9,6 +9,7 @@ from minik8s.api.core_v1 import HostPathVolumeSource, Volume, VolumeMount
 from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.volumes.claim_volumes import claim_link
+from minik8s.node.kubelet.volumes.host_path_records import HostPathRecords
 from minik8s.node.kubelet.volumes.node_files import HostPathUse, NodeFiles
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 from minik8s.node.kubelet.volumes.placement_plan import ListAge
@@ -185,6 +186,12 @@ def test_volume_on_a_path_that_the_machine_has_follows_its_pods(files: NodeFiles
         for node in (files, other)
     ]
     assert places == [files.own_path(machine)] * 2
+
+    HostPathRecords(files.root).begin(now_s=1)
+    later = replace(volume, name="later", uid="2")
+    place = locate_shared(files, use, later, VolumesByPath([volume, later]), MountingPod(), ListAge(), pytest.fail).path
+    assert place.is_dir()
+    assert place.is_relative_to(files.directory.with_name("host-paths-volume_later_1"))
 
 
 def test_claim_in_a_read_only_mount_is_read_only(files: NodeFiles, machine: Path) -> None:
