@@ -99,13 +99,16 @@ async def strike(root: Client, duration_s: float) -> Disaster | None:
     if index < world.rules.commit_index:
         world.scheduler.reach("a survivor that is behind")
     entries = world.rules.entries_up_to(index, term)
+    expected = _state_after(entries)
+    if survivor.joins and not expected.cluster_id:
+        return None  # It has received nothing of the store, and refuses the flag.
 
     share_of_disks = rng.choice((0, 0.7, 1, 1))
     with_disk = [machine for machine in candidates if machine is survivor or rng.random() < share_of_disks]
     remains = {machine.name: Remains(machine.peers, machine.joins, Directory()) for machine in candidates}
     remains |= {machine.name: remains_of(machine) for machine in with_disk}
     ahead = frozenset(machine.name for machine in with_disk if _has_committed_more(machine, entries))
-    return Disaster(remains, survivor.name, _state_after(entries), max(cluster_ids, default=0), ahead)
+    return Disaster(remains, survivor.name, expected, max(cluster_ids, default=0), ahead)
 
 
 def _state_after(entries: Iterable[bytes]) -> StoreStateMachine:

@@ -84,6 +84,19 @@ def test_data_that_is_known_to_differ_is_refused(tmp_path, assigned_name):
         force(tmp_path)
 
 
+def test_added_member_is_refused_only_if_it_has_received_nothing(tmp_path):
+    logs = {"empty": [], "with id": [commands.set_cluster_id_command(7)], "with key": [put(b"key")]}
+    for folder, logged in logs.items():
+        write_log(tmp_path / folder, *logged)
+        (tmp_path / folder / "initial-cluster-state").write_text("existing")
+    with pytest.raises(StartError, match="has not received its data"):
+        force(tmp_path / "empty")
+    assert not forced_cluster.is_due(tmp_path / "empty", has_flag=False)
+    for folder in ("with id", "with key"):
+        force(tmp_path / folder)
+        assert forced_cluster.had_flag(tmp_path / folder)
+
+
 @scenario
 async def test_data_of_a_running_member_is_not_touched(tmp_path):
     async with WholeMembers(tmp_path) as members:

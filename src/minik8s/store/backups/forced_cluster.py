@@ -142,6 +142,7 @@ def _stage_forced_state(
     owner = read_owner(data_dir / "wal")
     _, state = restore_member_data.read_most_complete_member({owner or name: data_dir})
     segments.lock()
+    _refuse_empty_joiner(data_dir, state)
     machine = state.machine
     mvcc = machine.space.mvcc
     old_store = _describe_old_store(state, first_members)
@@ -161,6 +162,18 @@ def _stage_forced_state(
         last_revision=old_store.revision,
         new_revision=mvcc.revision,
     )
+
+
+def _refuse_empty_joiner(data_dir: Path, state: StoppedMemberState) -> None:
+    """Raise StartError for a member that would found an empty store, and could not name the one that it replaces."""
+    first_state = data_dir / FIRST_STATE_FILE
+    has_joined = first_state.exists() and first_state.read_bytes() == b"existing"
+    has_state = state.machine.cluster_id or state.origin or state.machine.space.mvcc.key_count
+    if has_joined and not has_state:
+        raise StartError(
+            f"cannot force a new cluster in {data_dir}: this member was added to a store, and has not received its "
+            "data. Nothing was changed. Force another member, or restore a backup"
+        )
 
 
 def _describe_old_store(state: StoppedMemberState, first_members: InitialCluster) -> Predecessor:
