@@ -1,4 +1,5 @@
 # CI cannot reboot its machine, or cut its power. This job does both to a virtual one, which has systemd and a firewall.
+# Further virtual machines have Debian testing, SELinux, and an ARM processor.
 name: Machine
 on:
   schedule:
@@ -9,9 +10,15 @@ permissions:
 jobs:
   tour:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [stock, testing, selinux, arm64]
     steps:
       - uses: actions/checkout@v4
       - run: sudo apt-get update
       - run: sudo apt-get install -y --no-install-recommends qemu-system-x86 mmdebstrap e2fsprogs debian-archive-keyring
-      - run: sudo scripts/test --machine
+      - if: matrix.system == 'arm64'
+        run: sudo apt-get install -y --no-install-recommends qemu-system-arm qemu-user-static arch-test
+      - run: sudo scripts/test --machine --on ${{ matrix.system }}

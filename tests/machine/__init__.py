@@ -1,1 +1,1 @@
-"""The tour of `scripts/test --machine`, in a virtual machine with a stock Debian."""
+"""The tour of `scripts/test --machine`, in virtual machines that are made of Debian's packages."""

@@ -5,7 +5,8 @@ import shlex
 import time
 from pathlib import Path
 
-from tests.machine.clusters import GuestCluster, run, wait_for
+from tests.machine import readme
+from tests.machine.clusters import SMALLEST, GuestCluster, run, wait_for
 from tests.machine.debian import USER_STOP_DELAY_S
 from tests.machine.steps import Step
 
@@ -33,8 +34,8 @@ nsenter --net=/run/netns/outside busybox httpd -h /etc
 
 
 def start(cluster: GuestCluster, step: Step) -> str:
-    line = f"minik8s up --name {cluster.engine} --engine {cluster.engine} --stores 1 --apiservers 1 --nodes 1"
-    line += f" --schedulers 1 --controllers 1 --extra-config kubelet.pod-max-pids={PROCESSES_MAX}"
+    line = f"minik8s up --name {cluster.engine} --engine {cluster.engine} {SMALLEST}"
+    line += f" --extra-config kubelet.pod-max-pids={PROCESSES_MAX}"
     line = _in_scope(line, cluster.owner, step)
     try:
         cluster.run(line)
@@ -79,9 +80,8 @@ def limits(cluster: GuestCluster, step: Step) -> str:
 
 
 def readme_example(cluster: GuestCluster) -> str:
-    block = re.search(r"## Run pods behind a Service.*?```shell\n(.*?)```", Path("README.md").read_text(), re.DOTALL)
-    assert block, "the README has no such example"
-    output = cluster.run(f'cd "$(mktemp -d)"\n{block[1]}')
+    lines = readme.block("minik8s examples")
+    output = cluster.run(f'cd "$(mktemp -d)"\n{lines}')
     assert "Hello from web-" in output, output
     return output.splitlines()[-1]
 

@@ -3,11 +3,12 @@
 import base64
 import http.client
 import json
+import os
 import re
 import select
-import shlex
 import ssl
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable
@@ -17,17 +18,30 @@ from typing import Any, TypeVar
 
 SHARE = Path("/share")
 TIMEOUT_S = 90  # by the guest's clock
+SMALLEST = "--stores 1 --apiservers 1 --nodes 1 --schedulers 1 --controllers 1"  # options of `minik8s up`
 
 T = TypeVar("T")
 
 
-def run(line: str, *, owner: str = "", check: bool = True) -> str:
+def require_guest() -> None:
+    if os.uname().nodename != "guest" or not SHARE.is_mount():
+        sys.exit("this changes the machine's settings, so it runs only in the guest of `scripts/test --machine`")
+
+
+def run(
+    line: str, *, owner: str = "", check: bool = True, transcript: Path | None = None, timeout_s: float = 3 * TIMEOUT_S
+) -> str:
     """Returns the output of a shell's line. With `owner`, that user logs in for it, and logs out afterwards."""
     shell = ["runuser", "--login", owner] if owner else ["bash"]
-    with tempfile.TemporaryFile("w+", errors="replace") as file:
+    with (
+        transcript.open("a+", errors="replace")
+        if transcript
+        else tempfile.TemporaryFile("w+", errors="replace") as file
+    ):
+        beginning = file.tell()
         command = [*shell, "-c", f"set -e; {line}"]
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, timeout=3 * TIMEOUT_S)
-        file.seek(0)
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, timeout=timeout_s)
+        file.seek(beginning)
         output = file.read()
     assert done.returncode == 0 or not check, f"`{line}` has failed:\n{output}"
     return output
@@ -48,10 +62,10 @@ class GuestCluster:
         self.owner = owner
         self.engine = engine
         self.directory = Path(f"~{owner}/.local/share/minik8s/{engine}").expanduser()
-        self._kubeconfig = Path(f"~{owner}/{engine}.kubeconfig").expanduser()
+        self.kubeconfig = Path(f"~{owner}/{engine}.kubeconfig").expanduser()
 
     def run(self, line: str, *, check: bool = True) -> str:
-        return run(f"export KUBECONFIG={self._kubeconfig}; {line}", owner=self.owner, check=check)
+        return run(f"export KUBECONFIG={self.kubeconfig}; {line}", owner=self.owner, check=check)
 
     def request(self, method: str, path: str, body: object = None) -> tuple[int, str]:
         """Returns the status and the body of the response. `path` is within the namespace `default`."""
@@ -103,13 +117,14 @@ class GuestCluster:
 
     def save_logs(self, step: str) -> None:
         """Copies the logs of the components and the events to the host."""
-        target = shlex.quote(str(SHARE / f"logs-{step}-{self.engine}"))
+        target = SHARE / f"logs-{step}-{self.engine}"
+        target.mkdir(exist_ok=True)
         run(f"cp -rT {self.directory}/logs {target}; journalctl -b >{target}/journal", check=False)
-        run(f"kubectl --kubeconfig={self._kubeconfig} get events >{target}/events", check=False)
+        (target / "events").write_text(self.run("minik8s kubectl get events", check=False))
 
     @cached_property
     def _connection(self) -> http.client.HTTPSConnection:
-        fields = dict(re.findall(r"([\w-]+): (\S+)", self._kubeconfig.read_text()))
+        fields = dict(re.findall(r"([\w-]+): (\S+)", self.kubeconfig.read_text()))
 
         def read_pem(name: str) -> str:
             if name in fields:

@@ -11,14 +11,22 @@ import uuid
 from collections.abc import Callable
 from pathlib import Path
 
+from tests.machine.systems import System
+
 POLL_S = 0.1
-TIMEOUT_S = 1800
+TIMEOUT_S = 3600
+BOOT_TIMEOUT_S = 600  # until the guest takes a job
 
 # These turn off hardening that is slow under emulation. With fixed addresses, QEMU translates a library only once.
 KERNEL_OPTIONS = (
-    "console=ttyS0 rw quiet panic=-1 mitigations=off norandmaps cryptomgr.notests init_on_alloc=0"
-    " transparent_hugepage=never tsc=reliable audit=0 randomize_kstack_offset=off hardened_usercopy=off"
+    "rw quiet panic=-1 mitigations=off norandmaps cryptomgr.notests init_on_alloc=0"
+    " transparent_hugepage=never tsc=reliable randomize_kstack_offset=off hardened_usercopy=off"
 )
+EMULATORS = {
+    "amd64": ("qemu-system-x86_64", "-cpu", "Nehalem"),
+    "arm64": ("qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a72"),
+}
+CONSOLES = {"amd64": "ttyS0", "arm64": "ttyAMA0"}
 
 
 class GuestError(Exception):
@@ -26,9 +34,12 @@ class GuestError(Exception):
 
 
 class Guest:
-    """A virtual machine, whose directory has its `disk`, its `console` and the shared directory."""
+    """A virtual machine, whose directory has its `disk`, its `console` and the shared directory.
 
-    def __init__(self, system: Path, directory: Path) -> None:
+    The directory `system` beside it has the kernel and the initrd.
+    """
+
+    def __init__(self, system: System, directory: Path) -> None:
         self._system = system
         self._directory = directory
         self._qemu: subprocess.Popen[bytes] | None = None
@@ -36,10 +47,12 @@ class Guest:
 
     def boot(self, kernel_options: str = "") -> None:
         self.share.mkdir(exist_ok=True)
-        command = ["qemu-system-x86_64", "-nodefaults", "-no-reboot", "-nic", "none", "-display", "none"]
-        command += ["-accel", "tcg,tb-size=1024", "-icount", "shift=0", "-cpu", "Nehalem", "-m", "4G"]
-        command += ["-kernel", str(self._system / "vmlinux"), "-initrd", str(self._system / "initrd")]
-        command += ["-append", f"{KERNEL_OPTIONS} {kernel_options}", "-serial", "file:console"]
+        architecture = self._system.architecture
+        options = f"console={CONSOLES[architecture]} {KERNEL_OPTIONS} {self._system.kernel_options} {kernel_options}"
+        command = [*EMULATORS[architecture], "-nodefaults", "-no-reboot", "-nic", "none", "-display", "none"]
+        command += ["-accel", "tcg,tb-size=1024", "-icount", "shift=0", "-m", "4G"]
+        command += ["-kernel", "../system/kernel", "-initrd", "../system/initrd"]
+        command += ["-append", options, "-serial", "file:console"]
         command += ["-drive", "file=disk,format=raw,if=virtio,cache=unsafe", "-device", "virtio-rng-pci"]
         command += ["-virtfs", "local,path=share,mount_tag=share,security_model=none"]
         ends_with_us = ["setpriv", "--pdeathsig=KILL"]
@@ -49,10 +62,12 @@ class Guest:
         """Runs a command as root, passes each line of its output to `show`, and returns its exit code."""
         assert self._qemu
         job = self._submit(*command)
-        deadline = time.monotonic() + TIMEOUT_S
+        began = time.monotonic()
         with job.with_suffix(".output").open(errors="replace") as output:
             unfinished_line = ""
-            while self._qemu.poll() is None and time.monotonic() < deadline:
+            while self._qemu.poll() is None:
+                if time.monotonic() - began > (BOOT_TIMEOUT_S if job.exists() else TIMEOUT_S):
+                    break
                 code = job.with_suffix(".code").read_text()
                 *lines, unfinished_line = (unfinished_line + output.read()).split("\n")
                 for line in lines:

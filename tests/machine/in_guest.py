@@ -1,13 +1,12 @@
-"""Runs one step of the tour within the guest, as root. tour.py starts it after each boot."""
+"""Runs one step of the tour within the stock guest, as root. tour.py starts it after each boot."""
 
 import argparse
-import os
 import sys
 from collections.abc import Callable
 from pathlib import Path
 
 from tests.machine import checks, durability
-from tests.machine.clusters import SHARE, GuestCluster, run
+from tests.machine.clusters import GuestCluster, require_guest, run
 from tests.machine.steps import STEPS, Step
 
 
@@ -84,8 +83,7 @@ def _prepare_machine(step: Step, owner: str, *, has_firewall: bool) -> None:
 
 
 def main() -> int:
-    if os.uname().nodename != "guest" or not SHARE.is_mount():
-        sys.exit("this changes the machine's settings, so it runs only in the guest of `scripts/test --machine`")
+    require_guest()
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("owner")
     parser.add_argument("step")

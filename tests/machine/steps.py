@@ -1,4 +1,4 @@
-"""The steps of the tour. Each is one boot of the guest, in another state of the machine.
+"""The steps of the stock system. Each is one boot of the guest, in another state of the machine.
 
 Starting a cluster is the expensive part under emulation. So each start does two jobs: it shows what has survived the
 end of the previous boot, and what pods get in the new state.
