@@ -89,6 +89,12 @@ def test_values_of_an_earlier_run_do_not_accuse_the_store_and_the_violation_stay
     assert (result.exit_code, json.loads(result.stdout)["violations"]) == (3, 1)
 
 
+def test_put_that_begins_after_a_read_is_not_taken_for_the_author_of_its_value():
+    refused = msgspec.structs.replace(call(Put("a", "1"), None, 2, 3), refused="etcdserver: too many requests")
+    records = [call(Range("a"), ranged(2, A1), 0, 1), refused]
+    assert CliRunner().invoke(command, ["-"], input=b"".join(map(encode_line, records))).exit_code == 3
+
+
 RUN = """{"type": "run", "format": 1, "revision": 1, "has_account": true}
 {"type": "call", "begin_s": 1, "end_s": 2, "request": {"type": "put", "key": "a", "value": "é"}, "outcome": "ok"}
 {"type": "changes", "at_s": 3, "revision": 2, "events": [["put", ["a", "é", 2, 2, 1, 0]]]}

@@ -3,7 +3,17 @@
 import pytest
 from msgspec.structs import replace
 
-from minik8s.store.verify.history import CallResponse, Delete, DeleteResult, KeyValue, Put, Range, RangeResult, Txn
+from minik8s.store.verify.history import (
+    CallResponse,
+    Compare,
+    Delete,
+    DeleteResult,
+    KeyValue,
+    Put,
+    Range,
+    RangeResult,
+    Txn,
+)
 from tests.store.verify.runs import Run
 
 WRONG = "program: wrong answer"
@@ -90,3 +100,26 @@ def test_numbers_of_a_key_must_be_true(field):
     run.call(Put("a", "1"))
     run.call(Range("a"), answer=CallResponse(2, (RangeResult((replace(run.state.get("a"), **{field: 9}),)),)))
     assert run.mistakes() == [WRONG]
+
+
+def test_false_revision_does_not_make_a_later_read_look_stale():
+    run = Run()
+    run.call(Put("a", "1"), answer=CallResponse(3))
+    run.call(Range("a"))
+    run.apply(Put("a", "2"))
+    assert run.mistakes() == [WRONG]
+
+
+def test_transaction_whose_answer_is_rebuilt_after_a_retry_may_count_no_key():
+    run = Run(Put("a", "1"))
+    request = Txn((Compare("a", "version", 1),), (Delete("a"),))
+    run.call(request, answer=CallResponse(0, (DeleteResult(0),), succeeded=True))
+    assert run.mistakes(only_writer=True) == []
+
+
+def test_store_is_not_held_to_what_the_program_says_it_has_read():
+    run = Run(Put("a", "old"))
+    run.call(Range("a"), answer=CallResponse(0, (RangeResult((KeyValue("a", "new"),)),)))
+    run.call(Range("a"), layer="client", answer=CallResponse(0, (RangeResult((KeyValue("a", "old"),)),)))
+    run.apply(Put("a", "new"))
+    assert run.mistakes() == []

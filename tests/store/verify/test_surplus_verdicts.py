@@ -5,7 +5,7 @@ import uuid
 import pytest
 
 from minik8s.store.verify.history import CallResponse, Compare, Delete, DeleteResult, Put, Range, Txn
-from minik8s.store.verify.run_format import UnrecordedMethod
+from minik8s.store.verify.run_format import RecordingProblem, UnrecordedMethod
 from minik8s.store.verify.run_report import ONLY_WRITER, OWN_VALUES
 from minik8s.store.verify.run_text import describe_run
 from tests.store.verify.runs import FAST_S, SLOW_S, Run
@@ -212,3 +212,42 @@ def test_unrecorded_method_without_a_sign_of_writes_protects_only_the_store(laye
     for _ in range(2):
         run.call(Put("state", "up"), attempts=2, layer=layer)
     assert run.mistakes(only_writer=True) == mistakes
+
+
+def test_failed_deletion_is_not_blamed_for_a_wider_one():
+    run = Run(Put("a", "1"), Put("b", "1"))
+    run.apply(Delete("a", "c"))
+    run.call(Delete("a"), attempts=0, outcome="failed")
+    assert is_only_noted(run)
+
+
+def test_store_is_not_blamed_for_a_change_that_the_program_can_have_made():
+    run = Run()
+    run.call(Put("a", "up"), attempts=0, outcome="failed", layer="client", takes_s=2 * SLOW_S)
+    run.call(Put("a", "up"), outcome="failed")
+    assert run.mistakes(only_writer=True) == [FAILED]
+
+
+def test_only_writer_is_not_accused_of_the_change_of_a_call_that_could_not_be_recorded():
+    run = Run()
+    run.records.append(RecordingProblem("a call cannot be recorded"))
+    run.call(Put("a", "1"))
+    run.apply(Put("a", "2"))
+    report = run.judge(only_writer=True)
+    assert report.unjudged and not report.mistakes
+
+
+def test_change_between_two_equal_calls_is_rather_the_first_attempt_of_the_second():
+    run = Run()
+    run.call(Put("a", "up"), takes_s=2 * SLOW_S, source="first")
+    run.call(Put("a", "up"), attempts=2, source="second")
+    assert run.judge(only_writer=True).mistakes[0].text.startswith('put "a" = "up" (second)')
+
+
+def test_deletion_of_the_keys_of_two_leases_is_not_the_end_of_one():
+    run = Run()
+    run.state = run.state._replace(leases=frozenset([7, 8]))
+    for key, lease in (("a", 7), ("b", 8)):
+        run.call(Put(key, "1", lease))
+    run.call(Delete("a", "c"), outcome="failed")
+    assert run.mistakes(only_writer=True) == [FAILED]

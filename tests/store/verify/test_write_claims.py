@@ -113,3 +113,33 @@ def test_update_whose_earlier_round_was_applied_instead_gets_a_note():
     run.call(run.swap("count", "2"), attempts=0, earlier=(first,), answer=SUCCEEDED)
     report = run.judge(only_writer=True)
     assert report.has_passed and "an earlier round" in report.notes[0]
+
+
+def test_call_takes_no_change_from_before_its_begin():
+    run = Run()
+    run.call(Put("a", "up"), answer=NOTHING)
+    run.call(Put("a", "up"), outcome="failed")
+    run.wait(SLOW_S)
+    run.call(Put("a", "up"), answer=NOTHING)
+    (mistake,) = run.judge(only_writer=True).mistakes
+    assert "was applied at revision 3, but" in mistake.text
+
+
+def test_update_that_states_the_revision_of_its_last_round_keeps_it():
+    run = Run()
+    first = run.swap("count", "1")
+    run.apply(first)
+    last = run.swap("count", "2")
+    run.call(last, earlier=(first,), takes_s=SLOW_S)
+    run.call(last, attempts=0, outcome="unknown")
+    run.overlap(2)
+    assert run.mistakes(only_writer=True) == ["program: write applied twice"]
+
+
+def test_condition_on_a_key_from_before_the_run_can_hold_at_a_later_revision():
+    run = Run(Put("fence", "1"), Put("a", "old"))
+    run.apply(Put("a", "new"))
+    run.call(Txn((Compare("fence", "mod", 2),), (Put("a", "new"),)), answer=SUCCEEDED, attempts=0)
+    run.call(Txn((Compare("fence", "mod", 2),), (Put("a", "new"),)), answer=SUCCEEDED, attempts=0)
+    run.overlap(2)
+    assert run.mistakes() == []

@@ -142,7 +142,7 @@ def test_block_fails_with_each_mistake_of_a_program(endpoint, client):
 
 def test_only_writer_is_held_to_every_change_of_its_keys(endpoint, client):
     with (
-        pytest.raises(AssertionError, match='no recorded call has put "a/2"'),
+        pytest.raises(AssertionError, match=r'(?s)no recorded call has put "a/2".*the program is wrong'),
         verified_calls(endpoint, prefix="a/", only_writer=True) as recorder,
     ):
         recorded = recorder.wrap(client)
@@ -292,6 +292,15 @@ def test_call_that_cannot_be_recorded_works_and_leaves_the_run_unjudged(
         assert recorder.wrap(function, name)(*arguments) == function(*arguments)
     code, report = verify(tmp_path / "history")
     assert code == 3 and reason in report["unjudged"][0]
+
+
+def test_events_after_the_end_of_a_watch_are_ignored(endpoint, client, tmp_path):
+    with CallRecorder(tmp_path / "history", endpoint) as recorder, client.watch("a") as watch:
+        log = recorder.watch_log("a")
+        log.close()
+        client.put("a", "1")
+        log.deliver(next(watch))
+    assert verify(tmp_path / "history")[1]["events"] == 0
 
 
 def test_watch_passes_on_events_that_the_recorder_cannot_read(endpoint, tmp_path):
