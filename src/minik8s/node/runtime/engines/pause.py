@@ -20,21 +20,29 @@ from minik8s.node.runtime.errors import operation_failed
 # The process is `sleep`, by the name `pause` if that works, so that `pgrep sleep` in the pod does not find it. A
 # program for many commands, as in uutils and BusyBox, refuses that name, each by other rules. So the very file is tried
 # in its very place. A trap cannot replace the option of env, as dash does not let SIGCHLD be ignored.
+# It does not redirect to /dev/null, which a shell may not open in the /dev of a rootless pause container.
 CHOOSE_COMMAND = """\
 ignoring='env --ignore-signal=CHLD'
-$ignoring true >/dev/null 2>&1 || { ignoring=; trap '' CHLD; }
-$ignoring "$pause" 0 >/dev/null 2>&1 || pause=sleep
+$ignoring true || { ignoring=; trap '' CHLD; }
+$ignoring "$pause" 0 || pause=sleep
 """
 """Shell commands that take a path of `sleep` in $pause. After them, `$ignoring "$pause" infinity` is the command."""
 
-# It prints its /proc/PID/stat, which identifies it, and then becomes the command.
-_PAUSE_SCRIPT = f"""\
+# This runs outside of the pod's PID namespace, so that the pod's first program is process 2.
+_CHOOSE_SCRIPT = f"""\
 pause=$1
 shift
-{CHOOSE_COMMAND}
+{{ {CHOOSE_COMMAND}}} >/dev/null 2>&1
+trap - CHLD
+exec "$@" $ignoring "$pause"
+"""
+
+# It prints its /proc/PID/stat, which identifies it, and then becomes the command.
+_PAUSE_SCRIPT = """\
+trap '' CHLD
 read -r stat </proc/self/stat
 echo "$stat"
-exec "$@" $ignoring "$pause" infinity </dev/null >/dev/null 2>&1
+exec "$@" infinity </dev/null >/dev/null 2>&1
 """
 
 
@@ -48,7 +56,8 @@ def start(home: Path, enter: Sequence[str], drop: Sequence[str]) -> None:
     link = home / "bin/pause"
     link.parent.mkdir(exist_ok=True)
     link.symlink_to(find_sleep())
-    argv = [setsid, "--fork", *enter, "--fork", "/bin/sh", "-c", _PAUSE_SCRIPT, "pause", str(link), *drop]
+    choose = ["/bin/sh", "-c", _CHOOSE_SCRIPT, "pause", str(link)]
+    argv = [setsid, "--fork", *choose, *enter, "--fork", "/bin/sh", "-c", _PAUSE_SCRIPT, "pause", *drop]
     env = {"PATH": TOOLS, MARK: str(home)}  # `down` finds it by the mark if its runtime was killed.
 
     with subprocess.Popen(
