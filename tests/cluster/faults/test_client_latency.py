@@ -46,6 +46,13 @@ def test_client_gives_up_after_its_patience():
     assert longest_wait_s(itertools.chain([None], itertools.repeat(TimeoutError())), patience_s=0) is None
 
 
+def test_write_that_begins_after_a_time_is_no_wait_before_it():
+    api: Any = ScriptedApi([])
+    probe = WriteLatencyProbe(api, "probe", is_over=lambda: True, patience_s=3600)
+    probe.start()
+    assert probe.longest_wait_s(until_s=0) is None
+
+
 def test_client_does_not_wait_for_an_api_that_was_down_before_the_fault():
     assert longest_wait_s(itertools.repeat(ConnectionRefusedError())) is None
 

@@ -6,9 +6,11 @@ from concurrent.futures import Future
 
 import pytest
 
+from minik8s.cluster.clients.lease_holders import LeaseHolder
 from minik8s.cluster.clients.store_members import open_channel
 from minik8s.cluster.faults.fault_log import FaultOverlap
 from minik8s.cluster.faults.outage import FaultError, Outage
+from minik8s.cluster.faults.takeover import TakeoverProbe
 
 
 class HealthyApi:
@@ -65,6 +67,19 @@ def test_wait_of_a_client_after_the_next_fault_is_not_given_to_the_first_one():
     outage.end()
     assert outage.longest_wait_s <= 3600
     assert str(outage).endswith("which killed store-1; with both faults, an API client got no write through: no quorum")
+
+
+@pytest.mark.parametrize(("next_after_s", "is_with_both"), [(0.01, True), (3600.0, False)])
+def test_takeover_is_only_dated_before_the_next_fault_if_it_came_first(next_after_s, is_with_both):
+    overlap = FaultOverlap(next_text="paused store-0", next_after_s=next_after_s)
+    outage = Outage("killed scheduler", [Future], lambda gap_s: None, find_overlap=lambda: overlap)
+    outage.add_client(HealthyApi(), "probe")
+    outage.add_takeover(TakeoverProbe(LeaseHolder("scheduler"), lambda: LeaseHolder("scheduler-1")))
+    outage.begin()
+    takeover = f"scheduler-1 took over after {outage.takeover_after_s:.2f} s"
+    outage.end()
+    before, after = str(outage).split("this was before the next fault")
+    assert (takeover in before, f"with both faults, {takeover}" in after) == (not is_with_both, is_with_both)
 
 
 def test_report_names_the_fault_that_has_a_part_in_its_outage():

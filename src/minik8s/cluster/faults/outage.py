@@ -121,7 +121,7 @@ class Outage:
         else:
             parts.append(f"API clients waited at most {wait_s:.2f} s")
         parts += self._remarks
-        if self._takeover:
+        if self._takeover and not self._is_takeover_after_next_fault():
             parts.append(str(self._takeover))
         return "; ".join([*parts, *self._describe_overlap(), *self._describe_next_fault()])
 
@@ -242,7 +242,15 @@ class Outage:
         if wait_s != self._longest_client_wait_s():
             result = self._client_failure() if wait_s is None else f"a client waited {wait_s:.2f} s"
             parts.append(f"with both faults, {result}")
+        if self._is_takeover_after_next_fault():
+            parts.append(f"with both faults, {self._takeover}")
         return parts
+
+    def _is_takeover_after_next_fault(self) -> bool:
+        """Whether the next fault began while a takeover was awaited, which it may have delayed."""
+        if not (self._takeover and self.next_fault):
+            return False
+        return not self._takeover.has_happened_within(self._overlap().next_after_s)
 
     def _client_failure(self) -> str:
         errors = [client.last_error for client in self._clients if client.longest_wait_s() is None]

@@ -38,6 +38,10 @@ class TakeoverProbe:
             self._thread.join(patience_s)
         return None if self._after_s is None else (str(self._holder), self._after_s)
 
+    def has_happened_within(self, duration_s: float) -> bool:
+        """Whether another process has taken over at most that long after the fault."""
+        return self._after_s is not None and self._after_s <= duration_s
+
     def end(self) -> None:
         """Stop measuring."""
         self._is_over.set()
