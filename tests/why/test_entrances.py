@@ -81,9 +81,19 @@ def test_request_for_an_ingress_matches_one_of_its_rules(host: str, paths: list[
     assert not ingress_entrances(ingress, cluster(own, runtime="containerd://2"))
 
 
-def test_backend_for_grpc_only_gets_a_connection() -> None:
+def test_tls_without_hosts_is_for_the_host_of_each_rule() -> None:
+    rules = "rules: [{host: a.test, http: {paths: [{path: /, backend: {}}]}}]"
+    spec = f"spec: {{ingressClassName: own, tls: [{{secretName: web}}], {rules}}}"
+    status = "status: {loadBalancer: {ingress: [{ip: 127.9.255.254, ports: [{port: 20080}, {port: 20443}]}]}}"
+    ingress = document("networking.k8s.io/v1/Ingress", "web", f"{spec}, {status}")
+    own = document("networking.k8s.io/v1/IngressClass", "own", "spec: {controller: minik8s.io/ingress-controller}")
+    assert [entrance.url.geturl() for entrance in ingress_entrances(ingress, cluster(own))] == ["https://a.test/"]
+
+
+@pytest.mark.parametrize("protocol", ["GRPC", "GRPCS"])
+def test_backend_for_grpc_only_gets_a_connection(protocol: str) -> None:
     status = "status: {loadBalancer: {ingress: [{ip: 127.9.255.254, ports: [{port: 20080}]}]}}"
-    grpc = {"nginx.ingress.kubernetes.io/backend-protocol": "GRPC"}
+    grpc = {"nginx.ingress.kubernetes.io/backend-protocol": protocol}
     fields = f"spec: {{ingressClassName: own}}, {status}"
     ingress = document("networking.k8s.io/v1/Ingress", "web", fields, annotations=grpc)
     own = document("networking.k8s.io/v1/IngressClass", "own", "spec: {controller: minik8s.io/ingress-controller}")

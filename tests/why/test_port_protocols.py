@@ -28,6 +28,7 @@ def scheme(port: str, container: str = "", *others: Document) -> str:
         ("port: 80, name: mysql", "", "tcp"),
         ("port: 7000, name: http-sql", "", "http"),
         ("port: 7000, name: https", "", "https"),
+        ("port: 443, name: https, targetPort: http", "ports: [{name: http, containerPort: 8080}]", "http"),
         ("port: 7000, name: http2", "", "tcp"),
         ("port: 7000", "ports: [{name: http, containerPort: 7000}]", "http"),
         ("port: 7000", "ports: [{name: http, containerPort: 7001}]", "tcp"),
@@ -42,6 +43,19 @@ def scheme(port: str, container: str = "", *others: Document) -> str:
 )
 def test_port_speaks_http_only_if_something_says_so(port: str, container: str, expected: str) -> None:
     assert scheme(port, container) == expected
+
+
+@pytest.mark.parametrize("field", ["name", "appProtocol"])
+@pytest.mark.parametrize(("number", "expected"), [(8080, "http"), (8443, "https"), (7000, "tcp")])
+def test_number_decides_if_ports_for_http_and_https_lead_to_one_server(field: str, number: int, expected: str) -> None:
+    web, _ = service(ports=f"port: 443, {field}: https, targetPort: {number}")
+    web["spec"]["ports"].append({"port": 80, field: "http", "targetPort": number})
+    assert scheme_of(pod(), number, [web], cluster_objects_from_documents([])) == expected
+
+
+def test_port_gets_no_request_if_one_of_two_services_names_another_protocol() -> None:
+    services = [service(ports=f"port: 80, appProtocol: {protocol}")[0] for protocol in ("http", "redis")]
+    assert scheme_of(pod(), 80, services, cluster_objects_from_documents([])) == "tcp"
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 from urllib.parse import SplitResult, quote
 
-from minik8s.api.documents import Document, all_items, is_ready
+from minik8s.api.documents import Document, is_ready
 from minik8s.kit.net.canonical_address import join_host_port
 from minik8s.why.cluster_objects import ClusterObjects
 from minik8s.why.connections import target_port
@@ -80,9 +80,8 @@ def ingress_entrances(ingress: Document, objects: ClusterObjects, *, backend: st
     route = min(routes, key=lambda route: (route.backend != backend, route.is_pattern), default=None)
     host, path = (route.host, route.literal_path) if route else ("", "/")
 
-    secured_hosts = all_items(ingress["spec"].get("tls") or (), "hosts")
-    is_tls = host in secured_hosts or f"*.{host.partition('.')[2]}" in secured_hosts
-    url = SplitResult("https" if is_tls else "http", host.replace("*", "www"), quote(path, safe="/%"), "", "")
+    scheme = "https" if _has_tls(ingress, host) else "http"
+    url = SplitResult(scheme, host.replace("*", "www"), quote(path, safe="/%"), "", "")
     is_grpc = backend_protocol(ingress).startswith("GRPC")  # Such a server can reset any other request.
     return [entrance._replace(is_connection_only=is_grpc) for entrance in entrances_for_url(url, ingress)]
 
@@ -99,6 +98,12 @@ def entrances_for_url(url: SplitResult, ingress: Document) -> list[Entrance]:
 def with_path_of(url: SplitResult, entrances: Sequence[Entrance]) -> list[Entrance]:
     """Returns the entrances of a Service for the scheme, the path and the query of a URL."""
     return [entrance._replace(url=url._replace(netloc=entrance.url.netloc)) for entrance in entrances]
+
+
+def _has_tls(ingress: Document, host: str) -> bool:
+    """An entry of `tls` without hosts is for those of all rules."""
+    names = {host, f"*.{host.partition('.')[2]}"}
+    return any(names.intersection(entry.get("hosts") or names) for entry in ingress["spec"].get("tls") or ())
 
 
 def _accepts(pod: Document, port: Document, objects: ClusterObjects) -> bool:

@@ -26,16 +26,15 @@ def scheme_of(pod: Document, number: int, services: Sequence[Document], objects:
     """Returns `http`, `https`, or else `tcp` for a port of a pod. `services` are those that select the pod."""
     ports = [port for service in services for port in _ports_to(pod, number, service)]
     if protocols := [port["appProtocol"] for port in ports if port.get("appProtocol")]:
-        return _SCHEMES.get(protocols[0].lower(), "tcp")
+        return _choose_scheme({_SCHEMES.get(protocol.lower(), "tcp") for protocol in protocols}, number)
     if probed := next(_probed_schemes(pod, number), ""):
         return probed
 
     declared = [port for port in all_items(pod["spec"]["containers"], "ports") if port["containerPort"] == number]
     names = " ".join(port.get("name") or "" for port in (*ports, *declared))
-    words = set(re.split(r"[ -]", names))
-    usual_scheme = "https" if "https" in words or (number in TLS_PORTS and "http" not in words) else "http"
-    if words & {"http", "https"}:
-        return usual_scheme
+    if named_schemes := {"http", "https"}.intersection(re.split(r"[ -]", names)):
+        return _choose_scheme(named_schemes, number)
+    usual_scheme = "https" if number in TLS_PORTS else "http"
     for service in services:
         if protocol := next(_routed_protocols(service, _ports_to(pod, number, service), objects), ""):
             return usual_scheme if protocol == "http" else _SCHEMES.get(protocol, "tcp")
@@ -45,7 +44,23 @@ def scheme_of(pod: Document, number: int, services: Sequence[Document], objects:
     if has_other_protocol or not numbers & _USUAL_NUMBERS:
         return "tcp"
     # A Service can lead from 443 to a server with or without TLS.
-    return usual_scheme if number in _USUAL_NUMBERS | TLS_PORTS or not numbers & TLS_PORTS else "tcp"
+    return _scheme_of_number(number) if numbers & TLS_PORTS else "http"
+
+
+def _choose_scheme(schemes: set[str], number: int) -> str:
+    """Returns the scheme of a pod's port, given those that the objects name for it.
+
+    They can differ: if a load balancer ends TLS, the ports `http` and `https` of its Service lead to the same server.
+    """
+    if "tcp" in schemes:
+        return "tcp"
+    return next(iter(schemes)) if len(schemes) == 1 else _scheme_of_number(number)
+
+
+def _scheme_of_number(number: int) -> str:
+    if number in TLS_PORTS:
+        return "https"
+    return "http" if number in _USUAL_NUMBERS else "tcp"
 
 
 def _ports_to(pod: Document, number: int, service: Document) -> list[Document]:
