@@ -190,7 +190,10 @@ def test_fs_group_changes_writable_local_volumes_as_its_policy_says(place, polic
 
 
 @pytest.mark.parametrize(("is_read_only", "modes"), [(True, [0o700, 0o700]), (False, [0o760, 0o700])])
-def test_fs_group_leaves_what_the_node_may_only_read(place, is_read_only, modes):
+@pytest.mark.parametrize("is_link", [False, True])
+def test_fs_group_leaves_what_the_node_may_only_read(place, is_read_only, modes, is_link):
+    if is_link:
+        place.disk.symlink_to(place.disk.rename(place.disk.with_name("real")))
     files = [place.disk / "file", place.disk / "keys/file"]
     (place.disk / "keys").mkdir()
     for file in files:

@@ -154,6 +154,41 @@ def test_read_only_mount_within_a_writable_one_covers_its_files(
     assert with_read_only_mounts(own, [volume], files.root, files.isolation) == own
 
 
+def with_nested_mounts(files: NodeFiles, outer: Path, inner: str) -> NodeFiles:
+    """Returns a node that has `outer` at /home, and the folder `inner` of it only for reading."""
+    mounts = [
+        NodeMount(node_path="/home", machine_path=str(outer)),
+        NodeMount(node_path=f"/home/{inner}", machine_path=f"{outer}/{inner}", is_read_only=True),
+    ]
+    return replace(files, isolation=NodeIsolation(mounts=mounts))
+
+
+def test_link_into_an_inner_read_only_mount_is_only_read(files: NodeFiles, machine: Path) -> None:
+    files = with_nested_mounts(files, machine, "src/out")
+    (machine / "latest").symlink_to("src/out")
+    assert mounts_of(files, "/home/latest") == {"/v": ("", True)}
+    assert mounts_of(files, "/home", subPath="latest") == {"/v": ("latest", True)}
+    assert files.isolation
+    assert files.isolation.is_read_only_on_machine(machine / "latest")
+
+
+def test_link_to_a_folder_around_a_read_only_mount_keeps_it_covered(files: NodeFiles, machine: Path) -> None:
+    files = with_nested_mounts(files, machine, "src/out")
+    (machine / "latest").symlink_to("src")
+    assert mounts_of(files, "/home", subPath="latest") == {"/v": ("latest", False), "/v/out": ("src/out", True)}
+    assert mounts_of(files, "/home/latest") == {"/v": ("", False), "/v/out": ("out", True)}
+
+
+def test_missing_folder_of_an_inner_read_only_mount_is_not_created(files: NodeFiles, machine: Path) -> None:
+    assert mounts_of(with_nested_mounts(files, machine, "missing"), "/home") == {"/v": ("", False)}
+
+
+def test_mount_whose_folder_is_a_link_is_writable(files: NodeFiles, machine: Path) -> None:
+    (link := machine.with_name("link")).symlink_to(machine)
+    files = with_nested_mounts(files, link, "src")
+    assert mounts_of(files, "/home") == {"/v": ("", False), "/v/src": ("src", True)}
+
+
 def test_directory_of_the_cluster_stays_writable(files: NodeFiles) -> None:
     assert mounts_of(files, str(files.root)) == {"/v": ("", False)}
 

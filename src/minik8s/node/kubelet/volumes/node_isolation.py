@@ -54,7 +54,7 @@ class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
         if machine_path is None:
             return False
         if mount := self._mount_around(path):
-            return mount.is_read_only or self._leaves_writable_paths(machine_path)
+            return self._is_read_only_in(mount, machine_path)
         return _is_within(path, _READ_ONLY_PATHS) or self._leaves_writable_paths(machine_path)
 
     def is_read_only_on_machine(self, machine_path: Path) -> bool:
@@ -64,18 +64,22 @@ class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
         around = [mount for mount in self.mounts if machine_path.is_relative_to(mount.machine_path)]
         if around:
             innermost = max(around, key=lambda mount: (len(mount.machine_path), mount.is_read_only))
-            return innermost.is_read_only or self._leaves_writable_paths(machine_path)
+            return self._is_read_only_in(innermost, machine_path)
         return self.is_read_only(machine_path)
 
     def read_only_parts(self) -> list[Path]:
-        """Returns the machine's paths at which a read-only mount covers the same files of an outer one. Blocking."""
+        """Returns the real paths at which a read-only mount covers the same files of an outer one. Blocking."""
         parts = []
         for mount in self.mounts:
             node_path = Path(mount.node_path)
             outer = self.machine_path(node_path.parent)
             if mount.is_read_only and outer and outer / node_path.name == Path(mount.machine_path):
-                parts.append(Path(mount.machine_path))
+                parts.append(Path(os.path.realpath(mount.machine_path)))
         return parts
+
+    def _is_read_only_in(self, mount: NodeMount, machine_path: Path) -> bool:
+        final_mount = self._mount_behind_links(mount, machine_path)
+        return mount.is_read_only or final_mount.is_read_only or self._leaves_writable_paths(machine_path)
 
     def _leaves_writable_paths(self, machine_path: Path) -> bool:
         """Whether a path ends where nothing allows writing, as /proc/1/root does, or a link out of a mount."""
@@ -83,6 +87,14 @@ class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
             return False
         writable = [*_KERNEL_PATHS, *(mount.machine_path for mount in self.mounts if not mount.is_read_only)]
         return not _is_within(Path(os.path.realpath(machine_path)), [os.path.realpath(path) for path in writable])
+
+    def _mount_behind_links(self, mount: NodeMount, machine_path: Path) -> NodeMount:
+        """Returns the inner mount into which links lead a place within `mount`, or else `mount`."""
+        root = os.path.realpath(mount.machine_path)
+        place = Path(os.path.realpath(machine_path))
+        if not place.is_relative_to(root):
+            return mount
+        return self._mount_around(mount.node_path / place.relative_to(root)) or mount
 
     def _mount_around(self, path: Path) -> NodeMount | None:
         path = _without_run_link(path)

@@ -22,8 +22,8 @@ def change_group_recursively(
 
     `root` itself comes last: it shows that the change is complete.
     """
-    kept = [path.relative_to(root).parts for path in read_only if path.is_relative_to(root)]
     root = root.resolve()  # A driver may have published a symbolic link.
+    kept = [path.relative_to(root).parts for path in read_only if path.is_relative_to(root)]
     if only_if_root_differs and _has_group_ownership(root, group):
         return
     # Containers of other pods may replace names by links meanwhile, so files are changed through their descriptors.

@@ -32,14 +32,14 @@ def with_read_only_mounts(
     """
     by_name = {volume.name: volume for volume in volumes}
     by_path = {Path("/", mount.mountPath): mount for mount in mounts}
-    parts = isolation.read_only_parts()
     for mount_path, mount in list(by_path.items()):
         place, is_read_only = _place_on_machine(by_name.get(mount.name), home, isolation)
         if place is None:
             continue
-        source = place / sub_path_of(mount, variables)
-        is_in_part = any(source.is_relative_to(part) and part.is_relative_to(place) for part in parts)
-        if is_read_only or is_in_part:
+        place = _without_links(place)
+        source = _without_links(place / sub_path_of(mount, variables))
+        parts = [part for part in isolation.read_only_parts() if part.is_relative_to(place)]
+        if is_read_only or any(source.is_relative_to(part) for part in parts):
             _check_exists(source, mount)
             by_path[mount_path] = _as_read_only(mount)
             continue
@@ -59,6 +59,10 @@ def _place_on_machine(volume: Volume | None, home: Path, isolation: NodeIsolatio
     if volume and (link := claim_link(home, volume.name)).is_symlink():
         return link.readlink(), isolation.is_read_only_on_machine(link.readlink())
     return None, False
+
+
+def _without_links(path: Path) -> Path:
+    return Path(os.path.realpath(path))  # Unlike Path.resolve, it accepts a loop.
 
 
 def _check_exists(source: Path, mount: VolumeMount) -> None:
