@@ -64,9 +64,9 @@ class User:
         ClusterLauncher(cluster, directory, self.notes)._add_context(ClusterCertificates(cluster, directory / "pki"))
         return cluster_of()
 
-    def down(self, place: str = "data") -> None:
+    def down(self, place: str = "data", *, delete: bool = False) -> None:
         directory = self.home / place / "x"
-        ClusterTeardown(load_cluster(directory), directory).run()
+        ClusterTeardown(load_cluster(directory), directory).run(delete=delete)
 
     def _select(self, place: str) -> None:
         self._monkeypatch.setenv("XDG_DATA_HOME", str(self.home / place))
@@ -246,6 +246,48 @@ def test_cluster_of_up_takes_no_context_from_a_namesake(user: User, file: str, c
     assert [cluster_of(name) for name in ("minik8s-x.displaced", *contexts[1:])] == [FOREIGN] * len(contexts)
     user.down()
     assert [cluster_of("ours"), *map(cluster_of, contexts)] == [None, *[FOREIGN] * len(contexts)]
+
+
+@pytest.mark.parametrize("listed", ["a", "unrelated"])
+def test_deletion_of_a_cluster_of_up_gives_back_names_whatever_kubeconfig_has(
+    user: User, monkeypatch: pytest.MonkeyPatch, listed: str
+) -> None:
+    write("a", "unused", has_cluster=False)
+    before = write("b", "minik8s-x", name="minik8s-x")
+    user.up()
+    monkeypatch.setenv("KUBECONFIG", listed)
+    user.down(delete=True)
+    assert (cluster_of("minik8s-x", "a"), read("b")) == (None, before)
+
+
+def test_cluster_of_up_takes_its_displaced_entries_back(user: User) -> None:
+    write("a", has_cluster=False)
+    user.up("first")
+    add_context("a", "derived", "minik8s-x")
+    user.up("second")
+    kubeconfig.edit_file(Path("a"), lambda document: document | {"contexts": document["contexts"][-1:]})
+    user.up("first")
+    assert len({entry["cluster"]["certificate-authority-data"] for entry in read("a")["clusters"]}) == 2
+
+
+def test_deletion_that_was_interrupted_between_two_files_can_be_repeated(user: User) -> None:
+    write("a", NAME)
+    write("b", has_cluster=False)
+    user.create()
+    add_context("b", "derived")
+    edits = []
+    real_replace = os.replace
+
+    def replace_only_once(*paths: Path, **options: int) -> None:
+        if edits:
+            raise KeyboardInterrupt
+        edits.append(real_replace(*paths, **options))
+
+    with pytest.MonkeyPatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(os, "replace", replace_only_once)
+        user.delete()
+    user.delete()
+    assert [cluster_of("derived"), cluster_of(NAME)] == [None, FOREIGN]
 
 
 def test_cluster_of_up_replaces_a_namesake_that_no_context_needs(user: User) -> None:

@@ -67,7 +67,7 @@ class ClusterContext(msgspec.Struct, frozen=True, kw_only=True):
 
         if others:  # They must not give up the name if this file cannot take it.
             kubeconfig.edit_file(file, lambda document: document)
-        if self.is_of_kind:
+        if self.is_of_kind or any(map(self.owner.has_namesake, edited(before).values())):
             record_group(self.directory, [path.absolute() for path in files])
         for path in (*others, file):  # An interruption between two files leaves contexts that lead nowhere.
             if path not in read_only:
@@ -109,8 +109,10 @@ class ClusterContext(msgspec.Struct, frozen=True, kw_only=True):
             raise kubeconfig.KubeconfigError(". ".join(dict.fromkeys(errors)))
 
     def shares_name(self, file: Path) -> bool:
-        """Whether another cluster has the name, or may have it, in this file or one that kubectl reads with it."""
-        return self.is_of_kind or any(map(self.owner.has_namesake, _read_files(_group_of(file)).values()))
+        """Whether another cluster has the name, or may have it, in a recorded file or one of this file's group."""
+        if self.is_of_kind or self.recorded_groups:
+            return True
+        return any(map(self.owner.has_namesake, _read_files(_group_of(file)).values()))
 
     def has_name(self, file: Path) -> bool:
         """Whether the entries with the cluster's name in this file have its CA."""

@@ -1,4 +1,4 @@
-"""Records which kubeconfigs have got the context of a cluster of `kind`, so that its deletion finds all of them.
+"""Records which kubeconfigs have got the context of a cluster that shares its name, so that its deletion finds them.
 
 The record has a line for each group of files that kubectl has read together. Lines are only appended, so that
 commands at the same time lose none.
