@@ -36,9 +36,10 @@ class StoreReplaced(StartError):
         super().__init__(
             f"the store of {name} was replaced: its peer at {peer_address} belongs to one that was started with "
             f"--force-new-cluster. {data_dir} is kept, and {writes}. To use this member again, add it to the new "
-            "store, and start it with an empty data directory. To read its keys, start a copy of the directory with "
-            "--force-new-cluster at other addresses. To go on with the old store instead, stop all members of the new "
-            f"one for good, and delete {record_path(data_dir)}"
+            "store, and start it with an empty data directory. If that store lists it already, run: minik8s store "
+            "member repair NAME. To read its keys, start a copy of the directory with --force-new-cluster at other "
+            "addresses. To go on with the old store instead, stop all members of the new one for good, and delete "
+            f"{record_path(data_dir)}"
         )
 
 

@@ -98,13 +98,14 @@ def test_successor_is_heard_under_another_name_and_after_it_was_forced_again():
     play_without_rules(story)
 
 
-def test_members_of_a_grown_store_exit_if_they_return_empty_with_the_whole_list():
+@pytest.mark.parametrize("host", ["{name}@{name}", "{name}"], ids=["added by name", "added without a name"])
+def test_members_of_a_grown_store_exit_if_they_return_empty_with_the_whole_list(host):
     async def story(world, survivor, *lost):
         survivor.peers = [survivor.name]
         await start_all(survivor)
-        for machine in lost:
-            await Client(world).insist("MemberAdd", peerURLs=[peer_url(f"{machine.name}@{machine.name}")])
-            machine.peers = list(survivor.process.raft.members)
+        for count, machine in enumerate(lost, 2):
+            await Client(world).insist("MemberAdd", peerURLs=[peer_url(host.format(name=machine.name))])
+            machine.peers = list(world.machines)[:count]
             await start_all(machine, joins=True)
         for machine in lost:
             machine.kill()
@@ -121,7 +122,7 @@ def test_member_without_data_that_was_stopped_can_be_added_in_the_same_directory
         await crash_after_a_write(survivor, lost, other)
         await start_all(survivor, **FORCE)
         lost.data_dir.unlink()
-        await expect_end_without_serving([lost], "StoreReplaced")
+        await expect_end_without_serving([lost], "If that store lists it already, run: minik8s store member repair")
         await Client(world).insist("MemberAdd", peerURLs=[peer_url(f"{lost.name}@{lost.name}")])
         lost.peers = [survivor.name, lost.name]
         await start_all(lost, joins=True)
