@@ -11,9 +11,13 @@ import grpc
 import pytest
 from click.testing import CliRunner
 
+from minik8s.cli import store
 from minik8s.cli.main import main
+from minik8s.store.cluster_record import write_cluster
+from minik8s.store.initial_cluster import parse_cluster
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.ports import free_port
+from tests.store.backups import member_logs
 from tests.store.replicas import Replicas
 
 pytestmark = pytest.mark.long
@@ -114,3 +118,25 @@ def test_store_keeps_its_data_across_sigterm_and_restart(tmp_path):
             assert (kv.value, kv.version) == (b"2", 2)
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("flags", "name", "url"),
+    [
+        pytest.param([], "a", "http://h:1", id="short command"),
+        pytest.param(["--name=new"], "new", "http://h:1", id="new name"),
+        pytest.param(["--initial-cluster=default=http://h:3"], "default", "http://h:3", id="listed default name"),
+    ],
+)
+def test_forced_member_keeps_its_name_and_url_unless_flags_give_others(tmp_path, monkeypatch, flags, name, url):
+    chosen = []
+
+    def note_and_exit(config):
+        chosen.append((config.name, config.cluster.peer_urls))
+        sys.exit()
+
+    monkeypatch.setattr(store, "_build_member", note_and_exit)
+    member_logs.write_log(tmp_path, member_logs.put(b"key"))
+    write_cluster(tmp_path, parse_cluster("b=http://h:2,a=http://h:1", "token"), is_synced=False)
+    done = CliRunner().invoke(main, ["store", "--force-new-cluster", f"--data-dir={tmp_path}", *flags])
+    assert chosen == [(name, {name: (url,)})], done.output

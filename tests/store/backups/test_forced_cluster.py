@@ -12,6 +12,7 @@ from minik8s.store.backups import forced_cluster
 from minik8s.store.backups.restore_member_data import LEAP, read_stopped_member
 from minik8s.store.cluster_record import read_cluster
 from minik8s.store.initial_cluster import parse_cluster
+from minik8s.store.predecessors import predecessors_in
 from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.factories import scenario
@@ -38,6 +39,15 @@ def test_entries_that_are_not_known_to_be_committed_are_kept_under_any_name(tmp_
     assert read_cluster(tmp_path).peer_urls == {name: FLAGS.peer_urls[name]}
     assert "has kept this member's whole log" in messages(caplog)
     assert "'keys': 2" in messages(caplog)
+
+
+def test_store_that_is_forced_again_names_both_predecessors(tmp_path):
+    write_log(tmp_path, commands.set_cluster_id_command(7))
+    force(tmp_path)
+    forced_id = read_stopped_member(tmp_path, "a").machine.cluster_id
+    force(tmp_path)
+    origin = read_stopped_member(tmp_path, "a").origin
+    assert [predecessor.cluster_id for predecessor in predecessors_in(origin)] == [forced_id, 7]
 
 
 def test_member_without_its_log_says_that_only_its_snapshot_is_kept(tmp_path, caplog):

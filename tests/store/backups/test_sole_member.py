@@ -40,6 +40,13 @@ def test_renamed_member_keeps_id_and_history_and_its_url_unless_the_flags_list_a
     assert not forced_cluster.had_flag(tmp_path)
 
 
+def test_flag_that_has_acted_does_not_act_again_after_a_renaming(tmp_path):
+    write_member(tmp_path)
+    forced_cluster.record_flag(tmp_path, has_flag=True)
+    rename_sole_member(tmp_path, "b", {})
+    assert not forced_cluster.is_due(tmp_path, has_flag=True)
+
+
 def test_member_with_a_peer_is_not_renamed(tmp_path):
     write_member(tmp_path, f"a={URL[0]},c={OTHER_URL[0]}")
     rename_sole_member(tmp_path, "b", {})

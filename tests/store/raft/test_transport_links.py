@@ -10,6 +10,8 @@ from minik8s.store.raft.messages import (
     ADDRESS_NUMBER,
     CLUSTER_ID_NUMBER,
     MembershipChangeReply,
+    OriginQuery,
+    OriginReply,
     PeerHandshake,
     ReadRequest,
 )
@@ -245,3 +247,17 @@ async def test_origin_in_a_handshake_counts_only_if_the_peer_was_dialled_and_has
         a.connect(hello("other token\0of a stranger"), dialled="b")
         a.connect(hello("\0of the peer"), dialled="b")
         assert heard == [(("h", 2), "of the peer")]
+
+
+@pytest.mark.parametrize(("port", "expected"), [(2, [(("h", 2), "origin")]), (9, [])], ids=["stays", "moves"])
+@in_virtual_time
+async def test_answer_from_an_address_that_a_peer_has_left_does_not_count(port, expected):
+    heard = []
+    async with wired_member(on_origin=lambda *told: heard.append(told)) as a:
+        a.takes_queries = a.is_reachable = True
+        await asyncio.sleep(0.01)
+        (query, *_) = [wire for wire in a.dialled_wires if wire.sent == [OriginQuery("")]]
+        a.network.set_peers({"b": ("h", port)})
+        query.receive(OriginReply("origin"))
+        await asyncio.sleep(0.01)
+        assert heard == expected
