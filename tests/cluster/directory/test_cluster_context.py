@@ -338,6 +338,37 @@ def test_stop_gives_back_names_in_the_files_that_kubeconfig_had(user: User, monk
     assert read("b") == before
 
 
+def test_start_renames_in_the_files_that_kubeconfig_had(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    write("a", NAME)
+    write("b", "derived", has_cluster=False)
+    own = user.create()
+    add_context("b", "ours")
+    user.stop()
+    with monkeypatch.context() as other_shell:
+        other_shell.setenv("KUBECONFIG", "a")
+        user.export()
+    assert [cluster_of("derived"), cluster_of("ours")] == [FOREIGN, own]
+    user.delete()
+    assert [cluster_of("derived"), cluster_of("ours")] == [FOREIGN, None]
+
+
+def test_export_to_a_separate_file_leaves_the_recorded_ones_alone(user: User) -> None:
+    before = write("a", NAME)
+    user.create()
+    user.stop()
+    user.export("suite")
+    assert read("a") == before
+
+
+def test_deletion_in_another_folder_finds_relative_paths(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    before = write("b", NAME)
+    monkeypatch.setenv("KUBECONFIG", "a:b")
+    user.create()
+    monkeypatch.chdir("data")
+    user.delete()
+    assert read("../b") == before
+
+
 def test_references_follow_the_first_file_that_has_the_name(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
     user.create("suite")
     write("a", NAME)

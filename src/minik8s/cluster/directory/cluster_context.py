@@ -48,8 +48,10 @@ class ClusterContext(msgspec.Struct, frozen=True, kw_only=True):
 
     def add(self, file: Path, entries: Document, report: Callable[[str], None]) -> None:
         """Add the cluster's entries, and keep those of another cluster. Raises KubeconfigError and OSError."""
-        files = _group_of(file)
+        group = _group_of(file)
         target = file.resolve()
+        recorded = _resolved(path for earlier in self._recorded_groups_with([file]) for path in earlier)
+        files = [*group, *(path for path in recorded.values() if path.resolve() not in _resolved(group))]
         readable = _read_files(files)
         before = {path: readable.get(path, {}) for path in map(Path.resolve, files)}
 
@@ -68,7 +70,7 @@ class ClusterContext(msgspec.Struct, frozen=True, kw_only=True):
         if others:  # They must not give up the name if this file cannot take it.
             kubeconfig.edit_file(file, lambda document: document)
         if self.is_of_kind or any(map(self.owner.has_namesake, edited(before).values())):
-            record_group(self.directory, [path.absolute() for path in files])
+            record_group(self.directory, [path.absolute() for path in group])
         for path in (*others, file):  # An interruption between two files leaves contexts that lead nowhere.
             if path not in read_only:
                 _edit_file(path, before, edited)
@@ -84,9 +86,8 @@ class ClusterContext(msgspec.Struct, frozen=True, kw_only=True):
 
         The files that kubectl reads with them count, too, and with `is_everywhere` all that have got the entries.
         """
-        targets = {file.resolve() for file in files}
-        groups = [_group_of(file) for file in files]
-        groups += [list(group) for group in self.recorded_groups if is_everywhere or targets & _resolved(group).keys()]
+        recorded = self.recorded_groups if is_everywhere else self._recorded_groups_with(files)
+        groups = [*map(_group_of, files), *recorded]
         paths = _resolved(path for group in groups for path in group)
         before = _read_files(paths.values())
         resolved_groups = [list(_resolved(group)) for group in groups]
@@ -117,6 +118,11 @@ class ClusterContext(msgspec.Struct, frozen=True, kw_only=True):
     def has_name(self, file: Path) -> bool:
         """Whether the entries with the cluster's name in this file have its CA."""
         return any(self.owner.owns(document, 0) for document in _read_files([file]).values())
+
+    def _recorded_groups_with(self, files: Iterable[Path]) -> list[Sequence[Path]]:
+        """Return the groups in which these files have been, as KUBECONFIG can differ from one command to the next."""
+        targets = _resolved(files).keys()
+        return [group for group in self.recorded_groups if targets & _resolved(group).keys()]
 
     def _with_name_taken(self, group: Kubeconfigs, target: Path) -> dict[Path, Document]:
         namesakes = {file for file, document in group.items() if self.owner.has_namesake(document)}

@@ -119,6 +119,15 @@ def test_only_an_existing_sub_path_of_a_read_only_mount_is_mounted(files: NodeFi
     assert mounts_of(files, "/src/build", subPath="new") == {"/v": ("new", False)}
     with pytest.raises(VolumeError, match="Read-only file system"):
         mounts_of(files, "/src", subPath="new")
+    with pytest.raises(VolumeError, match="Read-only file system"):
+        mounts_of(files, "/src", subPathExpr="new")
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_volume_is_only_read_if_one_of_two_mounts_of_its_folder_is_read_only(machine: Path, order: int) -> None:
+    writable = NodeMount(node_path="/writable", machine_path=str(machine))
+    read_only = NodeMount(node_path="/read-only", machine_path=str(machine), is_read_only=True)
+    assert NodeIsolation(mounts=[writable, read_only][::order]).is_read_only_on_machine(machine / "src")
 
 
 @pytest.mark.parametrize(
