@@ -3,6 +3,7 @@
 import uuid
 
 import pytest
+from msgspec.structs import replace
 
 from minik8s.store.verify.history import CallResponse, Compare, Delete, DeleteResult, Put, Range, Txn
 from minik8s.store.verify.run_format import RecordingProblem, UnrecordedMethod
@@ -251,3 +252,34 @@ def test_deletion_of_the_keys_of_two_leases_is_not_the_end_of_one():
         run.call(Put(key, "1", lease))
     run.call(Delete("a", "c"), outcome="failed")
     assert run.mistakes(only_writer=True) == [FAILED]
+
+
+@pytest.mark.parametrize("layer", ["client", "program"])
+def test_lost_update_is_not_put_down_to_an_earlier_put_of_its_value(layer):
+    run = Run()
+    run.call(Put("free", "0"), layer=layer, source="innocent")
+    run.call(Put("free", "1"))
+    release = run.swap("free", "0")
+    for _ in range(2):
+        run.apply(Put("free", "0"))
+    for _ in range(2):
+        run.call(release, attempts=0, answer=CallResponse(succeeded=True))
+    run.records[-2:] = [replace(call, begin_s=run.records[-3].end_s + FAST_S / 2) for call in run.records[-2:]]
+    mistakes = run.judge(only_writer=True).mistakes
+    assert mistakes and not any("innocent" in mistake.text for mistake in mistakes)
+
+
+def test_call_whose_condition_has_failed_does_not_hide_a_repetition():
+    run = Run()
+    run.call(Put("a", "up"), attempts=2)
+    run.call(Txn((Compare("a", "version", 9),), (Put("a", "up"),)))
+    run.overlap(2)
+    assert run.mistakes(only_writer=True) == [TWICE]
+
+
+def test_late_change_can_be_that_of_a_call_of_unknown_outcome():
+    run = Run()
+    run.call(Txn(success=(Put("a", "x"), Put("b", "x"))), attempts=0, outcome="unknown")
+    run.call(Put("other", "y"))
+    run.apply(Put("a", "x"))
+    assert is_only_noted(run)

@@ -1,8 +1,12 @@
 """Calls and changes are matched, so that only what no assignment explains is left over."""
 
+from unittest.mock import create_autospec
+
 import pytest
+from msgspec.structs import replace
 
 from minik8s.store.verify.history import CallResponse, Compare, Delete, DeleteResult, Put, Txn
+from minik8s.store.verify.store_account import StoreAccount
 from tests.store.verify.runs import SLOW_S, Run
 
 NOTHING = CallResponse()
@@ -143,3 +147,41 @@ def test_condition_on_a_key_from_before_the_run_can_hold_at_a_later_revision():
     run.call(Txn((Compare("fence", "mod", 2),), (Put("a", "new"),)), answer=SUCCEEDED, attempts=0)
     run.overlap(2)
     assert run.mistakes() == []
+
+
+@pytest.mark.parametrize("movable", ["ax", "by"])
+def test_call_does_not_take_a_revision_that_two_others_share_if_only_one_can_move(movable):
+    def claim(keys: str) -> Txn:
+        return Txn((Compare(keys[0], "version", 0),), tuple(Put(key, "1") for key in keys))
+
+    run = Run()
+    for request in (claim("abxy"), Delete(movable[0]), claim(movable + "z")):
+        run.apply(request)
+    for keys in ("ax", "by", "ab"):
+        run.call(claim(keys), attempts=0, answer=SUCCEEDED)
+    run.records[-3:] = [replace(call, begin_s=0) for call in run.records[-3:]]
+    for _ in range(8):  # The two others are a set, whose order changes.
+        assert run.mistakes() == [MISSING]
+
+
+@pytest.mark.parametrize("value, mistakes", [("idle", []), ("busy", [MISSING])])
+def test_swap_needs_a_change_unless_it_puts_the_value_that_it_has_compared(value, mistakes):
+    run = Run(Put("a", "idle"))
+    run.call(Txn((Compare("a", "value", "idle"),), (Put("a", value),)), attempts=0, answer=SUCCEEDED)
+    assert run.mistakes() == mistakes
+
+
+def test_work_for_lost_updates_of_two_values_grows_with_their_number(monkeypatch):
+    def evaluations(rounds: int) -> int:
+        run = Run(Put("a", "0"))
+        for old, new in ("01", "10") * rounds:
+            for _ in range(2):
+                run.call(Txn((Compare("a", "value", old),), (Put("a", new),)), answer=SUCCEEDED)
+            run.overlap(2)
+        succeeds.reset_mock()
+        assert set(run.mistakes()) == {MISSING}
+        return succeeds.call_count
+
+    succeeds = create_autospec(StoreAccount.succeeds, side_effect=StoreAccount.succeeds)
+    monkeypatch.setattr(StoreAccount, "succeeds", succeeds)
+    assert evaluations(20) < 2.5 * evaluations(10)

@@ -10,6 +10,7 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice
+from types import SimpleNamespace
 
 import grpc
 import pytest
@@ -19,6 +20,7 @@ from minik8s.cli.verify import command
 from minik8s.store.client import AsyncStoreClient, Compare, Delete, Get, OutcomeUnknown, Put, StoreClient
 from minik8s.store.embedded import EmbeddedMember
 from minik8s.testing import CallRecorder, StoreCluster, verified_calls
+from minik8s.testing.recording.python_calls import update_request
 from minik8s.wire.etcd import rpc_pb2
 from tests.client.manual_loops import NODE_MODULES, ROOT
 from tests.helpers.waiting import wait_until
@@ -160,6 +162,59 @@ def test_own_update_may_return_any_version(endpoint, client):
     client.put("a", "1")
     with verified_calls(endpoint) as recorder:
         recorder.wrap(update)("a", lambda kv: "2")
+
+
+@pytest.mark.parametrize("meanwhile, code", [(("busy", "idle"), 0), (("busy",), 1)], ids=str)
+def test_own_update_is_held_to_the_value_that_it_has_read(endpoint, client, tmp_path, meanwhile, code):
+    def update(key, decide):
+        new = decide(client.get(key))
+        for value in meanwhile:
+            client.put(key, value)
+        client.put(key, new)
+
+    client.put("a", "idle")
+    with CallRecorder(tmp_path / "history", endpoint) as recorder:
+        recorder.wrap(update)("a", lambda kv: "mine")
+    assert verify(tmp_path / "history")[0] == code
+
+
+@pytest.mark.parametrize(
+    "key, fields, layer",
+    [("a", {}, "program"), ("a", {"value": b"1"}, "client"), ("/registry/secrets/a", {"value": b"1"}, "program")],
+    ids=["without a value", "of the client", "of a Secret"],
+)
+def test_update_is_held_to_the_revision_that_it_has_read(key, fields, layer):
+    (condition,) = update_request(key, SimpleNamespace(mod_revision=5, **fields), "2", layer).compare
+    assert (condition.target, condition.value) == ("mod", 5)
+
+
+def test_calls_that_decide_makes_are_recorded(endpoint, client):
+    with verified_calls(endpoint, prefix="", only_writer=True) as recorder:
+        recorded = recorder.wrap(client)
+        recorded.update("order", lambda kv: str(recorded.put("last-id", "1")))
+
+
+def test_range_with_a_sort_target_but_no_order_is_limited_before_it_is_sorted(endpoint, client):
+    for key, value in zip("abc", "321", strict=True):
+        client.put(key, value)
+    with grpc.insecure_channel(endpoint) as channel, verified_calls(endpoint) as recorder:
+        stub = recorder.wrap(Stub(channel))
+        for options, first in (({}, b"b"), ({"sort_order": "ASCEND"}, b"c"), ({"min_mod_revision": 1}, b"c")):
+            request = rpc_pb2.RangeRequest(key=b"a", range_end=b"d", sort_target="VALUE", limit=1, **options)
+            assert stub.Range(request).kvs[0].key == first
+
+
+def test_wrappers_have_the_attributes_of_their_targets(endpoint, client, tmp_path):
+    def put(key, value):
+        return 7
+
+    put.attempts = 3
+    with CallRecorder(tmp_path / "history", endpoint) as recorder:
+        assert recorder.wrap(put).attempts == 3
+        recorded = recorder.wrap(Settings(client))
+        recorded.put("a", "1")
+        recorded.put = put
+        assert recorded.put("a", "2") == 7
 
 
 @pytest.mark.parametrize(
@@ -327,6 +382,16 @@ def test_report_names_the_methods_that_are_not_recorded(endpoint, client, tmp_pa
         settings.get("a")
     result, report = verify(tmp_path / "history")
     assert result == code and report["notes"][0].endswith("not checked: __setitem__, set.")
+
+
+@pytest.mark.parametrize("name", ["cancel", "status"])
+def test_own_method_can_write_whatever_its_name(endpoint, client, tmp_path, name):
+    with CallRecorder(tmp_path / "history", endpoint, only_writer=True) as recorder:
+        orders = recorder.wrap(SimpleNamespace(put=client.put, **{name: lambda key: client.put(key, name)}))
+        orders.put("a", "new")
+        getattr(orders, name)("a")
+    code, report = verify(tmp_path / "history")
+    assert code == 3 and report["notes"][0].endswith(f"not checked: {name}.")
 
 
 @pytest.mark.long

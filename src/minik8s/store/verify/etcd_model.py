@@ -103,6 +103,9 @@ def range_result(request: Range, selected: tuple[KeyValue, ...]) -> RangeResult:
         return RangeResult((), len(selected))
     kvs = [kv for kv in selected if _is_within(kv.mod_revision, *request.mod_revisions)]
     kvs = [kv for kv in kvs if _is_within(kv.create_revision, *request.create_revisions)]
+    has_filter = any((*request.mod_revisions, *request.create_revisions))
+    if request.no_sort_order and request.limit > 0 and not has_filter:
+        kvs = kvs[: request.limit + 1]  # etcd then sorts only the keys that it reads to fill the limit and `more`.
     kvs.sort(key=attrgetter(request.sort_by), reverse=request.descending)
     returned_kvs = kvs[: request.limit] if request.limit > 0 else kvs
     if request.only == "keys":

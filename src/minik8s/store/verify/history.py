@@ -45,6 +45,7 @@ class Range(_HashableStruct, frozen=True, tag="range"):
     only: Literal["", "keys", "count"] = ""
     mod_revisions: tuple[int, int] = (0, 0)  # the lowest and the highest; 0 is no bound
     create_revisions: tuple[int, int] = (0, 0)
+    no_sort_order: bool = False  # etcd's request has a sort target, but no order.
 
 
 class Put(_HashableStruct, frozen=True, tag="put"):

@@ -12,6 +12,7 @@ from itertools import groupby, islice
 from minik8s.store.verify.call_bounds import PlacedCall
 from minik8s.store.verify.history import Delete, Event, Put, RangeResult, in_range
 from minik8s.store.verify.store_account import StoreAccount
+from minik8s.store.verify.true_answers import needs_no_change
 from minik8s.store.verify.write_effects import keys_written, reported_results, rounds_of, writes_in
 
 _CANDIDATES_MAX = 64  # of the calls with a change's key and value, those that began last before it
@@ -70,7 +71,9 @@ class SurplusFinder:
             suspects = list(islice(fitting, _SUSPECTS_MAX))
             owners = (self._owners.get((revision, change.kv.key)) for change in self._account.changes_at(revision))
             owner = next(filter(None, owners), None)
-            partial = [] if owner or suspects else [placed for placed in candidates if _has_part(placed, changes)]
+            partial = [] if owner else [placed for placed in candidates if _has_part(placed, changes)]
+            if any(placed not in suspects and self._lacks_change(placed) for placed in partial):
+                suspects = []  # That call is wrong in any case, and it explains the change without a second mistake.
             partial.sort(key=lambda placed: placed.revision > 0)
             is_deletion = not owner and all(change.kind == "delete" for change in changes)
             idle = _last_before(self._idle_deletions, revision)[::-1] if is_deletion else []
@@ -87,6 +90,12 @@ class SurplusFinder:
         for group in groups:
             calls += _last_before(group, changes[0].kv.mod_revision)
         return list(dict.fromkeys(calls))
+
+    def _lacks_change(self, placed: PlacedCall) -> bool:
+        """Whether the program's code has acknowledged a write for which the store has no change."""
+        call = placed.call
+        is_unexplained = call.layer == "program" and call.outcome == "ok" and not placed.revision
+        return is_unexplained and not needs_no_change(self._account, placed)
 
     def _fits(self, placed: PlacedCall, revision: int, keys: set[str]) -> bool:
         """Whether a round of a call makes some of the changes, and none that another call has."""

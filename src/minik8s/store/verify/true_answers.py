@@ -19,7 +19,13 @@ from minik8s.store.verify.history import (
 )
 from minik8s.store.verify.run_format import ProgramCall, named_ranges
 from minik8s.store.verify.store_account import StoreAccount
-from minik8s.store.verify.write_effects import is_in_effect, reported_deletions, takes_reported_branches, writes_in
+from minik8s.store.verify.write_effects import (
+    is_in_effect,
+    reported_deletions,
+    reported_puts,
+    takes_reported_branches,
+    writes_in,
+)
 
 
 def states(account: StoreAccount, request: Operation, first: int, last: int) -> Iterator[int]:
@@ -46,6 +52,8 @@ def states_during(account: StoreAccount, placed: PlacedCall) -> Iterator[int]:
 
 def needs_no_change(account: StoreAccount, placed: PlacedCall) -> bool:
     """Whether the answer of an acknowledged call is true without a change of its own."""
+    if _replaces_compared_value(placed.call):  # This saves a search that can span the whole run.
+        return False
     return any(is_true_unchanged(account, placed.call, revision) for revision in states_during(account, placed))
 
 
@@ -105,6 +113,18 @@ def versions_agree(expected: KeyValue | None, actual: KeyValue | None) -> bool:
         (actual.version, expected.version),
     )
     return has_same_value and all(told in (0, true) for told, true in numbers)
+
+
+def _replaces_compared_value(call: ProgramCall) -> bool:
+    """Whether a transaction says that it has found one value of a key, and has put another."""
+    if not isinstance(call.request, Txn) or not call.answer.succeeded:
+        return False
+    found = {
+        compare.key: compare.value
+        for compare in call.request.compare
+        if (compare.target, compare.result) == ("value", "equal")
+    }
+    return any(not put.ignore_value and found.get(put.key, put.value) != put.value for put in reported_puts(call))
 
 
 def _results_agree(

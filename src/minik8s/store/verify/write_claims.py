@@ -3,6 +3,7 @@
 This is a maximum matching of calls and changes. A call takes the revision that it states, or else the first free change
 of its last round. If none is free, other calls move to other changes that fit them. So a call stays without a change
 (`answer_checks`), or a change without a call (`surplus_changes`), only if no other assignment would avoid that.
+The search has one limit: it does not move two calls out of the same revision at once.
 """
 
 from collections import deque
@@ -69,18 +70,18 @@ class WriteClaims:
     def _match(self, writes: Sequence[PlacedCall], unknown: Sequence[PlacedCall]) -> None:
         for placed in _without_change(writes):
             self._take_free(placed, (placed.call.request,), placed.ceiling)
-        for placed in _without_change(writes):
-            if self._must_have_change(placed):
-                self._make_room(placed, set(), {}, may_evict=True)
         # The calls that a search has tried in vain stay stuck, until another search succeeds.
         stuck: set[PlacedCall] = set()
         searched: _Searched = {}
+        for placed in filter(self._must_have_change, _without_change(writes)):
+            if self._make_room(placed, stuck, searched, may_evict=True):
+                stuck, searched = set(), {}
+        stuck, searched = set(), {}
         for placed in _without_change([*writes, *unknown]):
             if self._take_free(placed, rounds_of(placed.call), self._last_revision(placed)):
                 continue
             if self._make_room(placed, stuck, searched, may_evict=False):
-                stuck.clear()
-                searched.clear()
+                stuck, searched = set(), {}
 
     def _take_free(self, placed: PlacedCall, rounds: Sequence[Operation], last: int) -> bool:
         for claim in self._claims(placed, rounds, last, self._taken):

@@ -28,7 +28,8 @@ from minik8s.testing.recording.watch_wrappers import WatchOpener
 
 _REQUEST_KINDS = ("put", "get", "range", "delete", "txn")
 KINDS = (*_REQUEST_KINDS, "update", "watch")
-_CLOSING_METHODS = ("close", "aclose", "stop", "cancel", "__exit__", "__aexit__")
+_AMBIGUOUS_CLOSING_METHODS = ("stop", "cancel")  # They can also write, as `cancel(order)` does.
+_CLOSING_METHODS = ("close", "aclose", "__exit__", "__aexit__", *_AMBIGUOUS_CLOSING_METHODS)
 _ITEM_METHODS = ("__getitem__", "__setitem__", "__delitem__")
 # These methods of the store's client and of a stub change no key, other than by ending a lease.
 _METHODS_WITHOUT_WRITES = (
@@ -63,7 +64,7 @@ class Wrapping:
 
             return recorded
 
-        @functools.wraps(function, updated=())
+        @functools.wraps(function)
         def recorded_at_once(*args: Any, **kwargs: Any) -> Any:
             if run.is_closed:
                 return function(*args, **kwargs)
@@ -106,6 +107,8 @@ class RecordedObject(StandIn):
         return RecordedObject(copy.copy(self._recorded_target), self._recorded_by)
 
     def _recorded(self, name: str, attribute: Any) -> Any:
+        if name in _AMBIGUOUS_CLOSING_METHODS and callable(attribute):
+            attribute = self._recorded_by.wrap_function(attribute, name, must_record=False)
         if name in _CLOSING_METHODS:
             return self._recorded_by.with_closing_of_watches(attribute) if callable(attribute) else attribute
         if name == "__enter__":
@@ -291,14 +294,18 @@ class _FunctionWrapper:
 
         @functools.wraps(decide, updated=())
         def recorded_decide(current: Any, *more: Any, **options: Any) -> Any:
-            value = decide(current, *more, **options)
+            token = ENCLOSING_CALL.set(None)  # This is the caller's code, so its calls are no attempts.
+            try:
+                value = decide(current, *more, **options)
+            finally:
+                ENCLOSING_CALL.reset(token)
             last_reads[:] = [current] if value is None else []
             if value is None:
                 return None
             if isinstance(call.request, Txn) and self._layer != "client":
                 call.earlier += (call.request,)
             try:
-                call.request = update_request(key, current, value)
+                call.request = update_request(key, current, value, self._layer)
             except UNREADABLE as error:
                 call.request = Range(key)
                 self._note_problem(error)

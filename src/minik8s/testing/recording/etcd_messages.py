@@ -128,6 +128,7 @@ def _range_of(message: Any) -> Range:
         "count" if message.count_only else "keys" if message.keys_only else "",
         (message.min_mod_revision, message.max_mod_revision),
         (message.min_create_revision, message.max_create_revision),
+        no_sort_order=bool(message.sort_target and not message.sort_order),
     )
 
 

@@ -22,7 +22,7 @@ from minik8s.store.verify.history import (
     RangeResult,
     Txn,
 )
-from minik8s.store.verify.run_format import KeyRange, prefix_range
+from minik8s.store.verify.run_format import SECRETS, KeyRange, Layer, prefix_range
 from minik8s.testing.recording.etcd_messages import (
     compare_of,
     key_value_of,
@@ -69,12 +69,20 @@ def request_from(kind: str, arguments: Mapping[str, Any]) -> Operation:
     return Range(key, "", max(0, arguments.get("revision") or 0), bool(arguments.get("serializable")))
 
 
-def update_request(key: str, current: Any, value: object) -> Txn:
-    """Return the write of an `update` whose function has made `value` of the version `current`."""
+def update_request(key: str, current: Any, value: object, layer: Layer) -> Txn:
+    """Return the write of an `update` whose function has made `value` of the version `current`.
+
+    A program's own loop may compare values, so it is held only to the value, if the history has that.
+    """
     put = Put(key, value_of(key, value))
-    if current is None or hasattr(current, "mod_revision"):
-        return Txn((Compare(key, "mod", current.mod_revision if current else 0),), (put,))
-    return Txn((Compare(key, "value", value_of(key, current)),), (put,))
+    if current is None:
+        return Txn((Compare(key, "mod", 0),), (put,))
+    if not hasattr(current, "mod_revision"):
+        return Txn((Compare(key, "value", value_of(key, current)),), (put,))
+    has_value = isinstance(getattr(current, "value", None), str | bytes) and not key.startswith(SECRETS)
+    if has_value and layer == "program":
+        return Txn((Compare(key, "value", value_of(key, current.value)),), (put,))
+    return Txn((Compare(key, "mod", current.mod_revision),), (put,))
 
 
 def answer_from(request: Operation, result: Any) -> CallResponse | None:
