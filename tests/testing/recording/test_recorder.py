@@ -8,6 +8,7 @@ import queue
 import shutil
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import islice
 from types import SimpleNamespace
@@ -192,6 +193,17 @@ def test_calls_that_decide_makes_are_recorded(endpoint, client):
     with verified_calls(endpoint, prefix="", only_writer=True) as recorder:
         recorded = recorder.wrap(client)
         recorded.update("order", lambda kv: str(recorded.put("last-id", "1")))
+
+
+def test_update_that_is_passed_on_to_another_thread_is_one_call(endpoint, client):
+    with verified_calls(endpoint, prefix="", only_writer=True) as recorder, ThreadPoolExecutor(1) as pool:
+        recorded = recorder.wrap(client)
+
+        @recorder.wrap
+        def update(key, decide):
+            return pool.submit(recorded.update, key, decide).result()
+
+        update("order", lambda kv: "1")
 
 
 def test_range_with_a_sort_target_but_no_order_is_limited_before_it_is_sorted(endpoint, client):

@@ -288,6 +288,8 @@ class _FunctionWrapper:
         if decide is None or not isinstance(arguments.get("key"), str | bytes):
             self._note_problem("it lacks the parameter `key` or `decide`")
             return self._function(*args, **kwargs)
+        if getattr(decide, "recorded_in", None) is self._run:  # An outer update has passed it to this thread.
+            return self._function(*args, **kwargs)
         key = text_of(arguments["key"])
         call = self._run.begin_call(Range(key), source, self._layer)
         last_reads: list[Any] = []  # the version of which the function has made no value, if it has just done so
@@ -322,6 +324,7 @@ class _FunctionWrapper:
             else:  # The function may have recognized its own earlier write.
                 self._run.end_call(call, "unknown")
 
+        vars(recorded_decide)["recorded_in"] = self._run
         args = tuple(recorded_decide if value is decide else value for value in args)
         kwargs = {name: recorded_decide if value is decide else value for name, value in kwargs.items()}
         return self._perform(call, lambda: self._function(*args, **kwargs), end)
