@@ -285,6 +285,23 @@ def test_failure_in_a_log_is_only_refuted_by_a_success_at_its_path(
     assert "no Service shop/stock" in answer.cause and answer.is_hint == is_refuted
 
 
+def test_page_that_works_does_not_refute_a_failed_post_to_its_path(application: Application) -> None:
+    ingress = application.route({"/": "web"})
+    application.log = [NO_STOCK, '10.0.0.1 - - [x] "POST / HTTP/1.1" 500 0']
+    before_get = application.why(ingress)
+    of_url = diagnosis_runner.diagnose_url(application.context(ingress), "http://a.test/")
+    for answer in (before_get, of_url, application.why(ingress)):
+        assert answer.is_problem and "no Service shop/stock" in answer.cause
+
+
+@pytest.mark.parametrize(("status", "later"), [(500, "POST"), (400, "GET"), (501, "GET")])
+def test_post_is_outdated_by_a_later_one_and_its_refusal_by_any_success(
+    application: Application, status: int, later: str
+) -> None:
+    application.log = [f'a - - [x] "POST / HTTP/1.1" {status} 0', f'a - - [x] "{later} / HTTP/1.1" 200 0']
+    assert application.why(application.expose()).is_healthy
+
+
 def test_local_traffic_policy_is_a_hint_if_the_request_gets_through(application: Application) -> None:
     application.documents.append(node("n2"))
     assert application.why(application.expose(spec="type: NodePort, externalTrafficPolicy: Local")).is_hint

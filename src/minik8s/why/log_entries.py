@@ -73,7 +73,7 @@ _PYTHON_CHAIN = re.compile(r"During handling of the above|The above exception wa
 _CAUSE = re.compile(r"\s*(Caused by|\[cause\]):")  # of Java and Node.js
 _DETAIL = re.compile(r"\b(DETAIL|HINT|CONTEXT|STATEMENT|detail|hint): |^LINE \d+:")  # of PostgreSQL
 
-_REQUEST = re.compile(r"\b(?:GET|HEAD|POST|PUT|PATCH|DELETE) (?P<path>/[^\s\"?]*)")  # GET /cart
+_REQUEST = re.compile(r"\b(?P<method>GET|HEAD|POST|PUT|PATCH|DELETE) (?P<path>/[^\s\"?]*)")  # GET /cart
 _STATUS = re.compile(
     r"(?:HTTP/[\d.]+\\?\" |"  # "GET / HTTP/1.1" 404
     r"\b[A-Z]{3,6} /\S* (?:-> |- )?|"  # GET / -> 404
@@ -95,6 +95,7 @@ class LogEntry:
     lines: list[str]
     causes: list[str] = field(default_factory=list)  # the other exceptions of its chain, the root cause last
     path: str = ""  # of the HTTP request that it is about
+    is_write: bool = False  # whether it is the line of an access log for a method other than GET and HEAD
     status: int = 0  # of the response, in an access log
 
     @property
@@ -163,7 +164,8 @@ def parse_request(line: str) -> LogEntry | None:
         return None
     status = int(response["status"])
     severity = LogSeverity.SUSPECT if status >= 400 else LogSeverity.NOTE
-    return LogEntry(severity, [_TIME.sub("", line.strip())], path=request["path"], status=status)
+    is_write = request["method"] not in ("GET", "HEAD")
+    return LogEntry(severity, [_TIME.sub("", line.strip())], path=request["path"], is_write=is_write, status=status)
 
 
 def _entry_of(line: str, text: str) -> LogEntry:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from minik8s.why.head_requests import without_head_requests
 from minik8s.why.log_entries import LogEntry, LogSeverity, parse_log
+from minik8s.why.observations import is_server_error
 
 _LAST_ENTRIES = 25
 _GAP_MAX = 4  # entries between the errors of one failure
@@ -40,7 +41,7 @@ class LogErrors(NamedTuple):
     repeats: int = 0  # of the first clue
     is_clear: bool = False  # whether they are worth quoting although the pod is ready
     fails_requests: bool = False  # whether the program answers requests with a server error
-    failed_paths: Sequence[str] = ()  # of those requests, if the log has them
+    failed_paths: Sequence[str] = ()  # of those requests, if the log has them, and a GET or a HEAD can repeat all
 
 
 def final_errors(lines: Sequence[str]) -> LogErrors:
@@ -101,8 +102,10 @@ def current_errors(lines: Sequence[str], *, is_failing: bool = False, caused: in
     # Otherwise, each answer would count the requests of the previous ones.
     entries = [entry for entry in _without_routine(earlier) if entry.signature not in own_failures] + evidence
     failed = _failed_requests(entries)
-    failed_paths = [request.path for request in failed if request.status >= 500]
-    fails_requests = bool(failed_paths or own_failures)
+    server_errors = [request for request in failed if request.status >= 500]
+    has_failed_write = any(request.is_write for request in server_errors)
+    failed_paths = [] if has_failed_write else [request.path for request in server_errors]
+    fails_requests = bool(server_errors or own_failures)
     errors = _current_failures(entries, failed, has_symptom=fails_requests or is_failing)
 
     counts = Counter(entry.signature for entry in entries)
@@ -141,12 +144,18 @@ def _current_failures(entries: Sequence[LogEntry], failed: Sequence[LogEntry], *
 
 
 def _failed_requests(entries: Sequence[LogEntry]) -> list[LogEntry]:
-    """Returns the last request for each path if it has failed. A visitor's single mistake at a working site is none."""
+    """Returns the last request for each path if it has failed. A visitor's single mistake at a working site is none.
+
+    A server's error at a write lasts until the next write, because the page of a form can work without its database.
+    """
     requests = [entry for entry in entries if entry.status][-_LAST_ENTRIES:]
     counts = Counter(request.path for request in requests if request.is_failure)
     has_served = not all(request.is_failure for request in requests)
+    last_writes = {request.path: request for request in requests if request.is_write}
+    last_requests = {request.path: request for request in requests}
+    last_requests |= {path: write for path, write in last_writes.items() if is_server_error(write.status)}
     failed = []
-    for path, last in {request.path: request for request in requests}.items():
+    for path, last in last_requests.items():
         is_typing_error = last.status in (401, 403, 404) and has_served and path != "/" and counts[path] < _REPEATS_MIN
         if last.is_failure and not is_typing_error:
             failed.append(last)
