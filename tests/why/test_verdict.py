@@ -30,3 +30,9 @@ def test_accepted_connection_refutes_nothing_and_a_refused_one_has_failed(error:
     attempt = UrlAttempt(UrlResponse(error=error, is_connected=not error), request=request)
     observed = observe_own_request(attempt, service()[0])
     assert observed and observed.outcome is outcome
+
+
+def test_problem_that_predicts_the_failure_comes_before_one_that_may_explain_it() -> None:
+    predicting = Diagnosis("no endpoints").with_effect(EffectOnRequests.FAILURE)
+    findings = [Diagnosis("a setting is outdated"), predicting]
+    assert decide_verdict(findings, ObservedRequest(RequestOutcome.FAILED, "503")) == predicting
