@@ -2,6 +2,7 @@
 
 import fcntl
 import json
+import os
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,6 +15,8 @@ from minik8s.cli.main import main
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
+from minik8s.cluster.processes import other_machines
+from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.cluster.processes.supervisor_state import STATE_FILE
 from minik8s.cluster.teardown import stop_cluster
@@ -44,7 +47,7 @@ def files_of(directory: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
-@pytest.mark.parametrize("command", ["down", "down --delete", "status", "env", "history pod/web"])
+@pytest.mark.parametrize("command", ["down", "down --delete", "status", "env", "history pod/web", "image prune"])
 def test_command_says_where_the_cluster_runs_and_changes_nothing(lock: IO[str], tmp_path: Path, command: str) -> None:
     before = files_of(tmp_path / "a")
     result = run(command, tmp_path)
@@ -78,6 +81,14 @@ def test_nobody_locks_or_stops_it_even_without_its_state(lock: IO[str], tmp_path
 def test_cluster_of_this_machine_can_be_locked(lock: IO[str], tmp_path: Path) -> None:
     with running(tmp_path / "a"), lock_cluster(tmp_path / "a"):
         assert "another machine" not in run("env", tmp_path).output
+
+
+def test_supervisor_of_this_machine_is_recognized_without_its_state(
+    lock: IO[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "a" / STATE_FILE).unlink()
+    monkeypatch.setattr(other_machines, "find_supervisors", lambda directory: [find_process(os.getpid())])
+    assert other_machines.runs_elsewhere_error(tmp_path / "a") == ""
 
 
 def test_state_of_another_boot_and_a_lock_that_ends_do_not_prevent_a_stop(

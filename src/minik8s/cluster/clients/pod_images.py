@@ -5,12 +5,14 @@ from pathlib import Path
 from minik8s.api.core_v1 import PODS
 from minik8s.cluster.clients.api import API_FAILURES, admin_api
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else
 from minik8s.cluster.processes.supervisor_state import is_running
 
 
 def read_pod_images(directory: Path) -> set[str]:
     """Return the images of all containers and volumes; none if no cluster runs there. Raises ClusterError."""
     cluster = load_cluster(directory)
+    check_runs_nowhere_else(directory)
     if cluster is None or not is_running(directory):
         return set()
     try:
