@@ -48,9 +48,10 @@ class System:
         real = Path(shutil.which(name)).resolve()
         (self.home / "real").mkdir(exist_ok=True)
         copy = shutil.copy(real, self.home / "real")
-        (self.home / name).write_text(f"#!/bin/sh\nreal={copy}\n{script}\n")
-        (self.home / name).chmod(0o755)
-        self.call(tutorials.run, f"mount --bind {self.home / name} {real}", self.home, self.home)
+        cover = self.home / real.name
+        cover.write_text(f"#!/bin/sh\nreal={copy}\n{script}\n")
+        cover.chmod(0o755)
+        self.call(tutorials.run, f"mount --bind {cover} {real}", self.home, self.home)
 
 
 @pytest.fixture
@@ -89,6 +90,27 @@ def test_pod_reads_its_files_in_directories_with_a_default_acl(system: System) -
     roots = f"--extra-config=kubelet.root-dir={system.home}/kubelet --extra-config=runtime.root={system.home}/runtime"
     output = run_pod(system, f"--engine=oci {roots}")
     assert output.strip().endswith("\nhello"), output
+
+
+def test_pods_run_with_a_python_that_needs_its_library_path(system: System) -> None:
+    # The stand-in only refuses a start without the home directory, so that the test's own commands need no path.
+    system.replace_program(
+        sys.executable,
+        """[ "$LD_LIBRARY_PATH" = /libs ] || [ "$HOME" ] || exit 127
+        exec bash -c 'exec -a "$0" "$@"' "$0" $real "$@" """,
+    )
+    system.run(f"LD_LIBRARY_PATH=/libs {_UP} --engine=process")
+    for name, shell, options, spec in (
+        ("shared", "/bin/sh", "", {"shareProcessNamespace": True}),
+        ("terminal", "/bin/sh", "--tty --stdin --attach=false", {}),
+        ("image", "/image-sh", "", {}),
+    ):
+        system.run(f"minik8s image build localhost/{name}:1 /bin/sh:{shell} --output i.tar; minik8s image load i.tar")
+        output = system.run(f"""minik8s kubectl run {name} --image=localhost/{name}:1 --restart=Never {options} \\
+              --overrides='{json.dumps({"spec": spec})}' --command -- {shell} -c 'echo "[$LD_LIBRARY_PATH]"'
+            minik8s kubectl wait pod/{name} --for=jsonpath={{.status.phase}}=Succeeded --timeout=60s
+            minik8s kubectl logs {name}""")
+        assert output.strip().endswith("\n[]"), output
 
 
 def test_doctor_says_what_its_pod_did_not_get(system: System) -> None:

@@ -9,3 +9,7 @@ the standard library. Children encode paths as this process does."""
 
 LIBRARY_PATH = os.environ.get("LD_LIBRARY_PATH", "")
 """Some interpreters, such as those of environment modules, find their own libraries only by this variable."""
+
+_WITH_LIBRARIES = ("/usr/bin/env", f"LD_LIBRARY_PATH={LIBRARY_PATH}") if LIBRARY_PATH else ()
+BARE_PYTHON = (*_WITH_LIBRARIES, sys.executable, "-IS")
+"""Add a file that only imports the standard library. It also starts without the variables of this process."""

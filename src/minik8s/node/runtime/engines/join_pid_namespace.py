@@ -42,4 +42,5 @@ if __name__ == "__main__":
         join_namespaces(int(sys.argv[1]))
     except OSError as error:
         sys.exit(f"cannot join process {sys.argv[1]}: {error}")
+    os.unsetenv("LD_LIBRARY_PATH")  # It is for Python, and not for the machine's tools.
     os.execv(sys.argv[2], sys.argv[2:])  # noqa: S606 (a command line that namespace.py has made)

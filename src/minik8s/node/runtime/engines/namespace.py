@@ -9,13 +9,12 @@ import itertools
 import shlex
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 import msgspec
 
 from minik8s.kit.linux.file_trees import delete_tree
-from minik8s.kit.process.python_command import LIBRARY_PATH
+from minik8s.kit.process.python_command import BARE_PYTHON
 from minik8s.node.runtime.engines import enter_rootfs, join_pid_namespace, mount_namespace, recursive_readonly
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.shim import TOOLS
@@ -23,7 +22,7 @@ from minik8s.wire.cri.api_pb2 import ContainerConfig, Mount, PodSandboxConfig
 
 PROBE_TIMEOUT_S = 10.0
 
-_PYTHON = f"LD_LIBRARY_PATH={shlex.quote(LIBRARY_PATH)} {shlex.quote(sys.executable)} -IS"
+_PYTHON = shlex.join(BARE_PYTHON)
 
 # The scripts run as the container's first process; $dir is its directory. -n prevents the tools from recording the
 # mounts in the host's /run/mount.
@@ -71,7 +70,7 @@ class NamespaceSupport(msgspec.Struct, frozen=True):
                 unshare += _AS_USER
             return unshare
         if self.is_user:  # nsenter would lose the right to mount
-            return [sys.executable, "-IS", join_pid_namespace.__file__, str(first), *unshare]
+            return [*BARE_PYTHON, join_pid_namespace.__file__, str(first), *unshare]
         return [_tool_path("nsenter"), f"--target={first}", "--pid", "--no-fork", "--", *unshare]
 
     def mount_setup_script(self, home: Path) -> str:

@@ -32,6 +32,7 @@ from typing import IO, Any
 
 from minik8s.kit.linux import system_calls
 from minik8s.kit.linux.search_paths import followed_by_own_path
+from minik8s.kit.process.python_command import LIBRARY_PATH
 from minik8s.node.runtime.engines import exact_environment, signal_guard, terminal
 from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.process_records import boot_id
@@ -55,7 +56,7 @@ read -r stat </proc/self/stat
 echo "$stat boot=$BOOT_ID" >"$dir/shim"
 exec 4>&2 2>/dev/null
 if [ -p "$dir/size" ]; then
-    "$PYTHON" -IS "$TERMINAL" <&5 >&6 3>&- 4>&- 5>&- 6>&- &
+    LD_LIBRARY_PATH=$LIBRARY_PATH "$PYTHON" -IS "$TERMINAL" <&5 >&6 3>&- 4>&- 5>&- 6>&- &
     exec 5>&- 6>&- 7>&- 8>&-
     export set_terminal=-c
 elif [ -p "$dir/eof" ]; then
@@ -153,6 +154,7 @@ def _shim_environment(task: ExecSpec) -> dict[str, str]:
         "PATH": TOOLS,
         "SETSID": _find_tool("setsid"),
         "PYTHON": sys.executable,
+        "LIBRARY_PATH": LIBRARY_PATH,
         "TERMINAL": terminal.__file__,
         "BOOT_ID": boot_id(),
         "ENTER": shlex.join(task.enter),

@@ -10,14 +10,13 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.python_command import PYTHON
+from minik8s.kit.process.python_command import BARE_PYTHON, PYTHON
 from minik8s.kit.rootless import pod, run_as_namespace_root
 from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
 from minik8s.kit.rootless.socket_broker import SocketBroker
@@ -137,7 +136,7 @@ class RootlessImageEngine:
         first_process = await self.ensure_pod_first_process(bundle.sandbox_id, around)
         # This raises if the target container has ended. The bundle has its PID, which another process may have by now.
         self._target_pid(bundle)
-        argv = [sys.executable, "-IS", start.__file__, str(bundle.home), str(first_process.pid)]
+        argv = [*BARE_PYTHON, start.__file__, str(bundle.home), str(first_process.pid)]
         task = ExecSpec(argv, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)})
         program = await launch(bundle.home, task, has_terminal=bundle.config.tty)
         try:
@@ -160,8 +159,7 @@ class RootlessImageEngine:
         self._exec_count += 1
         started_file = bundle.home / f"command-{self._exec_count}"
         command_line = [
-            sys.executable,
-            "-IS",
+            *BARE_PYTHON,
             start.__file__,
             str(started_file),
             str(program.pid),
