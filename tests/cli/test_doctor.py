@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.doctor import command
-from minik8s.cli.engine_smoke_test import run_engine_smoke_test
+from minik8s.cli.engine_smoke_test import EngineTrial, run_engine_smoke_test
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.teardown import stop_cluster
 from tests.helpers.waiting import wait_until
@@ -74,3 +74,12 @@ def test_proxy_without_an_exception_for_the_cluster_gets_a_warning(monkeypatch: 
     monkeypatch.setattr("minik8s.cluster.doctor.find_missing_requirements", lambda machine: {})
     environment = {"HTTPS_PROXY": "http://127.0.0.1:1", "NO_PROXY": None, "no_proxy": None}
     assert "warning: HTTPS_PROXY is set" in CliRunner().invoke(command, env=environment).output
+
+
+def test_engine_whose_volumes_were_not_mounted_works_only_in_part(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("minik8s.cluster.doctor.find_missing_requirements", lambda machine: {"process": []})
+    trial = EngineTrial(mount_warning="mount is refused")
+    monkeypatch.setattr("minik8s.cli.engine_smoke_test.try_engine", lambda engine, as_root: trial)
+    output = CliRunner().invoke(command).output
+    assert "works in part" in output
+    assert "its pod's volumes were not at their mountPath" in output

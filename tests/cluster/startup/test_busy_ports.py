@@ -3,7 +3,9 @@
 import os
 import socket
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -15,8 +17,9 @@ from minik8s.cluster.launch import ClusterLauncher
 from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, reserve_host_wide_name
+from minik8s.cluster.startup.busy_ports import find_busy_ports
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.cluster.startup.wait_until_ready import StartupError, StartupWaiter
 from minik8s.cluster.status import collect_cluster_status
 from tests.cluster.factories import wanted
 from tests.helpers.ports import free_port
@@ -121,3 +124,29 @@ def test_rootless_cluster_is_ready_without_the_port_of_its_ingress(cluster: Clus
         assert named_ports(rootless, tmp_path / "a") == ["ingress"]
         with pytest.raises(StartupError, match="the supervisor"):  # It goes on to wait.
             launcher_of(rootless, tmp_path).ensure_ready(0)
+
+
+def test_running_cluster_names_a_port_without_which_it_is_ready(cluster: Cluster, tmp_path: Path) -> None:
+    rootless = msgspec.structs.replace(cluster, engine="oci", is_rootless=True)
+    with occupy(cluster, "metrics/https"), subprocess.Popen(["cat"], stdin=subprocess.PIPE) as proxy:
+        record_as_running(tmp_path / "a", proxy.pid)
+        assert named_ports(rootless, tmp_path / "a") == ["metrics/https"]
+
+
+def test_nobody_is_accused_if_the_files_of_components_cannot_be_seen(
+    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with occupy(cluster, "loadbalancer"):
+        record_as_running(tmp_path / "a", os.getpid())
+        monkeypatch.setattr(Path, "iterdir", Mock(side_effect=PermissionError))
+        assert find_busy_ports(cluster, tmp_path / "a") == []
+
+
+def test_cluster_is_not_ready_if_an_endpoint_is_taken_during_the_wait(
+    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with ExitStack() as others, subprocess.Popen(["cat"], stdin=subprocess.PIPE) as proxy:
+        record_as_running(tmp_path / "a", proxy.pid)
+        monkeypatch.setattr(StartupWaiter, "wait", lambda *_, **__: others.push(occupy(cluster, "store-2/client")))
+        with pytest.raises(StartupError, match="for store-2/client"):
+            launcher_of(cluster, tmp_path).ensure_ready(0)

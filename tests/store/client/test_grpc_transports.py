@@ -42,3 +42,9 @@ def test_signal_that_is_set_repeatedly_wakes_every_waiting_thread():
     for thread in threads:
         thread.join(30)
     assert results == [True, True, True]
+
+
+@pytest.mark.parametrize("timeout_s", [-0.5, -1])  # To a lock, -1 means for ever.
+def test_wait_returns_if_its_time_is_already_over(timeout_s):
+    signal = BlockingTransport(None).new_signal()
+    assert run_blocking(signal.wait(timeout_s)) is False

@@ -19,7 +19,7 @@ def test_volumes_need_neither_the_programs_hostname_pivot_root_and_umount_nor_si
         (tmp_path / name).symlink_to(shutil.which(name, path=namespace.TOOLS))
     scripts = {
         "mount": f'echo hint >&2; exec {shutil.which("mount")} "$@"',
-        "test": f'test "$@" && test "$({shutil.which("uname")} -n)" = probe',
+        "test": f'test "$@" && test "$({shutil.which("uname")} -nr)" = "probe {os.uname().release}"',
     }
     for name, script in scripts.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
