@@ -182,6 +182,15 @@ def test_displaced_context_that_the_user_has_renamed_back_is_kept(user: User) ->
     assert cluster_of(NAME) == FOREIGN
 
 
+def test_deletion_keeps_a_displaced_context_that_has_its_name_again(user: User) -> None:
+    write("a", NAME)
+    user.create()
+    rename_context("a", NAME, "e2e")
+    rename_context("a", f"{NAME}.displaced", NAME)
+    user.delete()
+    assert [cluster_of("e2e"), cluster_of(NAME)] == [None, FOREIGN]
+
+
 def test_entries_come_back_after_the_user_has_deleted_ours(user: User) -> None:
     before = write("a", NAME, current=NAME)
     user.create()
@@ -367,6 +376,32 @@ def test_deletion_in_another_folder_finds_relative_paths(user: User, monkeypatch
     monkeypatch.chdir("data")
     user.delete()
     assert read("../b") == before
+
+
+def test_deletion_finds_a_file_whose_path_led_through_a_removed_folder(user: User) -> None:
+    before = write("other", NAME, current=NAME)
+    Path("build").mkdir()
+    user.create("build/../other")
+    Path("build").rmdir()
+    user.delete()
+    assert read("other") == before
+
+
+def test_deletion_finds_the_file_to_which_a_link_has_led(user: User) -> None:
+    before = {file: write(file, NAME, current=NAME) for file in ("work", "private")}
+    Path("a").symlink_to("work")
+    user.create()
+    Path("a").unlink()
+    Path("a").symlink_to("private")
+    user.delete()
+    assert {file: read(file) for file in before} == before
+
+
+def test_stop_keeps_the_empty_file_behind_a_link(user: User) -> None:
+    Path("a").symlink_to("work")
+    user.create()
+    user.stop()
+    assert Path("work").is_file()
 
 
 def test_references_follow_the_first_file_that_has_the_name(user: User, monkeypatch: pytest.MonkeyPatch) -> None:

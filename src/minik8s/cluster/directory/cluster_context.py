@@ -9,7 +9,7 @@ import os
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import filterfalse
+from itertools import chain, filterfalse
 from pathlib import Path
 
 import msgspec
@@ -70,7 +70,7 @@ class ClusterContext(msgspec.Struct, frozen=True, kw_only=True):
         if others:  # They must not give up the name if this file cannot take it.
             kubeconfig.edit_file(file, lambda document: document)
         if self.is_of_kind or any(map(self.owner.has_namesake, edited(before).values())):
-            record_group(self.directory, [path.absolute() for path in group])
+            record_group(self.directory, list(_resolved(group)))  # Links and folders on the way may change.
         for path in (*others, file):  # An interruption between two files leaves contexts that lead nowhere.
             if path not in read_only:
                 _edit_file(path, before, edited)
@@ -88,7 +88,8 @@ class ClusterContext(msgspec.Struct, frozen=True, kw_only=True):
         """
         recorded = self.recorded_groups if is_everywhere else self._recorded_groups_with(files)
         groups = [*map(_group_of, files), *recorded]
-        paths = _resolved(path for group in groups for path in group)
+        # The user's paths win over the recorded ones, so that an empty file behind a link is kept.
+        paths = _resolved(filter(os.path.isfile, chain.from_iterable(reversed(groups))))
         before = _read_files(paths.values())
         resolved_groups = [list(_resolved(group)) for group in groups]
         edited = partial(displaced_entries.with_name_returned, groups=resolved_groups, owner=self.owner)
