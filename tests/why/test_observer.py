@@ -2,6 +2,7 @@
 
 import select
 import socket
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlsplit
 
 import pytest
@@ -89,6 +90,17 @@ def test_host_name_that_cannot_be_encoded_is_an_error_of_the_connection() -> Non
     assert send_request(urlsplit("http://shop.test/"), (host, 80)).error == "the host name is not valid"
     seen = NetworkObserver(context(0), may_connect=True).observe((ENTRANCES, "", f"/{host}/80"), NO_OBJECTS)
     assert seen == [{"error": "the host name is not valid"}]
+
+
+@pytest.mark.parametrize("method", ["HEAD", "GET"])
+@pytest.mark.parametrize("statuses", [(103, 200), (102, 103, 500), (103, 302)])
+def test_interim_response_is_not_the_result_of_a_request(method: str, statuses: tuple[int, ...]) -> None:
+    with ThreadPoolExecutor() as pool, socket.create_server(("127.0.0.1", 0)) as server:
+        result = pool.submit(send_request, urlsplit("http://shop.test/"), server.getsockname(), method)
+        with server.accept()[0] as connection:
+            connection.recv(4096)
+            connection.sendall(b"".join(b"HTTP/1.1 %d X\r\nLocation: /%d\r\n\r\n" % (code, code) for code in statuses))
+        assert (result.result().status, result.result().location) == (statuses[-1], f"/{statuses[-1]}")
 
 
 def test_observer_does_not_wait_for_each_of_many_silent_pods(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -28,6 +28,7 @@ OBSERVED = (LISTENERS, CONNECTIONS, ENTRANCES)
 _TIMEOUT_S = 10.0
 _UNANSWERED_MAX = 3  # Otherwise, each port of each pod on a frozen node would take the whole time limit.
 _BODY_BYTES_MAX = 4096
+_INTERIM_RESPONSES_MAX = 10
 _INVALID_HOST = "the host name is not valid"
 _DIAL_ERROR = re.compile(r"(connection refused|connect call failed|no route to host)", re.IGNORECASE)
 
@@ -143,11 +144,24 @@ def path_and_query(url: SplitResult) -> str:
     return f"{url.path}?{url.query}" if url.query else url.path
 
 
+class _FinalResponse(http.client.HTTPResponse):
+    """Skips interim responses such as 103 Early Hints. Its base class only skips 100 Continue."""
+
+    def begin(self) -> None:
+        super().begin()
+        for _ in range(_INTERIM_RESPONSES_MAX):
+            if self.status not in (HTTPStatus.PROCESSING, HTTPStatus.EARLY_HINTS):
+                return
+            self.headers = None  # type: ignore[assignment]  # Otherwise, `begin` reads nothing.
+            super().begin()
+
+
 def send_request(url: SplitResult, address: tuple[str, int], method: str = "GET") -> UrlResponse:
     """Sends a request for a URL to an address, and follows no redirect. Without a method, it only connects."""
     is_connected = False
     try:
         with closing(http.client.HTTPConnection(*address, timeout=_TIMEOUT_S)) as connection:
+            connection.response_class = _FinalResponse
             connection.connect()
             is_connected = True
             if not method:
