@@ -28,6 +28,7 @@ RULES = [
     [
         ("a.test/api/1", "api:80"),
         ("a.test/api", "index:80"),
+        ("a.test/%61pi/1", "api:80"),
         ("a.test/apis", "root:80"),
         ("b.test/api", "wildcard:80"),
         ("b.test/v1", ""),
