@@ -19,6 +19,7 @@ from minik8s.node.kubelet.volumes.system_logs import compose_system_logs
 from minik8s.node.kubelet.volumes.volume_placement import PathVolume
 from minik8s.node.kubelet.volumes.volumes import VolumeError
 from minik8s.node.kubelet.volumes.volumes_by_path import VolumesByPath
+from tests.node.kubelet.volumes.machine_files import started
 
 
 @pytest.fixture
@@ -236,6 +237,28 @@ def test_volume_on_a_path_that_the_machine_has_follows_its_pods(files: NodeFiles
     place = locate_shared(files, use, later, VolumesByPath([volume, later]), MountingPod(), ListAge(), pytest.fail).path
     assert place.is_dir()
     assert place.is_relative_to(files.directory.with_name("host-paths-volume_later_1"))
+
+
+def mount_volume(files: NodeFiles, number: int, volumes: list[PathVolume], type_: str = "") -> Path:
+    """Returns the place of the last of these volumes on a node of the same cluster."""
+    node = replace(started(files.root.parent, number), isolation=files.isolation)
+    use = HostPathUse(path=str(volumes[-1].path), type=type_, volume_created_s=2**40)
+    return locate_shared(node, use, volumes[-1], VolumesByPath(volumes), MountingPod(), ListAge(), pytest.fail).path
+
+
+def test_node_that_lacks_the_directory_of_a_volume_does_not_become_its_home(files: NodeFiles) -> None:
+    volume = PathVolume(name="data", uid="1", path=Path("/mnt/data"), created_s=2**40)
+    assert not mount_volume(files, 1, [volume], "Directory").exists()
+    prepared = locate(files, "/mnt/data")
+    assert mount_volume(files, 0, [volume], "Directory") == prepared
+
+
+def test_refused_mounts_do_not_create_one_directory_each(files: NodeFiles) -> None:
+    moved = PathVolume(name="moved", uid="1", path=Path("/mnt/data"), created_s=2**40)
+    inner = PathVolume(name="inner", uid="2", path=Path("/mnt/data/missing"), created_s=2**40)
+    for number in (0, 1):
+        mount_volume(files, number, [moved])
+    assert mount_volume(files, 0, [moved, inner], "Directory") == mount_volume(files, 0, [moved, inner], "Directory")
 
 
 def test_claim_in_a_read_only_mount_is_read_only(files: NodeFiles, machine: Path) -> None:

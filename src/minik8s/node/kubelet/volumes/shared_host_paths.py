@@ -89,7 +89,8 @@ def locate_shared(
             request = _with_mounts_of_other_nodes(request, own)
             plan = plan_placement(request, traces, age)
             place = _locate_in_home(own, use, request, plan, warn)
-            if place.path.is_relative_to(place.node.directory):
+            # The caller refuses a path that is missing, so the volume has no files there to stay with.
+            if place.path.is_relative_to(place.node.directory) and place.path.exists():
                 _change_records(own, plan, traces)
     else:
         place = _locate_in_home(own, use, request, plan, warn)

@@ -256,7 +256,8 @@ def _homes_with_unrecorded_files(request: MountRequest) -> list[str]:
 
 
 def _new_home(request: MountRequest) -> str:
-    homes = {copy.home for copy in request.copies}
+    """Returns a home for the volume alone. It can be one that a refused mount has left without the path."""
+    homes = {copy.home for copy in request.copies if copy.exists} | {record.home for record in request.records}
     names = (f"{OWN_HOME_PREFIX}{request.volume.name[:_NAME_CHARS_MAX]}_{number}" for number in count(1))
     return next(name for name in names if name not in homes)
 
