@@ -17,7 +17,9 @@ import pytest
 from minik8s.api.core_v1 import PersistentVolume, Pod
 from minik8s.control.controllers.volumes.recycler import plan_recycling
 from minik8s.node.kubelet.pods.host_path_setup import locate_persistent_volume, locate_volume
+from minik8s.node.kubelet.volumes.claim_volumes import claim_link
 from minik8s.node.kubelet.volumes.node_files import HostPathUse
+from minik8s.node.kubelet.volumes.volume_holders import record_access
 from minik8s.node.kubelet.volumes.volume_list import VolumeLister
 from tests.helpers.factories import make_pod
 from tests.node.kubelet.volumes.machine_files import locked_directory, started
@@ -138,12 +140,38 @@ def test_volumes_for_several_nodes_share_their_files_also_within_each_other(data
     assert data.warnings == {}
 
 
-def test_new_volume_takes_over_the_files_of_a_released_one(data):
+@pytest.mark.parametrize("phase", ["Released", "Failed"])
+def test_new_volume_takes_over_the_files_of_a_released_one(data, phase):
     place = data.mount(1, name="one")
     (place / "rows").touch()
-    data.volume(name="one", phase="Released")
+    data.volume(name="one", phase=phase)
     assert data.mount(0, name="two") == place
     assert 'the released volume "one"' in data.warnings["HostPathTakenOver"]
+
+
+def test_new_volume_prefers_the_left_files_that_its_node_has_last_mounted(data):
+    places = [data.mount(0, name="one"), data.mount(1, name="two")]
+    for place in places:
+        (place / "rows").touch()
+    data.mount(1, name="one")
+    data.mount(0, name="two")
+    data.volumes.clear()
+    assert data.mount(0, name="three") == places[1]
+
+
+def test_new_volume_does_not_share_with_one_that_a_pod_of_another_node_reads(data):
+    place = data.mount(0, name="one")
+    reader = data.node(1).pod_directory("db")
+    claim_link(reader, "v").parent.mkdir(parents=True)
+    claim_link(reader, "v").symlink_to(place)
+    record_access(reader, "v", is_read_only=True)
+    assert data.mount(0, name="two") != place
+
+
+def test_volume_with_the_longest_name_gets_a_directory_of_its_own(data):
+    for number in (0, 1):
+        data.mount(number, name="one")
+    assert data.mount(0, name="n" * 253).is_dir()
 
 
 def test_new_volume_does_not_take_over_files_that_are_about_to_be_recycled(data):
@@ -236,6 +264,14 @@ def test_recycler_on_another_node_gets_the_files_of_its_volume(data):
     volume = data.volume(persistentVolumeReclaimPolicy="Recycle", phase="Released")
     pod = msgspec.convert(plan_recycling(volume, None).pod, Pod)
     assert asyncio.run(locate_volume(data.node(0), pod, pod.spec.volumes[0])).hostPath.path == str(place)
+
+
+def test_recycler_on_another_node_does_not_lead_a_new_volume_to_the_files(data):
+    place = data.mount(1)
+    volume = data.volume(persistentVolumeReclaimPolicy="Recycle", phase="Released")
+    pod = msgspec.convert(plan_recycling(volume, None).pod, Pod)
+    asyncio.run(locate_volume(data.node(0), pod, pod.spec.volumes[0]))
+    assert data.mount(0, name="two") != place
 
 
 def test_recycler_of_a_volume_that_no_pod_has_mounted_empties_nothing(data):

@@ -242,7 +242,7 @@ def _homes_left_behind(request: MountRequest) -> list[str]:
     with_data = [copy.home for copy in request.copies if copy.has_files or copy.has_vanished]
     records = [record for record in left_behind(request) if record.home in with_data]
     if request.volume.has_affinity:
-        records = [record for record in records if request.node in (record.node, record.home)]
+        records = [record for record in records if record.node == request.node]
     records.sort(key=lambda record: (record.node != request.node, record.home != request.node))
     return [record.home for record in records]
 
