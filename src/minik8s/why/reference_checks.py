@@ -113,6 +113,8 @@ def is_certificate(reference: NamedReference, secret: Document) -> Diagnosis | N
     """Checks that a Secret has a key and a certificate for the hosts that are named beside it."""
     from cryptography import x509  # Imported late: it takes time, and few questions need it.
 
+    from minik8s.kit.crypto.subject import identity_of
+
     subject = f"the Secret {reference.name}"
     advice = _advice_to_replace(reference, "tls", "--cert=CERTIFICATE", "--key=KEY")
     if missing := [key for key in ("tls.crt", "tls.key") if key not in keys_of(secret)]:
@@ -123,7 +125,7 @@ def is_certificate(reference: NamedReference, secret: Document) -> Diagnosis | N
     try:
         certificate = x509.load_pem_x509_certificate(text.encode())
         extensions = certificate.extensions
-        common_names = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+        common_name = identity_of(certificate.subject).user
     except ValueError:
         why = f"tls.crt of {subject} is not a certificate in PEM format. It may have been encoded twice"
         return Diagnosis(why, advice=advice)
@@ -134,7 +136,7 @@ def is_certificate(reference: NamedReference, secret: Document) -> Diagnosis | N
         for name in extension.value.get_values_for_type(x509.DNSName)
     ]
     # Without alternative names, curl and ingress-nginx fall back to the common name.
-    accepted = {name.lower() for name in names or [str(name.value) for name in common_names]}
+    accepted = {name.lower() for name in names or [common_name] if name}
     hosts = reference.source.get("hosts") or ()
     for host in hosts:
         if not {host, f"*.{host.partition('.')[2]}"} & accepted:
