@@ -1,5 +1,6 @@
 """The programs under test: what is recorded of their ends and starts."""
 
+import os
 import sys
 from functools import partial
 from pathlib import Path
@@ -65,11 +66,12 @@ def test_a_failed_program_is_recorded_with_its_exit_code(tmp_path: Path) -> None
 
 def test_script_counts_as_finished_only_with_exit_code_0(tmp_path: Path) -> None:
     for code in (0, 3):
-        programs = ProgramSupervisor(
-            [ProgramUnderTest([sys.executable, "-c", f"raise SystemExit({code})"], {}, tmp_path / "log")]
-        )
+        may_end = tmp_path / f"may-end-{code}"
+        command = ["sh", "-c", 'until [ -e "$0" ]; do sleep 0.01; done; exit "$1"', str(may_end), str(code)]
+        programs = ProgramSupervisor([ProgramUnderTest(command, {"PATH": os.defpath}, tmp_path / "log")])
         programs.start()
         assert not programs.finished_programs
+        may_end.touch()
         wait_until(partial(has_ended, programs))
         assert programs.finished_programs == ({0} if code == 0 else set())
         programs.stop()
