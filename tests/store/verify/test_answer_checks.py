@@ -10,6 +10,7 @@ from minik8s.store.verify.history import (
     DeleteResult,
     KeyValue,
     Put,
+    PutResult,
     Range,
     RangeResult,
     Txn,
@@ -123,3 +124,11 @@ def test_store_is_not_held_to_what_the_program_says_it_has_read():
     run.call(Range("a"), layer="client", answer=CallResponse(0, (RangeResult((KeyValue("a", "old"),)),)))
     run.apply(Put("a", "new"))
     assert run.mistakes() == []
+
+
+@pytest.mark.parametrize("layer, mistakes", [("program", []), ("client", ["store: wrong answer"])])
+def test_only_a_program_may_count_no_key_for_its_own_deletion(layer, mistakes):
+    run = Run(Put("a", "1"))
+    answer = CallResponse(run.state.revision + 1, (PutResult(), DeleteResult(0)), succeeded=True)
+    run.call(Txn(success=(Put("b", "1"), Delete("a"))), answer=answer, layer=layer)
+    assert run.mistakes() == mistakes

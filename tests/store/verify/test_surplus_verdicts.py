@@ -187,6 +187,27 @@ def test_end_of_a_lease_needs_no_call_but_gets_a_note_if_a_failed_call_fits():
     assert report.has_passed and "end of a lease" in report.notes[0]
 
 
+@pytest.mark.parametrize("only_writer", [False, True])
+@pytest.mark.parametrize(
+    "asked", [Delete("web-1"), Txn(success=(Delete("web-10"), Put("done", "1")))], ids=["other key", "part"]
+)
+def test_end_of_a_lease_gets_a_note_if_an_open_call_can_have_deleted_its_key(asked, only_writer):
+    run = Run(Put("web-10", "up", lease=7))
+    run.call(asked, attempts=0, outcome="unknown")
+    run.apply(Delete("web-10"))
+    report = run.judge(only_writer=only_writer)
+    assert report.has_passed and ["end of a lease" in note for note in report.notes] == [True]
+
+
+@pytest.mark.parametrize("outcome, notes", [("ok", 0), ("failed", 1), ("unknown", 1)])
+def test_deletion_without_a_change_can_have_deleted_other_keys_until_it_is_acknowledged(outcome, notes):
+    run = Run(Put("web-10", "up"))
+    run.call(Delete("web-1"), outcome=outcome)
+    run.call(Put("later", "1"))
+    run.apply(Delete("web-10"))
+    assert len(run.judge().notes) == notes
+
+
 @pytest.mark.parametrize("key, is_own", [("p/1", True), ("written", True), ("range/1", True), ("read", False)])
 def test_only_writer_owns_its_prefixes_and_the_keys_that_it_writes(key, is_own):
     run = Run()

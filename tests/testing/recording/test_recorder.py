@@ -165,6 +165,32 @@ def test_own_update_may_return_any_version(endpoint, client):
         recorder.wrap(update)("a", lambda kv: "2")
 
 
+@pytest.mark.parametrize("result, notes", [(None, 1), (False, 0)])
+def test_update_that_reports_no_failure_without_calling_decide_gets_a_note(endpoint, client, tmp_path, result, notes):
+    with CallRecorder(tmp_path / "history", endpoint) as recorder:
+        recorder.wrap(lambda key, decide: result, "update")("a", lambda kv: "1")
+    code, report = verify(tmp_path / "history")
+    assert (code, ["`decide`" in note for note in report["notes"]]) == (0, [True] * notes)
+
+
+def test_update_whose_function_asks_for_no_write_gets_no_note(endpoint, client, tmp_path):
+    with CallRecorder(tmp_path / "history", endpoint) as recorder:
+        recorder.wrap(client).update("a", lambda kv: None)
+    code, report = verify(tmp_path / "history")
+    assert (code, report["notes"]) == (0, [])
+
+
+def test_update_that_returns_false_has_failed(endpoint, client, tmp_path):
+    def update(key, decide):
+        decide(client.get(key))
+        return False
+
+    with CallRecorder(tmp_path / "history", endpoint) as recorder:
+        recorder.wrap(update)("a", lambda kv: "1")
+    code, report = verify(tmp_path / "history")
+    assert (code, report["failed"], report["notes"]) == (0, 1, [])
+
+
 @pytest.mark.parametrize("meanwhile, code", [(("busy", "idle"), 0), (("busy",), 1)], ids=str)
 def test_own_update_is_held_to_the_value_that_it_has_read(endpoint, client, tmp_path, meanwhile, code):
     def update(key, decide):

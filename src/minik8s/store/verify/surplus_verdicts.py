@@ -7,7 +7,7 @@
 | a part of an open call        | mistake                        | note                                               |
 | the revision of a deletion    | mistake                        | mistake if the call states the revision; else note |
 | the revision of a put         | note, if they delete           | note, if they delete                               |
-| the end of a lease            | note, if a call fits, too      | note, if a call fits, too                          |
+| the end of a lease            | note, if it can be a call's    | note, if it can be a call's                        |
 | nothing, during a deletion    | mistake                        | note, if that deletion has no change               |
 | nothing                       | mistake                        | another writer                                     |
 """
@@ -76,7 +76,8 @@ class SurplusVerdicts:
     def _judge(self, surplus: Surplus) -> None:
         if self._account.can_be_end_of_lease(surplus.revision):
             self.foreign += len(surplus.changes)
-            if placed := surplus.owner or next(iter(surplus.suspects), None):
+            fitting = (*surplus.suspects, *surplus.partial_suspects, *surplus.idle_deletions)
+            if placed := surplus.owner or next(iter(fitting), None):
                 self._lease_ends.append(f"{describe_call(placed.call)} at revision {surplus.revision}")
         elif surplus.suspects:
             self._judge_suspects(surplus)

@@ -293,9 +293,12 @@ class _FunctionWrapper:
         key = text_of(arguments["key"])
         call = self._run.begin_call(Range(key), source, self._layer)
         last_reads: list[Any] = []  # the version of which the function has made no value, if it has just done so
+        has_decided = False
 
         @functools.wraps(decide, updated=())
         def recorded_decide(current: Any, *more: Any, **options: Any) -> Any:
+            nonlocal has_decided
+            has_decided = True
             token = ENCLOSING_CALL.set(None)  # This is the caller's code, so its calls are no attempts.
             try:
                 value = decide(current, *more, **options)
@@ -314,6 +317,8 @@ class _FunctionWrapper:
             return value
 
         def end(call: OpenCall, result: Any) -> None:
+            if not has_decided and result is not False:  # It may have swallowed the error of its read.
+                self._run.note_omission(UnrecordedMethod("update (where it has returned without calling `decide`)"))
             if not last_reads and isinstance(call.request, Txn):
                 # A program's own loop can return any version, such as the one that it has replaced.
                 answer = CallResponse(result.mod_revision if self._layer == "client" else 0, succeeded=True)
