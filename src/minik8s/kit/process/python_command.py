@@ -10,6 +10,7 @@ the standard library. Children encode paths as this process does."""
 LIBRARY_PATH = os.environ.get("LD_LIBRARY_PATH", "")
 """Some interpreters, such as those of environment modules, find their own libraries only by this variable."""
 
-_WITH_LIBRARIES = ("/usr/bin/env", f"LD_LIBRARY_PATH={LIBRARY_PATH}") if LIBRARY_PATH else ()
+# `env` would take an interpreter whose path contains "=" for a variable.
+_WITH_LIBRARIES = ("/bin/sh", "-c", 'export LD_LIBRARY_PATH="$1"; shift; exec "$@"', "sh", LIBRARY_PATH)
 BARE_PYTHON = (*_WITH_LIBRARIES, sys.executable, "-IS")
 """Add a file that only imports the standard library. It also starts without the variables of this process."""

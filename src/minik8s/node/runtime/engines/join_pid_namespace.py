@@ -7,6 +7,7 @@ standard library.
 
 import ctypes
 import os
+import signal
 import sys
 from pathlib import Path
 
@@ -43,4 +44,6 @@ if __name__ == "__main__":
     except OSError as error:
         sys.exit(f"cannot join process {sys.argv[1]}: {error}")
     os.unsetenv("LD_LIBRARY_PATH")  # It is for Python, and not for the machine's tools.
+    for ignored_by_python in (signal.SIGPIPE, signal.SIGXFSZ):
+        signal.signal(ignored_by_python, signal.SIG_DFL)
     os.execv(sys.argv[2], sys.argv[2:])  # noqa: S606 (a command line that namespace.py has made)
