@@ -22,6 +22,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.node_record import NodeRecord
+from minik8s.cluster.directory.requested_settings import published_port_error
 from minik8s.cluster.processes.component_process import STEADY_S
 from minik8s.cluster.processes.failure_diagnosis import append_remedy, full_disk_message, last_error
 from minik8s.cluster.processes.lasting_faults import LastingFault, read_lasting_faults
@@ -91,6 +92,8 @@ def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
         if status.running:
             return status
         faults = [*status.faults, *map(str, find_busy_ports(cluster, directory))]
+        if error := published_port_error(cluster, directory):
+            faults.append(error)
         return msgspec.structs.replace(
             status, faults=faults, notes=[f"start it with {advised_command(directory, 'up')}"]
         )

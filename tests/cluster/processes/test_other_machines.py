@@ -1,5 +1,6 @@
 """Commands leave a cluster alone that runs on another machine with the same home directory."""
 
+import errno
 import fcntl
 import json
 import os
@@ -7,7 +8,9 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import IO
+from unittest.mock import Mock
 
+import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
@@ -18,7 +21,7 @@ from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.processes import other_machines
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
-from minik8s.cluster.processes.supervisor_state import STATE_FILE
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SUCCESSOR_FILE, SupervisorState
 from minik8s.cluster.teardown import stop_cluster
 from tests.cluster.factories import running, wanted
 
@@ -101,3 +104,17 @@ def test_state_of_another_boot_and_a_lock_that_ends_do_not_prevent_a_stop(
 def test_command_that_asks_at_the_same_time_is_no_supervisor(lock: IO[str], tmp_path: Path) -> None:
     fcntl.flock(lock, fcntl.LOCK_SH)
     assert "it is not running" in run("status", tmp_path).output
+
+
+def test_file_system_without_locks_is_no_other_machine(
+    lock: IO[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(fcntl, "flock", Mock(side_effect=OSError(errno.ENOLCK, "No locks available")))
+    assert other_machines.runs_elsewhere_error(tmp_path / "a") == ""
+
+
+def test_upgrade_whose_old_supervisor_has_ended_runs_on_this_machine(lock: IO[str], tmp_path: Path) -> None:
+    successor = SupervisorState(supervisor=find_process(os.getpid()), tasks=[])
+    (tmp_path / "a" / SUCCESSOR_FILE).parent.mkdir(exist_ok=True)
+    (tmp_path / "a" / SUCCESSOR_FILE).write_bytes(msgspec.json.encode(successor))
+    assert other_machines.runs_elsewhere_error(tmp_path / "a") == ""

@@ -12,12 +12,14 @@ import pytest
 
 from minik8s.cluster.directory.addresses import network_lock_name
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record import PublishedPort
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.launch import ClusterLauncher
 from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, reserve_host_wide_name
-from minik8s.cluster.startup.busy_ports import find_busy_ports
+from minik8s.cluster.startup import busy_ports
+from minik8s.cluster.startup.busy_ports import ClusterPort, cluster_ports, find_busy_ports
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, StartupWaiter
 from minik8s.cluster.status import collect_cluster_status
@@ -150,3 +152,39 @@ def test_cluster_is_not_ready_if_an_endpoint_is_taken_during_the_wait(
         monkeypatch.setattr(StartupWaiter, "wait", lambda *_, **__: others.push(occupy(cluster, "store-2/client")))
         with pytest.raises(StartupError, match="for store-2/client"):
             launcher_of(cluster, tmp_path).ensure_ready(0)
+
+
+def test_status_of_a_stopped_cluster_names_a_busy_published_port(cluster: Cluster, tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        published = PublishedPort("127.0.0.1", other.getsockname()[1], 30080)
+        publishing = msgspec.structs.replace(cluster, published_ports=[published])
+        fault = collect_cluster_status(publishing, tmp_path / "a").faults[-1]
+    assert fault.startswith(f"--publish {published}: the port is in use")
+
+
+def test_connection_that_lingers_after_a_stop_is_no_other_program(cluster: Cluster, tmp_path: Path) -> None:
+    with occupy(cluster, "loadbalancer") as server, socket.create_connection(server.getsockname()):
+        server.accept()[0].close()  # The side that closes first keeps the port for a minute.
+    assert find_busy_ports(cluster, tmp_path / "a") == []
+
+
+def test_address_that_the_machine_lacks_is_not_busy(
+    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(busy_ports, "cluster_ports", lambda _: [ClusterPort("loadbalancer", "192.0.2.1", free_port())])
+    assert find_busy_ports(cluster, tmp_path / "a") == []
+
+
+def test_listener_that_ends_during_the_check_is_not_accused(
+    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with occupy(cluster, "loadbalancer") as own:
+        record_as_running(tmp_path / "a", os.getpid())
+        monkeypatch.setattr(busy_ports, "child_pids", lambda _: own.close() or [])
+        assert find_busy_ports(cluster, tmp_path / "a") == []
+
+
+def test_rootless_cluster_needs_the_health_port_of_an_ingress_that_it_publishes(cluster: Cluster) -> None:
+    published = [PublishedPort("127.0.0.1", 8080, 80)]
+    rootless = msgspec.structs.replace(cluster, engine="oci", is_rootless=True, published_ports=published)
+    assert "ingress/health" in [place.name for place in cluster_ports(rootless) if place.is_required]
