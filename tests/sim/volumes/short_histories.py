@@ -48,6 +48,7 @@ class Mount(NamedTuple):
     is_last: bool  # No other node has mounted the volume from this home since.
     is_per_node: bool
     is_old: bool  # An earlier release has mounted it.
+    only_node: str = ""  # Each mount from this home has had an affinity for this one node.
 
 
 class State(NamedTuple):
@@ -171,7 +172,9 @@ def _mount(rule: Rule, state: State, volume: Volume, node: str) -> State:
 
     own = [mount for mount in state.mounts if _is_of(mount, volume)]
     is_per_node = all(mount.is_per_node for mount in own) and (volume.affinity == SEVERAL)
+    only_node = volume.affinity if volume.affinity in NODES else ""
     usable = [mount for mount in own if mount.node == node or not is_per_node]
+    usable = [mount for mount in usable if not only_node or mount.only_node in ("", only_node)]
     lost: list[Mount] = []
     if usable:
         _check_volume_stays(state, volume, node, home, usable)
@@ -186,7 +189,9 @@ def _mount(rule: Rule, state: State, volume: Volume, node: str) -> State:
     may_have_moved = volume.is_old or state.marks  # Release 0.8.0 has not recorded that.
     is_plain = state.is_plain and not (has_moved or is_asked or may_have_moved)
     assert home == node or not is_plain, "3: the volume has other files than in Kubernetes"
-    after = _with_mount(state, Mount(volume.name, volume.path, node, home, True, is_per_node, is_old=False))
+    if volume.is_old or any(mount.home == home and not mount.only_node for mount in own):
+        only_node = ""
+    after = _with_mount(state, Mount(volume.name, volume.path, node, home, True, is_per_node, False, only_node))
     if volume.is_old and all(mount.is_old for mount in own):
         with_files = {place for place, path in state.files if place != home and _is_within(path, volume.path)}
         after = after._replace(doubtful=state.doubtful | {(volume.name, volume.path, place) for place in with_files})

@@ -110,6 +110,27 @@ def test_volume_with_a_node_affinity_stays_with_its_node(data):
     assert data.mount(0, nodeAffinity=affinity) != data.mount(1, nodeAffinity=affinity)
 
 
+def on_host(number: int) -> dict:
+    term = {"key": "kubernetes.io/hostname", "operator": "In", "values": [f"node-{number}"]}
+    return {"required": {"nodeSelectorTerms": [{"matchExpressions": [term]}]}}
+
+
+def test_volume_that_is_created_again_for_another_host_has_the_files_of_that_host(data):
+    first = data.mount(0, nodeAffinity=on_host(0))
+    (first / "rows").touch()
+    prepared = data.mount_own(1, write="seed")
+    assert data.mount(1, nodeAffinity=on_host(1)) == prepared
+    assert str(first) in data.notes["HostPathOnOtherNodes"]
+    assert data.mount(0, nodeAffinity=on_host(0)) == first
+
+
+def test_volume_that_has_left_its_host_keeps_its_files_with_the_next_affinity(data):
+    first = data.mount(0, nodeAffinity=on_host(0))
+    (first / "rows").touch()
+    assert data.mount(1) == first
+    assert data.mount(1, nodeAffinity=on_host(1)) == first
+
+
 @pytest.mark.parametrize("inner", ["", "inner"])
 def test_two_volumes_with_one_path_get_the_directories_of_their_nodes_and_keep_them(data, inner):
     first = data.mount(0, name="one")

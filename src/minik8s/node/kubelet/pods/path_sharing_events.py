@@ -30,7 +30,7 @@ def sharing_events(volume: PathVolume, place: HostPathPlace) -> Iterator[tuple[s
         message = f'{subject} takes over the files in {place.path}, which the {state} volume "{former.name}" at '
         yield type_, "HostPathTakenOver", f'{message}"{former.path}" has left'
     if place.copies_of_other_nodes:
-        message = f"{subject} has a nodeAffinity for several nodes, so this node does not get the files in "
+        message = f"{subject} has a nodeAffinity, so this node does not get the files in "
         yield NORMAL, "HostPathOnOtherNodes", message + ", ".join(map(str, place.copies_of_other_nodes))
     if place.doubtful_copies:
         message = f"{subject} stays in {place.path}. The files in {', '.join(map(str, place.doubtful_copies))} are "

@@ -38,6 +38,7 @@ class _StoredRecord(msgspec.Struct, kw_only=True):
     claim_uid: str = ""
     is_for_one_node: bool = True
     is_per_node: bool = False
+    only_node: str = ""
     recorded_since_s: int | None = None  # A backup has no other note of when the cluster's records began.
 
 
@@ -68,6 +69,7 @@ def read_records(directory: Path, home: str, among: Iterable[PathVolume] | None 
             claim_uid=stored.claim_uid,
             is_for_one_node=stored.is_for_one_node,
             is_per_node=stored.is_per_node,
+            only_node=stored.only_node,
         )
         records[record] = math.inf if stored.recorded_since_s is None else stored.recorded_since_s
     return records
@@ -84,6 +86,7 @@ def write_record(directory: Path, record: VolumeRecord, recorded_since_s: float)
         claim_uid=record.claim_uid,
         is_for_one_node=record.is_for_one_node,
         is_per_node=record.is_per_node,
+        only_node=record.only_node,
         recorded_since_s=None if math.isinf(recorded_since_s) else int(recorded_since_s),
     )
     (directory / _RECORDS).mkdir(exist_ok=True)

@@ -5,6 +5,7 @@ directory that has its files: that of a node, or one that was created for the vo
 which tests/sim/volumes/test_short_histories.py checks:
 
 1. A volume stays with its files. Its record decides, also if it is created again with its name and path.
+   As in Kubernetes, a volume that has always been tied to one host has other files if it is created for another.
 2. Two volumes share files only if they ask for it, or if the other one was last mounted on this node.
 3. While nothing moves or is deleted, each other volume has the directory of its node, as in Kubernetes.
 
@@ -57,6 +58,7 @@ class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
     claim_uid: str = ""  # of that mount
     is_for_one_node: bool = True  # of that claim
     is_per_node: bool = False  # The files are only for `node`, as the volume had such an affinity from the start.
+    only_node: str = ""  # the one host that the volume's affinity has named at each mount of these files
 
     def belongs_to(self, volume: PathVolume) -> bool:
         """Returns whether it is the record of a volume, or of a deleted one with the same name and path."""
@@ -123,7 +125,13 @@ def place_volume(request: MountRequest) -> Placement:
     volume = request.volume
     home = _first_home(request)
     record = VolumeRecord(
-        name=volume.name, uid=volume.uid, path=volume.path, home=home, node=request.node, is_per_node=volume.is_per_node
+        name=volume.name,
+        uid=volume.uid,
+        path=volume.path,
+        home=home,
+        node=request.node,
+        is_per_node=volume.is_per_node,
+        only_node=volume.only_node,
     )
     earlier = records_of(volume, request.records)
     left = [record for record in left_behind(request) if record.home == home]
@@ -142,6 +150,8 @@ def usable_records(request: MountRequest) -> list[VolumeRecord]:
     records = records_of(request.volume, request.records)
     if _keeps_files_per_node(request):
         return [record for record in records if record.node == request.node]
+    if only_node := request.volume.only_node:
+        return [record for record in records if record.only_node in ("", only_node)]
     return records
 
 
@@ -208,6 +218,8 @@ def _confirm_home(request: MountRequest, usable: Sequence[VolumeRecord]) -> Plac
     for record in records_of(request.volume, request.records):
         if record.home == chosen.home and (request.is_mount or not record.node):
             record = replace(record, node=request.node, is_per_node=has_files_per_node and record.home == of_node)
+            if not request.volume.only_node:
+                record = replace(record, only_node="")
         if record.home not in given_up:
             records.append(_with_claim(record, request.volume))
     return Placement(
