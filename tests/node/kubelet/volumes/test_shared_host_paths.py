@@ -390,3 +390,48 @@ def test_link_in_a_directory_of_its_own_creates_nothing_on_the_machine(data):
     with pytest.raises(OSError, match="does not exist"):
         data.mount(0, "link/new", name="three")
     assert not (data.cluster / "new").exists()
+
+
+@pytest.mark.parametrize("is_on_machine", [False, True])
+def test_local_volume_shares_files_only_if_the_machine_has_its_path(data, is_on_machine):
+    if is_on_machine:
+        data.path.mkdir()
+    data.mount(0, name="one")
+    local = data.volume(name="two", hostPath=None, local={"path": str(data.path)})
+    asyncio.run(
+        locate_persistent_volume(data.node(0), make_pod("db"), "v", local, is_for_one_node=True, is_refresh=False)
+    )
+    assert ("HostPathShared" in data.warnings) == is_on_machine
+
+
+def test_new_volume_prefers_the_left_files_in_the_directory_of_its_node(data):
+    places = [data.mount(0, name="one"), data.mount(1, name="two")]
+    for place in places:
+        (place / "rows").touch()
+    data.mount(1, name="one")
+    data.volumes.clear()
+    assert data.mount(1, name="three") == places[1]
+
+
+def test_volume_keeps_its_files_per_node_if_it_is_mounted_without_its_affinity_meanwhile(data):
+    affinity = {"required": {"nodeSelectorTerms": [ON_LINUX]}}
+    places = [data.mount(number, nodeAffinity=affinity) for number in (0, 1)]
+    for place in places:
+        (place / "rows").touch()
+    assert data.mount(0) == places[0]
+    assert data.mount(2, nodeAffinity=affinity) not in places
+
+
+def test_directory_of_its_own_does_not_create_a_directory_that_must_exist(data):
+    for number in (0, 1):
+        data.mount(number, name="one")
+    source = {"path": str(data.path / "missing"), "type": "Directory"}
+    assert not data.mount(0, name="two", hostPath=source).exists()
+
+
+def test_new_volume_does_not_share_with_an_inner_one_that_a_pod_of_another_node_has(data):
+    inner = data.mount(0, "inner", name="one")
+    link = claim_link(data.node(1).pod_directory("db"), "v")
+    link.parent.mkdir(parents=True)
+    link.symlink_to(inner)
+    assert data.mount(0, name="two") != inner.parent

@@ -91,6 +91,8 @@ async def locate_persistent_volume(
         path = await _locate_claimed(node, node.files, pod, name, use, path_volume, mounting, is_quiet=is_refresh)
         return replace(volume, spec=replace(volume.spec, local=replace(volume.spec.local, path=str(path))))
     if source is None:  # The path of a local volume is otherwise the machine's.
+        if not await asyncio.to_thread(node.files.is_on_machine, path_volume.path):
+            return volume  # The caller refuses it, so it shares no files.
         listed = await _list_volumes(node, pod, name, age_s_max=node.refresh_s if is_refresh else 0)
         place = await asyncio.to_thread(place_on_machine, node.files, path_volume, listed.by_path if listed else None)
         _report_sharing(node, pod, path_volume, place)
