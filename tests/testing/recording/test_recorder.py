@@ -480,3 +480,60 @@ def test_example_for_node_prints_a_history_that_passes(endpoint, client, tmp_pat
     result = CliRunner().invoke(command, ["-", "--json", "--endpoints", endpoint], input=history)
     report = json.loads(result.stdout)
     assert (result.exit_code, report["calls"], report["acked"], report["events"]) == (0, 200, 100, 100), report
+
+
+def _put_under_lock(inner, key, value):
+    with inner.lock("a/lock"):
+        inner.put(key, value)
+
+
+@pytest.mark.parametrize(
+    ("write", "unrecorded"),
+    [
+        (lambda inner, key, value: (inner.get("a/other"), inner.put(key, value)), ""),
+        (lambda inner, key, value: inner.txn(success=iter([Put("a/marker", value), Put(key, value)])), ""),
+        (lambda inner, key, value: inner.update(key, lambda kv: value), ""),
+        (lambda inner, key, value: (inner.put(key, value), inner.put("a/audit", key)), "put"),
+        (lambda inner, key, value: (inner.put(key, value), inner.update("a/last", lambda kv: key)), "update"),
+        (_put_under_lock, "lock"),
+    ],
+)
+def test_inner_write_of_other_keys_is_named_and_not_accused(endpoint, client, tmp_path, write, unrecorded):
+    with CallRecorder(tmp_path / "history", endpoint, prefix="a/", only_writer=True) as recorder:
+        inner = recorder.wrap(client)
+
+        @recorder.wrap
+        def put(key, value):
+            write(inner, key, value)
+
+        put("a/1", "first")
+        put("a/1", "deferred")
+    code, report = verify(tmp_path / "history")
+    names = [note.rpartition(": ")[2] for note in report["notes"] if "not recorded" in note]
+    assert (code, names) == ((3, [f"{unrecorded} (within another recorded call)."]) if unrecorded else (0, []))
+
+
+def test_inner_call_with_a_key_of_the_outer_write_is_an_attempt(endpoint, client, tmp_path):
+    with CallRecorder(tmp_path / "history", endpoint, prefix="a/", only_writer=True) as recorder:
+        inner = recorder.wrap(client)
+        recorder.wrap(lambda key, decide: inner.update(key, decide), "update")("a/1", lambda kv: "1")
+        recorder.wrap(lambda prefix: inner.delete("a/1"), "delete")("a/")
+        recorder.wrap(lambda key: inner.delete(prefix="a/"), "delete")("a/1")
+    code, report = verify(tmp_path / "history")
+    assert (code, report["notes"]) == (0, [])
+
+
+def test_checkpoint_of_a_wrapped_watch_is_not_accused(endpoint, client, tmp_path):
+    with CallRecorder(tmp_path / "history", endpoint, prefix="a/", only_writer=True) as recorder:
+        inner = recorder.wrap(client)
+
+        @recorder.wrap
+        def watch(key, start_revision):
+            with inner.watch(key, start_revision=start_revision) as events:
+                for event in events:
+                    inner.put("a/checkpoint", str(event.kv.mod_revision))
+                    yield event
+
+        next(watch("a/1", inner.put("a/1", "1")))
+    code, report = verify(tmp_path / "history")
+    assert code == 3 and report["notes"][0].endswith(": put (within another recorded call).")

@@ -1,7 +1,8 @@
 """Wraps the functions and objects of a program, and reports their calls to the `RunFile`.
 
 A wrapped call within another one is an attempt of the outer call, and is not recorded itself. If the outer call only
-passes on the result of one attempt, it takes over the attempt's layer, so that the report can blame the store.
+passes on the result of one attempt, it takes over the attempt's layer, so that the report can blame the store. An inner
+call that writes only other keys is no attempt, so the history names it as a method that is not recorded.
 
 A wrapper raises no error of its own. What it cannot read, it passes on, and the history says so.
 """
@@ -16,11 +17,12 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.store.client import AsyncStoreClient, OutcomeUnknown, StoreClient, StoreError
-from minik8s.store.verify.history import CallResponse, Operation, Range, Txn
-from minik8s.store.verify.run_format import Layer, RecordingProblem, UnrecordedMethod
+from minik8s.store.verify.history import CallResponse, Delete, Operation, Range, Txn, in_range
+from minik8s.store.verify.run_format import KeyRange, Layer, RecordingProblem, UnrecordedMethod
+from minik8s.store.verify.write_effects import writes_in
 from minik8s.testing.recording.deferred_calls import CallShape, DeferredCall, can_keep, shape_of
 from minik8s.testing.recording.etcd_messages import message_name, request_of, text_of
-from minik8s.testing.recording.python_calls import UNREADABLE, answer_from, request_from, update_request
+from minik8s.testing.recording.python_calls import UNREADABLE, answer_from, key_range_of, request_from, update_request
 from minik8s.testing.recording.run_file import ENCLOSING_CALL, OpenCall, Outcome, RunFile
 from minik8s.testing.recording.stand_ins import StandIn
 from minik8s.testing.recording.watch_log import WatchLog
@@ -162,6 +164,9 @@ class _FunctionWrapper:
 
     def call(self, args: tuple[Any, ...], kwargs: dict[str, Any], source: str) -> Any:
         function = self._function
+        if self._name == "txn":  # The conditions and the operations are read twice.
+            args = tuple(map(_as_list, args))
+            kwargs = {name: _as_list(value) for name, value in kwargs.items()}
         if ENCLOSING_CALL.get() is not None and self._run.is_within_call():
             return self._call_as_attempt(args, kwargs)
         signature = (*map(type, args), *kwargs, *map(type, kwargs.values()))
@@ -171,9 +176,6 @@ class _FunctionWrapper:
             if is_single and (value.key if shape.is_message else value).startswith(shape.prefixes):
                 return self._call_deferred(shape, args, kwargs, source)
 
-        if self._name == "txn":  # The conditions and the operations are read twice.
-            args = tuple(map(_as_list, args))
-            kwargs = {name: _as_list(value) for name, value in kwargs.items()}
         try:
             request = self._find_request(args, kwargs)
         except UNREADABLE as error:
@@ -193,7 +195,9 @@ class _FunctionWrapper:
     def _call_deferred(self, shape: CallShape, args: tuple[Any, ...], kwargs: dict[str, Any], source: str) -> Any:
         run = self._run
         request_bytes = args[shape.position].SerializeToString() if shape.is_message else b""
-        deferred = DeferredCall(self._write_deferred, shape, args, kwargs, request_bytes, source, run.now_s(), [])
+        deferred = DeferredCall(
+            self._write_deferred, self._request_of, shape, args, kwargs, request_bytes, source, run.now_s(), []
+        )
         run.open_calls.add(deferred)
         token = ENCLOSING_CALL.set(deferred)
         try:
@@ -262,10 +266,30 @@ class _FunctionWrapper:
         enclosing = ENCLOSING_CALL.get()
         attempts = enclosing.attempts if isinstance(enclosing, OpenCall | DeferredCall) else []
         attempts.append((None, "program", None))
-        result = self._function(*args, **kwargs)
+        request = None
         with suppress(*UNREADABLE):
-            attempts[-1] = (self._find_request(args, kwargs), self._layer, result)
+            request = self._find_request(args, kwargs)
+            if self._is_further_write(enclosing, request, self._bind(args, kwargs)):
+                self._run.note_omission(UnrecordedMethod(f"{self._name} (within another recorded call)"))
+        result = self._function(*args, **kwargs)
+        attempts[-1] = (request, self._layer, result)
         return result
+
+    def _is_further_write(self, enclosing: object, request: Operation | None, arguments: dict[str, Any]) -> bool:
+        """Whether an inner call can write, but none of the keys that the enclosing call or watch writes."""
+        if request:
+            inner = _written_ranges(request)
+        elif self._name == "update":
+            inner = [key_range_of(arguments)]
+        else:  # A lock, for example, has a key of its own.
+            return self._layer == "client" and self._name not in (*KINDS, *_METHODS_WITHOUT_WRITES)
+
+        outer = []
+        if isinstance(enclosing, DeferredCall):
+            outer = _written_ranges(enclosing.read_request(enclosing))
+        elif isinstance(enclosing, OpenCall):
+            outer = [(enclosing.updated_key, "")] if enclosing.updated_key else _written_ranges(enclosing.request)
+        return bool(inner) and not any(_overlap(one, other) for one in inner for other in outer)
 
     def _find_request(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Operation | None:
         """Return the request of a call; None for a watch, an update or any other call. Raises TypeError."""
@@ -292,6 +316,7 @@ class _FunctionWrapper:
             return self._function(*args, **kwargs)
         key = text_of(arguments["key"])
         call = self._run.begin_call(Range(key), source, self._layer)
+        call.updated_key = key
         last_reads: list[Any] = []  # the version of which the function has made no value, if it has just done so
         has_decided = False
 
@@ -422,6 +447,14 @@ def _parameters_of(function: Callable[..., Any], kind: str) -> tuple[list[str], 
     positions = [parameter.name for parameter in parameters if parameter.kind in positional]
     defaults = {parameter.name: parameter.default for parameter in parameters}
     return positions, {name: default for name, default in defaults.items() if default is not inspect.Parameter.empty}
+
+
+def _written_ranges(request: Operation) -> list[KeyRange]:
+    return [(write.key, write.end if isinstance(write, Delete) else "") for write in writes_in((request,))]
+
+
+def _overlap(one: KeyRange, other: KeyRange) -> bool:
+    return in_range(one[0], *other) or in_range(other[0], *one)
 
 
 def _as_list(value: Any) -> Any:

@@ -48,6 +48,7 @@ class OpenCall:
     layer: Layer
     begin_s: float
     earlier: tuple[Operation, ...] = ()
+    updated_key: str = ""  # of an update, whose request is a read until its function has decided
     attempts: list[tuple[Operation | None, Layer, object]] = field(default_factory=list)
     """The request, the layer and the result of each wrapped call within it."""
 
