@@ -68,6 +68,10 @@ def test_store_is_not_blamed_for_a_write_that_the_program_has_acknowledged_too_e
     run.apply(Put("a", "new"))
     report = run.judge()
     assert not report.mistakes and "contradict what the program's own code has reported" in report.notes[0]
+    exact = run.judge(only_writer=True)
+    assert not exact.mistakes and "acknowledged a write too early" in exact.unjudged[0]
+    run.call(Put("b", "lost"), attempts=0)
+    assert run.mistakes(only_writer=True) == ["program: acknowledged write missing"]
 
 
 def test_store_is_blamed_for_a_read_that_goes_back_behind_its_own_answer():

@@ -304,3 +304,13 @@ def test_late_change_can_be_that_of_a_call_of_unknown_outcome():
     run.call(Put("other", "y"))
     run.apply(Put("a", "x"))
     assert is_only_noted(run)
+
+
+@pytest.mark.parametrize(("layer", "mistakes"), [("program", ["program: wrong answer"]), ("client", [])])
+def test_put_of_the_branch_that_has_not_run_is_no_marker(layer, mistakes):
+    run = Run()
+    request = Txn(success=(Put("a", "yes"),), failure=(Put("b", "no"),))
+    run.call(request, attempts=0, answer=CallResponse(succeeded=True), layer=layer)
+    run.apply(Txn(success=(*request.success, *request.failure)))
+    assert is_only_noted(run)
+    assert run.mistakes(only_writer=True) == mistakes

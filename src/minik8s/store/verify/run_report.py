@@ -119,8 +119,9 @@ def judge_run(records: Iterable[RunRecord], *, watch_timeout_s: float = WATCH_TI
     )
     claims = WriteClaims(account, bounds.calls, end.revision)
     covered = _covered_calls(bounds.calls, account, start, end, report)
-    _judge_answers(covered, account, bounds, start, report)
+    unproven = _judge_answers(covered, account, bounds, start, report)
     _judge_surplus(covered, account, claims, start, end, report, unrecorded)
+    _report_contradictions(unproven, start, report)
     _note_repetition_by_caller(covered, report)
 
     if watches:
@@ -173,7 +174,8 @@ def _sightings_of_watches(watches: Sequence[ProgramWatch]) -> Iterator[Sighting]
 
 def _judge_answers(
     calls: Sequence[PlacedCall], account: StoreAccount, bounds: CallBounds, start: RunStart, report: RunReport
-) -> None:
+) -> list[Mistake]:
+    """Report the wrong answers, and return those of the store that are wrong only by the program's word."""
     checker = AnswerChecker(account)
     unproven = []
     for placed in calls:
@@ -187,11 +189,6 @@ def _judge_answers(
         if len(report.mistakes) >= _WRONG_ANSWERS_MAX:
             break
 
-    if unproven:
-        report.notes.append(
-            f"Answers of the store that contradict what the program's own code has reported: {len(unproven)}. "
-            f"For example, {unproven[0].text}"
-        )
     if checker.permitted_stale_reads:
         report.notes.append(
             f"Stale reads that do not count, because the caller asked for serializable ones: "
@@ -203,6 +200,24 @@ def _judge_answers(
     ):
         if noted:
             report.notes.append(f"{subject}: {len(noted)}. For example, {describe_call(noted[0])}.")
+    return unproven
+
+
+def _report_contradictions(unproven: Sequence[Mistake], start: RunStart, report: RunReport) -> None:
+    """Without another writer, such answers show a mistake, but not whose it is. So the run must not pass."""
+    if not unproven:
+        return
+    example = unproven[0].text
+    if start.only_writer and not report.mistakes:
+        report.unjudged.append(
+            "either the program has acknowledged a write too early or stated a false revision, or the store is wrong: "
+            + example.removesuffix(".")
+        )
+    else:
+        report.notes.append(
+            f"Answers of the store that contradict what the program's own code has reported: {len(unproven)}. "
+            f"For example, {example}"
+        )
 
 
 def _is_proven(

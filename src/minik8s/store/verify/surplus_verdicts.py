@@ -5,6 +5,7 @@
 | a call that says otherwise    | mistake                        | mistake by assumption; note after a guess, or for  |
 |                               |                                | the store's client                                 |
 | a part of an open call        | mistake                        | note                                               |
+| a branch that has not run     | mistake                        | note                                               |
 | the revision of a deletion    | mistake                        | mistake if the call states the revision; else note |
 | the revision of a put         | note, if they delete           | note, if they delete                               |
 | the end of a lease            | note, if it can be a call's    | note, if it can be a call's                        |
@@ -16,7 +17,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 
 from minik8s.store.verify.call_bounds import PlacedCall
-from minik8s.store.verify.history import Delete, Txn, in_range
+from minik8s.store.verify.history import Delete, Put, Txn, in_range
 from minik8s.store.verify.mistakes import (
     Culprit,
     Mistake,
@@ -81,6 +82,8 @@ class SurplusVerdicts:
                 self._lease_ends.append(f"{describe_call(placed.call)} at revision {surplus.revision}")
         elif surplus.suspects:
             self._judge_suspects(surplus)
+        elif surplus.owner and _has_put_of_other_branch(surplus, surplus.owner):
+            self._judge_other_branch(surplus, surplus.owner)
         elif surplus.owner:
             self._judge_side_effects(surplus, surplus.owner)
         elif surplus.partial_suspects and self._is_exact:
@@ -105,6 +108,13 @@ class SurplusVerdicts:
             self._doubt(surplus, surplus.suspects[0])
         else:
             self._accused[surplus.suspects[0]].append(surplus)
+
+    def _judge_other_branch(self, surplus: Surplus, owner: PlacedCall) -> None:
+        if self._is_exact and owner.call.layer == "program":
+            text = f"was applied at revision {surplus.revision} with a put of the branch that has not run."
+            self.mistakes.append(call_mistake(MistakeKind.WRONG_ANSWER, owner.call, text))
+        else:
+            self._doubt(surplus, owner)
 
     def _judge_side_effects(self, surplus: Surplus, owner: PlacedCall) -> None:
         """A call may add puts, such as a marker, to its revision. What it deletes there, it must have named."""
@@ -191,6 +201,12 @@ class SurplusVerdicts:
         # A bare stub is no proof of a single attempt, because its channel can have a retry policy.
         culprit: Culprit = "store" if call.layer == "client" and first.suspects else "program"
         return call_mistake(kind, call, text, culprit)
+
+
+def _has_put_of_other_branch(surplus: Surplus, owner: PlacedCall) -> bool:
+    """The owner accounts for all puts that its conditions choose, so one that is left over is of another branch."""
+    puts = {(write.key, write.value) for write in writes_in((owner.call.request,)) if isinstance(write, Put)}
+    return any(change.kind == "put" and (change.kv.key, change.kv.value) in puts for change in surplus.changes)
 
 
 def _describe_stray(surplus: Surplus) -> str:
