@@ -188,3 +188,14 @@ def test_rootless_cluster_needs_the_health_port_of_an_ingress_that_it_publishes(
     published = [PublishedPort("127.0.0.1", 8080, 80)]
     rootless = msgspec.structs.replace(cluster, engine="oci", is_rootless=True, published_ports=published)
     assert "ingress/health" in [place.name for place in cluster_ports(rootless) if place.is_required]
+
+
+def test_component_that_outlives_its_supervisor_is_no_other_program(cluster: Cluster, tmp_path: Path) -> None:
+    with occupy(cluster, "store-0/client") as own:
+        member = subprocess.Popen(["cat"], stdin=subprocess.PIPE, pass_fds=[own.fileno()])
+    with member, occupy(cluster, "loadbalancer"):
+        with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as supervisor:
+            tasks = [TaskState(name="store-0", process=find_process(member.pid))]
+            state = SupervisorState(supervisor=find_process(supervisor.pid), tasks=tasks)
+        (tmp_path / "a" / STATE_FILE).write_bytes(msgspec.json.encode(state))
+        assert named_ports(cluster, tmp_path / "a") == ["loadbalancer"]

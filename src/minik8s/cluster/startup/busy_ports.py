@@ -82,7 +82,7 @@ def find_busy_ports(cluster: Cluster, directory: Path) -> list[BusyPort]:
     # The listeners come first, so that the state has the process of each that is ours.
     listeners = {place: _find_listener(place) for place in cluster_ports(cluster)}
     state = read_state(directory)
-    if state and state.supervisor.is_alive():
+    if state and _has_live_process(state):
         own_sockets = _open_files(state, cluster)
         if own_sockets is None:
             return []
@@ -108,6 +108,11 @@ def is_network_taken(cluster: Cluster) -> bool:
     except OSError:
         return True
     return False
+
+
+def _has_live_process(state: SupervisorState) -> bool:
+    """Whether anything of a cluster runs. A frozen component outlives a killed supervisor, until `up` or `down`."""
+    return state.supervisor.is_alive() or any(task.process and task.process.is_alive() for task in state.tasks)
 
 
 def _find_listener(place: ClusterPort) -> TcpListener | None:
