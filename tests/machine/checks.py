@@ -15,7 +15,7 @@ RESOURCES = {"cpu", "memory", "pids"}
 # The trial clusters of `doctor` take minutes here, so they run only with --doctor-trials.
 DOCTOR_WITHOUT_TRIALS = """
 from minik8s.cli import doctor, engine_smoke_test
-engine_smoke_test.run_engine_smoke_test = lambda *_, **__: ""
+engine_smoke_test.try_engine = lambda *_, **__: engine_smoke_test.EngineTrial()
 doctor.command()
 """
 PROCESSES_MAX = 30
