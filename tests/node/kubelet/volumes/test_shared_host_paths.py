@@ -251,6 +251,15 @@ def test_files_that_a_pod_from_before_the_upgrade_writes_later_are_not_hidden(da
     assert "HostPathDiverged" in data.warnings
 
 
+def test_new_volume_does_not_follow_another_into_an_unrecorded_one_around_its_path(data):
+    data.created = BEFORE_UPGRADE
+    data.volume(name="database")
+    database = data.mount_own(0, write="rows")
+    assert data.mount(0, name="shared", accessModes=FOR_SEVERAL_NODES) == database
+    data.created = AFTER_UPGRADE
+    assert not data.mount(1, "inner", name="new", accessModes=FOR_SEVERAL_NODES).is_relative_to(database)
+
+
 def test_files_of_a_removed_node_are_found_after_a_restore(data):
     place = data.mount_own(1, write="rows")
     shutil.rmtree(data.cluster / "kubelet-node-1")

@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.node.kubelet.volumes.volume_placement import (
+    OWN_HOME_PREFIX,
     HostPathCopy,
     MountRequest,
     PathVolume,
@@ -55,12 +56,15 @@ def with_possible_records(request: MountRequest, traces: EarlierTraces) -> Mount
     They keep a new volume away from these files, and are never written.
     """
     with_files = [copy.home for copy in request.copies if copy.has_files]
+    recorded = [record.home for record in request.records if not record.home.startswith(OWN_HOME_PREFIX)]
     records = list(request.records)
     for other in bound_others(request):
         if other.created_s > traces.recorded_since_s or records_of(other, request.records):
             continue
         marked = traces.marked_homes.get(other.path, ())
-        for home in marked or with_files:
+        # The copies do not show the files of a volume around this one, so it may be in any home that this one wants.
+        unseen = [] if other.path.is_relative_to(request.volume.path) else recorded
+        for home in marked or sorted({*with_files, *unseen}):
             may_have_moved = marked and len(request.copies) > 1
             records.append(_record(other, home, node="" if may_have_moved else home))
     return replace(request, records=records)
