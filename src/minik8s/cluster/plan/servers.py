@@ -47,7 +47,8 @@ def store_member_task(site: SharedFlagBuilder, name: str, *, keeps_fork_server: 
         "heartbeat-interval": _heartbeat_ms(site.cluster.extra_config.get("store.election-timeout", "")),
         "listen-metrics-urls": f"http://127.0.0.1:{site.listener_port(f'{name}/health')}",
     }
-    task = build_task(name, "store", flags, stage=STAGE_STORE, imports=["minik8s.store.member"])
+    imports = ["minik8s.store.member", "minik8s.store.backups.sole_member"]
+    task = build_task(name, "store", flags, stage=STAGE_STORE, imports=imports)
     return msgspec.structs.replace(task, uses_fork_server=keeps_fork_server, is_first_member=is_first_member)
 
 
