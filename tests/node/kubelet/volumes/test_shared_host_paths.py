@@ -260,6 +260,15 @@ def test_new_volume_does_not_follow_another_into_an_unrecorded_one_around_its_pa
     assert not data.mount(1, "inner", name="new", accessModes=FOR_SEVERAL_NODES).is_relative_to(database)
 
 
+def test_new_volume_is_not_led_to_files_that_only_may_be_those_of_a_volume_which_shares(data):
+    data.created = BEFORE_UPGRADE
+    data.volume(name="shared", accessModes=FOR_SEVERAL_NODES)
+    doubtful = data.mount_own(0, write="rows")
+    assert data.mount_own(1) == data.mount(1, name="database")
+    data.created = AFTER_UPGRADE
+    assert data.mount(1, name="new", accessModes=FOR_SEVERAL_NODES) != doubtful
+
+
 def test_files_of_a_removed_node_are_found_after_a_restore(data):
     place = data.mount_own(1, write="rows")
     shutil.rmtree(data.cluster / "kubelet-node-1")

@@ -62,6 +62,8 @@ def with_possible_records(request: MountRequest, traces: EarlierTraces) -> Mount
         if other.created_s > traces.recorded_since_s or records_of(other, request.records):
             continue
         marked = traces.marked_homes.get(other.path, ())
+        if not marked and other not in rivals(request):
+            continue  # Its record would lead this volume to files that can be anybody's.
         # The copies do not show the files of a volume around this one, so it may be in any home that this one wants.
         unseen = [] if other.path.is_relative_to(request.volume.path) else recorded
         for home in marked or sorted({*with_files, *unseen}):
