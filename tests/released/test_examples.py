@@ -28,6 +28,7 @@ TESTS_OF_EXAMPLES = {
     "faults/": "tests/testing/test_plugin.py",
     "grpc_": "tests/client/test_docs.py",
     "operator.yaml": "tests/e2e/test_accounts.py -k operator_in_a_pod",
+    "record_history.mjs": "tests/testing/recording/test_recorder.py -k example_for_node",
     "rehearse/": "tests/rehearsal/test_rehearsal.py",
     "snapshots.yaml": "tests/control/storage/test_storage.py",
     "sweep/": "tests/sweep/test_examples.py",
