@@ -25,7 +25,7 @@ from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.readonly_volumes import check_can_create
 from minik8s.node.runtime.errors import invalid_argument
 
-TABLE = "mounts"  # the table of mounts in the container's directory, in the format of fstab(5)
+TABLE = "mounts"  # in the container's directory, in the format of fstab(5); relative targets start there
 RECURSIVE = "recursive"
 """A directory beside it, with a table of its own. Recursively read-only volumes are first mounted there, by number,
 and made read-only. So the pod's other volumes within them stay writable."""
@@ -73,7 +73,9 @@ def prepare_rootfs(bundle: EngineContainerSpec, *, has_proc: bool) -> None:
         if has_proc and source == PROC:
             lines += _proc_mount_lines(bundle, host_mounts[source])
         else:
-            lines.append(_fstab_line(source, host_mounts[source], "rbind,nofail"))
+            # There are hundreds of these, and `mount` looks up each directory in the path of a target.
+            relative_target = str(host_mounts[source]).removeprefix(f"{bundle.home}/")
+            lines.append(_fstab_line(source, relative_target, "rbind,nofail"))
     for number, mount in enumerate(mounts):
         source = _prepare_recursive_mount(bundle.home, mount.source, number) if mount.is_recursive else mount.source
         lines.append(_fstab_line(source, Path(f"{root}{mount.target}"), _mount_options(mount)))
@@ -306,10 +308,10 @@ def _proc_mount_lines(bundle: EngineContainerSpec, target: Path) -> Iterator[byt
             yield _fstab_line(inside, inside, f"bind,ro,{safe}")
 
 
-def _fstab_line(source: Path, target: Path, options: str, *, kind: str = "none") -> bytes:
+def _fstab_line(source: Path, target: Path | str, options: str, *, kind: str = "none") -> bytes:
     return b"%s %s %s %s 0 0\n" % (_fstab_field(source), _fstab_field(target), kind.encode(), options.encode())
 
 
-def _fstab_field(path: Path) -> bytes:
+def _fstab_field(path: Path | str) -> bytes:
     r"""Escapes white space and backslashes in octal: `/my files` becomes `/my\040files`."""
     return re.sub(rb"[\s\\]", lambda match: b"\\%03o" % ord(match[0]), os.fsencode(path))

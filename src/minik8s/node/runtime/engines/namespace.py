@@ -9,12 +9,13 @@ import itertools
 import shlex
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import msgspec
 
 from minik8s.kit.linux.file_trees import delete_tree
-from minik8s.kit.process.python_command import BARE_PYTHON
+from minik8s.kit.process.python_command import BARE_PYTHON, LIBRARY_PATH
 from minik8s.node.runtime.engines import enter_rootfs, join_pid_namespace, mount_namespace, recursive_readonly
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.shim import TOOLS
@@ -22,13 +23,14 @@ from minik8s.wire.cri.api_pb2 import ContainerConfig, Mount, PodSandboxConfig
 
 PROBE_TIMEOUT_S = 10.0
 
-_PYTHON = shlex.join(BARE_PYTHON)
+# BARE_PYTHON would start a second shell.
+_PYTHON = f"LD_LIBRARY_PATH={shlex.quote(LIBRARY_PATH)} {shlex.quote(sys.executable)} -IS"
 
 # The scripts run as the container's first process; $dir is its directory. -n prevents the tools from recording the
 # mounts in the host's /run/mount.
 # This one applies the mounts of mount_namespace.py, makes them the root directory, and sets the host name.
 _VIEW = f"""\
-mount -n -a -T "$dir/{mount_namespace.TABLE}" && cd "$dir/rootfs" || exit 126
+cd "$dir" && mount -n -a -T "$dir/{mount_namespace.TABLE}" && cd "$dir/rootfs" || exit 126
 {_PYTHON} {shlex.quote(enter_rootfs.__file__)} "$dir/rootfs" "$dir/{mount_namespace.HOSTNAME}" || exit 126
 """
 # This one prepares the mounts that are read-only together with all mounts below them.
