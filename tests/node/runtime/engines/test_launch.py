@@ -74,6 +74,22 @@ def test_variables_are_unpacked_from_their_carriers(env_program):
     assert _parse_environment(done.stdout) == VARIABLES
 
 
+@pytest.mark.parametrize(
+    ("script", "is_used"),
+    [
+        pytest.param('[ "$1" != -S ] && exec /usr/bin/env "$@"', True, id="takes only an attached string"),
+        pytest.param('/usr/bin/env "$@"; kill -PIPE $$', False, id="starts a child"),
+        pytest.param("trap '' PIPE; exec /usr/bin/env \"$@\"", False, id="leaves SIGPIPE ignored"),
+    ],
+)
+def test_env_is_used_if_it_becomes_the_program_unchanged(tmp_path, script, is_used):
+    env_program = tmp_path / "env"
+    env_program.write_text(f"#!/bin/sh\n{script}\n")
+    env_program.chmod(0o755)
+    program, *_ = exact_environment.unpacking_prefix(str(env_program), 1)
+    assert (program == str(env_program)) == is_used
+
+
 def _parse_environment(environ: bytes) -> dict[str, str]:
     return dict(pair.split("=", 1) for pair in os.fsdecode(environ).split("\0")[:-1])
 

@@ -25,14 +25,19 @@ def unpacking_prefix(env_program: str, count: int) -> list[str]:
     if not _can_split_strings(env_program):
         return [sys.executable, "-IS", __file__, str(count)]
     references = [f"${{{_CARRIER}{number}}}" for number in range(count)]
-    return [env_program, "-S", " ".join(["-i", "--", *references])]
+    # uutils 0.8, as in Ubuntu 26.04, takes the string only in the same argument as the option.
+    return [env_program, " ".join(["-S-i", "--", *references])]
 
 
 @functools.cache
 def _can_split_strings(env_program: str) -> bool:
-    """Returns whether env has the option -S. That of BusyBox, and those before coreutils 8.30, do not."""
-    done = subprocess.run([env_program, "-S", "-i -- ${PAIR}"], env={"PAIR": "a=b c"}, capture_output=True, check=False)
-    return done.stdout == b"a=b c\n"
+    """Returns whether env has the option -S, and becomes the program with SIGPIPE as it was.
+
+    That of BusyBox, and those before coreutils 8.30, lack the option. Early versions of uutils start a child.
+    """
+    command = [env_program, "-S-i -- ${PAIR}", "/bin/sh", "-c", 'echo "$PPID $a"; kill -PIPE $$']
+    done = subprocess.run(command, env={"PAIR": "a=b c"}, capture_output=True, check=False)
+    return done.stdout == b"%d b c\n" % os.getpid() and done.returncode == -signal.SIGPIPE
 
 
 if __name__ == "__main__":
