@@ -26,3 +26,10 @@ def test_private_directory_among_the_systems_is_left_out(
     assert "/usr/bin" in [mount.host_path for mount in mounts]
     assert not any(place.is_relative_to(mount.host_path) for mount in mounts)
     assert all(mount.readonly and mount.recursive_read_only for mount in mounts)
+
+
+def test_certificates_are_found_where_fedora_has_them(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    bundle = "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"
+    monkeypatch.setattr(Path, "is_file", lambda path: str(path) == bundle)
+    image, _ = create_system_image(tmp_path, [], [], has_recursive_readonly=True)
+    assert f"SSL_CERT_FILE={bundle}" in image.config.env

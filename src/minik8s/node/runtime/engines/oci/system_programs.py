@@ -21,7 +21,12 @@ from minik8s.wire.cri.api_pb2 import Mount
 
 _PROGRAM_FOLDERS = ("bin", "sbin", "lib", "lib32", "lib64", "libexec")
 # The directories around these files often have private keys, too.
-_CA_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem")
+_CA_BUNDLES = (
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  # the only one of Fedora 44
+)
 _PUBLIC_SETTINGS = ("alternatives", "ld.so.cache", "mime.types", "os-release", "protocols", "services", "terminfo")
 SHARED_PATHS = (
     *(Path("/", name) for name in _PROGRAM_FOLDERS),
