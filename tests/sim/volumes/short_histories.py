@@ -118,6 +118,8 @@ def _changes(state: State) -> Iterator[tuple[str, State]]:
             yield f"bind {volume.name} again", state._replace(volumes=rest | {volume._replace(claim="2")})
         for affinity in () if volume.affinity else (*_nodes(state), SEVERAL):
             changed = state._replace(volumes=rest | {volume._replace(affinity=affinity)})
+            if affinity in NODES and any(_is_of(mount, volume) and mount.node != affinity for mount in state.mounts):
+                changed = changed._replace(is_plain=False)  # This moves it.
             if state.marks:  # Nothing says that it had none under release 0.8.0.
                 changed = changed._replace(mounts=known)
             yield f"give {volume.name} an affinity for {affinity}", changed
@@ -217,7 +219,9 @@ def _check_first_mount(state: State, volume: Volume, node: str, home: str, named
         if other != volume and other.claim and _overlap(other.path, volume.path):
             living += [(other, mount) for mount in state.mounts if _is_of(mount, other) and mount.is_last]
     for other, mount in living:
-        may_share = mount.node == node or _ask_to_share(volume, other)
+        follows = not mount.is_old and mount.only_node in ("", other.affinity)  # The files go where the volume goes.
+        is_leaving = follows and other.affinity in NODES and other.affinity != node
+        may_share = (mount.node == node and not is_leaving) or _ask_to_share(volume, other)
         assert mount.home != home or may_share, f"2: it shares with {other.name} unasked"
 
     with_files = {place for place, path in state.files if _is_within(path, volume.path)}

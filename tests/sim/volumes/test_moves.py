@@ -204,6 +204,30 @@ async def test_volume_for_one_host_takes_over_nothing_from_another_node(cluster)
     assert await cluster.run("two", 1) != directory
 
 
+@pytest.mark.parametrize("is_applied_again", [True, False])
+@in_virtual_time
+async def test_volume_does_not_share_with_one_that_takes_its_files_to_another_host(cluster, is_applied_again):
+    first = cluster.create("one")
+    directory = await cluster.run("one", 1)
+    if is_applied_again:
+        first = cluster.create("one")
+    first.only_node = "node-0"
+    cluster.create("two", only_node="node-1")
+    assert await cluster.run("two", 1) != directory
+    assert await cluster.run("one", 0) == directory
+
+
+@in_virtual_time
+async def test_volume_gets_the_files_that_one_for_another_host_has_left_and_is_not_said_to_share(cluster):
+    cluster.create("one", only_node="node-1")
+    directory = await cluster.run("one", 1)
+    cluster.create("one", only_node="node-0")
+    assert await cluster.run("one", 0) != directory
+    cluster.create("two", only_node="node-1")
+    assert await cluster.run("two", 1) == directory
+    assert not cluster.messages("HostPathShared")
+
+
 @pytest.mark.parametrize("step", [1, 2, 3])
 @in_virtual_time
 async def test_paused_kubelet_does_not_take_the_files_of_a_newer_volume(cluster, step):

@@ -6,7 +6,8 @@ which tests/sim/volumes/test_short_histories.py checks:
 
 1. A volume stays with its files. Its record decides, also if it is created again with its name and path.
    As in Kubernetes, a volume that has always been tied to one host has other files if it is created for another.
-2. Two volumes share files only if they ask for it, or if the other one was last mounted on this node.
+2. Two volumes share files only if they ask for it, or if the other one was last mounted on this node, and has
+   not been tied to another host since.
 3. While nothing moves or is deleted, each other volume has the directory of its node, as in Kubernetes.
 
 A path within another one counts as the same path. No file is ever moved. shared_host_paths.py reads the directories,
@@ -63,6 +64,10 @@ class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
     def belongs_to(self, volume: PathVolume) -> bool:
         """Returns whether it is the record of a volume, or of a deleted one with the same name and path."""
         return self.name == volume.name and self.path == volume.path
+
+    def is_for_host_of(self, volume: PathVolume) -> bool:
+        """Returns False if its volume has left these files on one host, and was created again for another."""
+        return not volume.only_node or self.only_node in ("", volume.only_node)
 
 
 class HostPathCopy(msgspec.Struct, frozen=True, kw_only=True):
@@ -150,9 +155,7 @@ def usable_records(request: MountRequest) -> list[VolumeRecord]:
     records = records_of(request.volume, request.records)
     if _keeps_files_per_node(request):
         return [record for record in records if record.node == request.node]
-    if only_node := request.volume.only_node:
-        return [record for record in records if record.only_node in ("", only_node)]
-    return records
+    return [record for record in records if record.is_for_host_of(request.volume)]
 
 
 def records_of(volume: PathVolume, records: Iterable[VolumeRecord]) -> list[VolumeRecord]:
@@ -186,7 +189,7 @@ def ask_to_share(volume: PathVolume, other: PathVolume) -> bool:
 
 def sharing_with(other: PathVolume, home: str, records: Iterable[VolumeRecord]) -> Sharing:
     """Returns whether another volume has its files in a home."""
-    homes = [record.home for record in records_of(other, records)]
+    homes = [record.home for record in records_of(other, records) if record.is_for_host_of(other)]
     if not homes:
         return Sharing.UNDECIDED
     return Sharing.SHARED if home in homes else Sharing.APART
@@ -236,10 +239,13 @@ def _first_home(request: MountRequest) -> str:
     barred = {record.home for record in records_of(request.volume, request.records)}  # those for its other nodes
     # A short visit on this node, as of a backup job, must not lead a new volume to a database that runs on another.
     mounted_elsewhere = {copy.home for copy in request.copies if copy.is_mounted_elsewhere}
+    host = request.volume.only_node or request.node
     for other in request.others:
         for record in () if other.is_released else records_of(other, request.records):
             is_asked = _share_on_all_nodes(request.volume, _with_recorded_claim(other, [record]))
-            if is_asked or (record.node == request.node and record.home not in mounted_elsewhere):
+            is_here = record.node == request.node and record.home not in mounted_elsewhere
+            is_leaving = other.only_node not in ("", host) and record.is_for_host_of(other)
+            if is_asked or (is_here and not is_leaving):
                 wanted.append(record.home)
             else:
                 barred.add(record.home)
