@@ -91,6 +91,24 @@ the rest is there
 """
 
 
+def test_exit_code_is_recorded_if_a_volume_hides_the_directory_of_the_runtime(who):
+    home, options = who
+
+    async def scenario(runtime: RuntimeProcess) -> None:
+        sandbox = runtime.sandbox_config("job")
+        sandbox_id = await runtime.client.run_sandbox(sandbox)
+        (home / "volume").mkdir()
+        mounts = [mount(str(home), home / "volume")]
+        container = await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", "exit 3", mounts=mounts)
+        assert (await runtime.ended(sandbox.metadata.uid, container)).exit_code == 3
+
+    async def main() -> None:
+        async with asyncio.timeout(120), running_runtime(home, "--mount-namespaces", **options) as runtime:
+            await scenario(runtime)
+
+    asyncio.run(main())
+
+
 def test_mounts_are_at_the_pod_paths_and_invisible_to_the_host(who):
     home, options = who
 

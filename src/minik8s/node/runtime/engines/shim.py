@@ -40,7 +40,7 @@ from minik8s.node.runtime.errors import operation_failed
 
 TOOLS = followed_by_own_path("/usr/sbin:/usr/bin:/sbin:/bin")
 
-# The scripts use these file descriptors beside 0 to 2, and 7 and 8 for terminal.py.
+# The scripts use these file descriptors beside 0 to 2, and 7 and 8 for terminal.py, and 9 for the directory.
 _STARTED_FD = 3  # An empty line tells the server that the program starts, and a word that it will not.
 # 4 keeps the program's stderr, while the shell's own messages, such as "Killed", are dropped.
 _TERMINAL_FD = 5  # the master side
@@ -62,6 +62,7 @@ if [ -p "$dir/size" ]; then
 elif [ -p "$dir/eof" ]; then
     { exec 0<>"$dir/eof" 5<>"$dir/in" >&2 3>&- 4>&-; read -r _; } &
 fi
+exec 9<"$dir"
 eval "exec $ENTER" '/bin/sh -c "$WATCH" minik8s-shim "$@" 2>"$dir/fault"'
 """
 
@@ -69,16 +70,19 @@ eval "exec $ENTER" '/bin/sh -c "$WATCH" minik8s-shim "$@" 2>"$dir/fault"'
 # accepts no new processes once its first one has ended.
 # When the machine shuts down, all processes get SIGTERM, and those of a login also SIGHUP. The shim then ends after its
 # program, whose container would otherwise count as ended, and does not wait for a server.
-_WATCH = """dir=$1
-exec 2>/dev/null
+# The shim gets the container's root directory, too, in which a volume can hide the path `$dir`. So it works in that
+# directory as the host has mounted it. The namespace's copy of that mount would keep the host's other disks busy.
+_WATCH = """\
+cd /proc/self/fd/9 || exit
+exec 2>/dev/null 9<&-
 trap is_stopping=1 TERM HUP
-"$SETSID" $set_terminal /bin/sh -c "$CHILD" container "$@" 2>"$dir/fault"
+(exec 2>fault; cd / && exec "$SETSID" $set_terminal /bin/sh -c "$CHILD" container "$@")
 code=$?
 trap '' PIPE
-echo "$code" >"$dir/exit"
+echo "$code" >exit
 echo ended >&3
 trap - TERM HUP
-[ "$is_stopping" ] || echo "$code" >"$dir/done"
+[ "$is_stopping" ] || echo "$code" >done
 """
 
 # Records its own process, sets up the mounts, and becomes the program.
