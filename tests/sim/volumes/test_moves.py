@@ -228,6 +228,38 @@ async def test_volume_gets_the_files_that_one_for_another_host_has_left_and_is_n
     assert not cluster.messages("HostPathShared")
 
 
+@pytest.mark.parametrize("order", [("one", "two"), ("two", "one")])
+@pytest.mark.parametrize("is_emptied", [True, False])
+@in_virtual_time
+async def test_volumes_that_have_met_part_if_they_are_emptied_and_created_for_two_hosts(cluster, order, is_emptied):
+    nodes = {"one": 0, "two": 1}
+    for name in nodes:
+        cluster.create(name)
+        shared = await cluster.run(name, 0)
+    for name, node in nodes.items():
+        cluster.create(name, only_node=f"node-{node}")
+        if is_emptied:
+            (shared / name).unlink()
+    directories = [await cluster.run(name, nodes[name]) for name in order]
+    assert len(set(directories)) == (2 if is_emptied else 1)
+    assert [await cluster.run(name, nodes[name]) for name in order] == directories
+
+
+@pytest.mark.parametrize(("is_created_again", "only_node"), [(False, "node-1"), (True, "")])
+@in_virtual_time
+async def test_emptied_volume_keeps_its_directory_unless_it_is_created_for_one_host(
+    cluster, is_created_again, only_node
+):
+    volume = cluster.create("one")
+    directory = await cluster.run("one", 0)
+    (directory / "one").unlink()
+    cluster.create("two")
+    if is_created_again:
+        volume = cluster.create("one")
+    volume.only_node = only_node
+    assert await cluster.run("one", 1) == directory
+
+
 @pytest.mark.parametrize("step", [1, 2, 3])
 @in_virtual_time
 async def test_paused_kubelet_does_not_take_the_files_of_a_newer_volume(cluster, step):

@@ -22,6 +22,7 @@ from minik8s.node.kubelet.volumes.volume_placement import (
     records_of,
     sharing_with,
     usable_records,
+    without_emptied_homes,
 )
 
 
@@ -54,7 +55,7 @@ class PlacementPlan(msgspec.Struct, frozen=True, kw_only=True):
 
 def plan_placement(stored: MountRequest, traces: EarlierTraces, age: ListAge) -> PlacementPlan:
     """Returns the plan for a request with the records as they are stored. Raises OutdatedListError."""
-    request = with_earlier_records(stored, traces)
+    request = without_emptied_homes(with_earlier_records(stored, traces))
     placement = place_volume(with_possible_records(request, traces))
     homes = {record.home for record in placement.records}
     replaced = {(record.name, record.home) for record in placement.replaced}

@@ -6,6 +6,7 @@ which tests/sim/volumes/test_short_histories.py checks:
 
 1. A volume stays with its files. Its record decides, also if it is created again with its name and path.
    As in Kubernetes, a volume that has always been tied to one host has other files if it is created for another.
+   One that has no files left starts anew if it is created for one host.
 2. Two volumes share files only if they ask for it, or if the other one was last mounted on this node, and has
    not been tied to another host since.
 3. While nothing moves or is deleted, each other volume has the directory of its node, as in Kubernetes.
@@ -148,6 +149,19 @@ def place_volume(request: MountRequest) -> Placement:
         of_other_nodes=[record.home for record in earlier],
         unclaimed=_unclaimed_homes(request, home),
     )
+
+
+def without_emptied_homes(request: MountRequest) -> MountRequest:
+    """Leaves out the records of a volume that was emptied, deleted, and created again for one host.
+
+    They have no files to keep, and could only make it share a directory with a volume on another host.
+    """
+    if not request.volume.only_node or request.mounted_from:
+        return request
+    emptied = [copy.home for copy in request.copies if copy.exists and not copy.has_files]
+    former = [record for record in records_of(request.volume, request.records) if record.uid != request.volume.uid]
+    void = [record for record in former if record.home in emptied]
+    return replace(request, records=[record for record in request.records if record not in void])
 
 
 def usable_records(request: MountRequest) -> list[VolumeRecord]:
