@@ -109,6 +109,27 @@ def test_exit_code_is_recorded_if_a_volume_hides_the_directory_of_the_runtime(wh
     asyncio.run(main())
 
 
+def test_mount_point_can_be_within_a_directory_that_only_root_may_enter(who):
+    home, options = who
+    (home / "private").mkdir(mode=0o700)  # as /root
+    (home / "volume").mkdir()
+    (home / "volume/config").touch()
+
+    async def scenario(runtime: RuntimeProcess) -> None:
+        sandbox = runtime.sandbox_config("job")
+        sandbox_id = await runtime.client.run_sandbox(sandbox)
+        path = home / "private/.kube/config"
+        mounts = [mount(str(path), home / "volume/config")]
+        container = await runtime.launch(sandbox_id, sandbox, "m", "test", "-f", str(path), mounts=mounts)
+        assert (await runtime.ended(sandbox.metadata.uid, container)).exit_code == 0
+
+    async def main() -> None:
+        async with asyncio.timeout(120), running_runtime(home, "--mount-namespaces", **options) as runtime:
+            await scenario(runtime)
+
+    asyncio.run(main())
+
+
 def test_mounts_are_at_the_pod_paths_and_invisible_to_the_host(who):
     home, options = who
 

@@ -155,7 +155,7 @@ def mirror_host_directory(source: Path, place: Path, rooms: Mapping[Path, bool])
         mount_points = mount_points_by_entry.get(name, {})
         if len(mount_points) == 1 and original in mount_points:  # A volume takes the place of this entry.
             _create_mount_point(mirror, is_directory=mount_points[original])
-        elif entry.is_symlink():
+        elif name in entries and entry.is_symlink():
             mirror.symlink_to(original.readlink())
         elif not all(map(_can_mount_on_host_entry, mount_points)):  # A mount point must be created within it.
             mount_points.pop(original, None)
