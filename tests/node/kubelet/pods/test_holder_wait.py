@@ -2,12 +2,15 @@
 
 import asyncio
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import EphemeralContainer, PersistentVolumeClaim, VolumeMount
+from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods import holder_wait
 from minik8s.node.kubelet.pods.volume_setup import set_up_volumes
 from minik8s.node.kubelet.volumes.volume_holders import announcing_start
@@ -199,3 +202,49 @@ async def test_holder_is_named_by_its_registered_node(machine):
     assert not await machine.start_container(add_pod(machine, "new", "node-1"))
     assert "the pod default/old on the node ci-worker still runs" in messages(machine, "FailedMount")[0]
     assert machine.annotations == {"minik8s.io/holder-pod": "default/old", "minik8s.io/holder-node": "ci-worker"}
+
+
+@in_virtual_time
+async def test_waiting_pod_names_its_holder_every_two_minutes_and_tries_again_without_a_back_off(machine):
+    await holder(machine, "deleted")
+    new = add_pod(machine, "new", "node-0")
+    pod = new.pod("living")
+    await machine.start_container(new)
+    counts = []
+    for _ in range(3):
+        await asyncio.sleep(70)
+        with pytest.raises(LaunchError, match="default/old on this node") as waiting:
+            await holder_wait.check_holders(machine.kubelets["node-0"], pod, pod.spec.containers[0])
+        assert waiting.value.is_passing
+        counts.append(len(messages(machine, "FailedMount")))
+    assert counts == [1, 2, 2]
+
+
+@in_virtual_time
+async def test_pod_counts_as_a_holder_while_its_container_is_being_started(machine, tmp_path: Path):
+    first, second = add_pod(machine, "first", "node-0"), add_pod(machine, "second", "node-1")
+    for writer in (first, second):
+        assert await machine.start_container(writer)
+        writer.is_running = False
+    pod, other = first.pod("living"), second.pod("living")
+    for _ in range(2):  # Two short starts are not one slow start.
+        await asyncio.sleep(60)
+        async with holder_wait.starting_container(machine.kubelets["node-0"], pod, pod.spec.containers[0]):
+            with pytest.raises(LaunchError, match="another pod is starting") as waiting:
+                await holder_wait.check_holders(machine.kubelets["node-1"], other, other.spec.containers[0])
+        assert waiting.value.is_passing
+        assert await holder_wait.check_holders(machine.kubelets["node-1"], other, other.spec.containers[0]) == []
+    assert messages(machine, "FailedMount") == []
+
+    with announcing_start(tmp_path / "kubelet-node-0/pods" / first.uid):  # as while another kubelet tests the lock
+        assert not await machine.start_container(first)
+
+
+@in_virtual_time
+async def test_holder_of_the_own_node_counts_while_one_of_its_containers_runs(machine):
+    await holder(machine, "deleted")
+    containers = [SimpleNamespace(state="exited"), SimpleNamespace(state="running")]
+    view = SimpleNamespace(namespace="default", name="old", containers=containers)
+    runtime = SimpleNamespace(pod_view=AsyncMock(return_value=view))
+    machine.kubelets["node-0"] = replace(machine.kubelets["node-0"], cri=runtime)
+    assert not await machine.start_container(add_pod(machine, "new", "node-0"))

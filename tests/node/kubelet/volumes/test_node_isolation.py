@@ -278,3 +278,46 @@ def test_system_logs_have_nothing_of_the_machine(files: NodeFiles, machine: Path
     parts = compose_system_logs(files, machine)
     assert all(part.is_relative_to(files.root.parent) for part in parts.values())
     assert sorted(entry.name for entry in machine.iterdir()) == ["notes", "src"]
+
+
+def test_shared_memory_is_the_nodes_and_writable_but_other_devices_are_the_machines() -> None:
+    isolation = NodeIsolation()
+    assert isolation.machine_path(Path("/dev/shm/data")) is None and not isolation.is_read_only(Path("/dev/shm/data"))
+    assert isolation.machine_path(Path("/dev/null")) == Path("/dev/null")
+    assert isolation.machine_path(Path("/etc/ssl/certs/no such file")) is None
+
+
+def test_read_only_mount_of_the_home_does_not_freeze_the_volumes_of_a_cluster_in_it(tmp_path: Path) -> None:
+    home = NodeMount(node_path="/home", machine_path=str(tmp_path), is_read_only=True)
+    isolation = NodeIsolation(mounts=[home], cluster_directories=[tmp_path / "cluster"])
+    assert isolation.is_read_only_on_machine(tmp_path / "notes")
+    assert not isolation.is_read_only_on_machine(tmp_path / "cluster/volumes")
+
+
+def test_only_a_read_only_mount_of_the_same_files_covers_a_part_of_an_outer_one(machine: Path) -> None:
+    mounts = [
+        NodeMount(node_path="/work", machine_path=str(machine)),
+        NodeMount(node_path="/work/src", machine_path=f"{machine}/src", is_read_only=True),
+        NodeMount(node_path="/work/notes", machine_path=f"{machine}/notes"),
+        NodeMount(node_path="/work/out", machine_path=f"{machine}/src/out", is_read_only=True),
+    ]
+    assert NodeIsolation(mounts=mounts).read_only_parts() == [(machine / "src").resolve()]
+
+
+def test_link_from_a_writable_mount_into_a_read_only_one_is_only_read(files: NodeFiles, machine: Path) -> None:
+    (machine / "src/out/up").symlink_to(machine / "src")
+    assert files.isolation.is_read_only(Path("/src/build/up"))
+
+
+@pytest.mark.parametrize("path", ["/var/lib/kubelet", "/var/lib/kubelet/pods/other"])
+def test_usual_directory_of_a_kubelet_is_refused_with_the_true_one(files: NodeFiles, path: str) -> None:
+    with pytest.raises(ContainerConfigError, match=str(files.root)):
+        locate(files, path)
+
+
+@pytest.mark.parametrize("propagation", [None, "None", "HostToContainer"])
+def test_mount_of_a_read_only_path_is_read_only_with_any_propagation(files: NodeFiles, propagation: str) -> None:
+    volume = Volume(name="v", hostPath=HostPathVolumeSource(path="/src"))
+    mount = VolumeMount(name="v", mountPath="/v", mountPropagation=propagation)
+    [mount] = with_read_only_mounts([mount], [volume], files.root, files.isolation)
+    assert mount.readOnly and bool(mount.recursiveReadOnly) == (propagation != "HostToContainer")

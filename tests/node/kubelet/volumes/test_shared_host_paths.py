@@ -14,6 +14,7 @@ from unittest.mock import AsyncMock, Mock
 import msgspec
 import pytest
 
+from minik8s.api import errors
 from minik8s.api.core_v1 import PersistentVolume, Pod
 from minik8s.control.controllers.volumes.recycler import plan_recycling
 from minik8s.node.kubelet.pods.host_path_setup import locate_persistent_volume, locate_volume
@@ -453,3 +454,89 @@ def test_new_volume_does_not_share_with_an_inner_one_that_a_pod_of_another_node_
     link.parent.mkdir(parents=True)
     link.symlink_to(inner)
     assert data.mount(0, name="two") != inner.parent
+
+
+def mount_with(node: Mock, volume: PersistentVolume, *, is_refresh: bool = False) -> Path:
+    locating = locate_persistent_volume(node, make_pod("db"), "v", volume, is_for_one_node=True, is_refresh=is_refresh)
+    return Path(asyncio.run(locating).spec.hostPath.path)
+
+
+def test_kubelet_that_may_not_list_volumes_takes_each_recorded_one_for_living(data):
+    first = data.mount(1, name="one")
+    (first / "rows").touch()
+    node = data.node(0)
+    node.volume_reader = None
+    assert mount_with(node, data.volume(name="two")) != first
+    assert data.notes == data.warnings == {}
+
+
+@pytest.mark.parametrize(("code", "is_passing"), [(503, True), (400, False)])
+def test_volume_is_not_placed_while_the_list_of_the_others_fails(data, code, is_passing):
+    node = data.node(0)
+    node.volume_reader.list.side_effect = (errors.service_unavailable if code == 503 else errors.bad_request)("broken")
+    node.report_mount_failure = lambda pod, message, is_passing: OSError(is_passing, message)
+    with pytest.raises(OSError, match="cannot list PersistentVolumes") as failure:
+        mount_with(node, data.volume())
+    assert failure.value.errno == is_passing
+
+
+def test_refresh_uses_the_last_list_and_tells_a_pod_that_its_files_are_elsewhere(data):
+    place = data.mount(1)
+    (place / "rows").touch()
+    node = data.node(0)
+    node.refresh_s = 3600
+    link = claim_link(node.pod_directory("db"), "v")
+    link.parent.mkdir(parents=True)
+    link.symlink_to(data.mount_own(0))
+    for _ in range(2):
+        assert mount_with(node, data.volume(), is_refresh=True) == place
+    assert node.volume_reader.list.await_count == 1
+    assert f"empty directory {link.readlink()}" in data.warnings["HostPathDiverged"]
+    assert data.mount(0, name="two") != place  # A refresh is no mount on this node.
+
+
+def test_recycler_does_not_empty_the_directory_of_its_node_if_its_volume_is_unknown(data):
+    data.mount(1)
+    volume = data.volume(persistentVolumeReclaimPolicy="Recycle", phase="Released")
+    pod = msgspec.convert(plan_recycling(volume, None).pod, Pod)
+    data.volumes.clear()
+    with pytest.raises(OSError, match="cannot find the volume to recycle"):
+        asyncio.run(locate_volume(data.node(0), pod, pod.spec.volumes[0]))
+
+
+@pytest.mark.parametrize("other", [{"phase": "Released"}, {"claimRef": None}], ids=str)
+def test_volume_on_the_machine_shares_only_with_bound_ones(data, other):
+    data.path.mkdir()
+    data.volume(name="other", **other)
+    data.mount(0)
+    assert data.notes == data.warnings == {}
+
+
+def test_new_volume_does_not_share_with_an_outer_one_that_a_pod_of_another_node_has(data):
+    outer = data.mount(0, name="one")
+    link = claim_link(data.node(1).pod_directory("db"), "v")
+    link.parent.mkdir(parents=True)
+    link.symlink_to(outer)
+    assert not data.mount(0, "inner", name="two").is_relative_to(outer)
+
+
+@pytest.mark.parametrize(("text", "has_files"), [("", False), ("r", True)])
+def test_file_counts_as_data_unless_it_is_empty(data, text, has_files):
+    source = {"path": str(data.path), "type": "FileOrCreate"}
+    left = data.mount(1, name="one", hostPath=source)
+    left.write_text(text)
+    data.volumes.clear()
+    assert (data.mount(0, name="two", hostPath=source) == left) == has_files
+
+
+def test_directory_that_a_database_has_made_private_counts_as_data(data, monkeypatch):
+    private = data.mount_own(1)
+    scandir = os.scandir
+
+    def denied(path):
+        if path == private:
+            raise PermissionError(errno.EACCES, "private")
+        return scandir(path)
+
+    monkeypatch.setattr(os, "scandir", denied)
+    assert data.mount(0) == private

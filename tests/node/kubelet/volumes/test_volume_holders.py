@@ -19,7 +19,14 @@ def pod_with_link(cluster: Path, node: int, files: str) -> Path:
 
 @pytest.mark.parametrize(
     ("own", "other", "is_found"),
-    [("/a", "/a", True), ("/a", "/a/b", True), ("/a", "/ab", False), ("disk", "disk", True), ("disk", "other", False)],
+    [
+        ("/a", "/a", True),
+        ("/a", "/a/b", True),
+        ("/a/b", "/a", True),
+        ("/a", "/ab", False),
+        ("disk", "disk", True),
+        ("disk", "other", False),
+    ],
 )
 def test_pod_of_another_node_is_found_if_it_has_the_same_files(tmp_path, own, other, is_found):
     pod_with_link(tmp_path, 1, other)
