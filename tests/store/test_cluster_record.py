@@ -6,7 +6,7 @@ import socket
 import pytest
 
 from minik8s.kit.process.run import StartError
-from minik8s.store.cluster_record import read_cluster, write_cluster
+from minik8s.store.cluster_record import describe_override, read_cluster, write_cluster
 from minik8s.store.initial_cluster import parse_cluster
 from minik8s.store.services.membership import ClusterMembershipService
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -163,3 +163,18 @@ def test_record_that_a_crash_has_cut_short_counts_as_none(tmp_path):
         for remains in (data[:size], data[:size].ljust(len(data), b"\0")):
             record.write_bytes(remains)
             assert read_cluster(tmp_path) is None
+
+
+@pytest.mark.parametrize(
+    ("members", "token", "joins", "ignored"),
+    [
+        ("b=http://h:2,a=http://h:1", "token", False, ""),
+        ("a=http://h:1,other=http://h:2", "other", True, ""),
+        ("a=http://h:1,b=http://h:2", "other", False, "--initial-cluster-token"),
+        ("a=http://h:1", "token", True, "--initial-cluster"),
+    ],
+)
+def test_flag_is_called_ignored_only_if_the_record_differs(tmp_path, members, token, joins, ignored):
+    recorded = parse_cluster("a=http://h:1,b=http://h:2", "token")
+    sentence = describe_override(tmp_path, recorded, parse_cluster(members, token), joins=joins)
+    assert sentence.partition(" ")[0] == ignored

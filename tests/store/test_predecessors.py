@@ -68,7 +68,10 @@ WRAPPED_PUT = commands.as_user("root", commands.WITH_ID + bytes(20) + PUT)
         pytest.param(log_with(*SHARED[:3], (3, WRITER, PUT)), 4, True, id="other write with the same revision"),
         pytest.param(log_with(*SHARED, *[(2, WRITER, PUBLISH)] * 3, first_index=7), 5, True, id="write in snapshot"),
         pytest.param(log_with(*SHARED, *[(2, WRITER, PUBLISH)] * 3, first_index=7), 4, None, id="later snapshot"),
+        pytest.param(log_with(*SHARED, (2, WRITER, PUBLISH), first_index=5), 4, False, id="compacted up to the end"),
         pytest.param(log_with((1, STRANGER, PUT)), 2, True, id="founded again"),
+        pytest.param(log_with((1, STRANGER, PUT)), 1, True, id="founded again, with a write that is not applied"),
+        pytest.param(log_with((1, STRANGER, PUBLISH)), 2, None, id="founded again, without a write in the log"),
         pytest.param(log_with((1, STRANGER, PUBLISH)), 1, False, id="founded again and unused"),
         pytest.param(log_with(*[(1, STRANGER, PUT)] * 3, first_index=3), 4, None, id="unknown history"),
     ],
@@ -94,3 +97,19 @@ def test_origin_names_the_latest_predecessors_and_fits_into_a_handshake():
 @pytest.mark.parametrize("origin", ["", "abc", "abc.", "abc.é", "abc.kQE=", "abc.a"])
 def test_origin_without_readable_predecessors_names_none(origin):
     assert predecessors_in(origin) == []
+
+
+def test_write_counts_among_the_other_commands_of_its_batch():
+    journal = log_with(*SHARED)
+    journal.add(encode_batch(CommandBatch("a", WRITER, 6, [PUBLISH, PUT])), 6, 2)
+    assert REPLACED.lacks_writes(journal, 4) is True
+
+
+def test_last_writer_proves_a_common_history_if_the_start_of_the_log_is_gone():
+    compacted = log_with(*SHARED, first_index=4)
+    replaced = msgspec.structs.replace(REPLACED, log=summarize_log(compacted))
+    assert replaced.lacks_writes(compacted, 4) is False
+
+
+def test_store_without_predecessors_has_the_origin_of_earlier_releases():
+    assert encode_origin("digest", []) == "digest"

@@ -4,19 +4,23 @@ import itertools
 import os
 import random
 import shutil
+from contextlib import closing
 
 import pytest
 
 from minik8s.kit.process.errors import StartError
 from minik8s.store.backups import forced_cluster
 from minik8s.store.backups.restore_member_data import LEAP, read_stopped_member
-from minik8s.store.cluster_record import read_cluster
+from minik8s.store.cluster_record import read_cluster, write_cluster
 from minik8s.store.initial_cluster import parse_cluster
 from minik8s.store.predecessors import predecessors_in
+from minik8s.store.raft.wal import LogSegments
 from minik8s.store.state import commands
+from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.factories import scenario
 from tests.store.backups.member_logs import put, write_log
+from tests.store.raft.storages import record_syncs
 from tests.store.whole_members import WholeMembers
 
 FLAGS = parse_cluster("a=http://127.0.0.1:1,b=http://127.0.0.1:2", "token")
@@ -159,3 +163,56 @@ async def test_old_member_cannot_join_with_its_data_even_if_it_is_added_by_name(
         with pytest.raises(ExceptionGroup) as refusal:
             await members.ready("b")
         assert refusal.group_contains(StartError, match="started with --force-new-cluster")
+
+
+@pytest.mark.parametrize(("file", "is_due"), [("wal/LOCK", False), ("wal/1.wal", True), ("snap/1.snap", True)])
+def test_flag_acts_only_on_a_log_or_a_snapshot(tmp_path, caplog, file, is_due):
+    (tmp_path / file).parent.mkdir()
+    (tmp_path / file).touch()
+    assert forced_cluster.is_due(tmp_path, has_flag=True) == is_due
+    forced_cluster.warn_of_ignored_flag(tmp_path)
+    assert ("no data to keep" in messages(caplog)) != is_due
+
+
+def test_flag_acts_again_after_a_start_without_it_and_each_start_is_recorded_durably(tmp_path, monkeypatch):
+    write_log(tmp_path, put(b"key"))
+    syncs = record_syncs(monkeypatch)
+    for has_flag in (True, False, False):
+        syncs.clear()
+        forced_cluster.record_flag(tmp_path, has_flag=has_flag)
+        assert forced_cluster.is_due(tmp_path, has_flag=True) != has_flag
+        assert [name for name, _ in syncs] == ["wal"]
+
+
+def test_staged_state_is_completed_without_the_flag_but_not_beside_another_process(tmp_path):
+    write_log(tmp_path, put(b"key"))
+    (tmp_path / "snap").mkdir()
+    forced_cluster.stage_snapshot(tmp_path, StoreStateMachine(), [])
+    assert forced_cluster.is_due(tmp_path, has_flag=False)
+    with closing(LogSegments(tmp_path / "wal", member="a", segment_bytes=0)) as other:
+        other.lock()
+        with pytest.raises(StartError, match="in use by another process"):
+            force(tmp_path)
+    assert list(tmp_path.glob("wal/*.wal"))
+
+
+def test_staged_state_is_durable_before_the_log_goes_and_the_member_then_joins_nobody(tmp_path, monkeypatch):
+    write_log(tmp_path, put(b"key"))
+    (tmp_path / "initial-cluster-state").write_text("existing")
+    (tmp_path / "snap").mkdir()
+    forced_cluster.stage_snapshot(tmp_path, StoreStateMachine(), [])
+    syncs = record_syncs(monkeypatch)
+    force(tmp_path)
+    assert syncs[0] == ("snap", ["FORCED"])
+    assert (tmp_path.name, ["snap", "wal"]) in syncs
+
+
+def test_founder_without_keys_can_be_forced_and_its_record_outranks_its_flags(tmp_path):
+    write_log(tmp_path)
+    (tmp_path / "initial-cluster-state").write_text("new")
+    recorded = parse_cluster("a=http://127.0.0.1:3,c=http://127.0.0.1:4", "recorded")
+    write_cluster(tmp_path, recorded)
+    force(tmp_path)
+    [predecessor] = predecessors_in(read_stopped_member(tmp_path, "a").origin)
+    assert (predecessor.cluster_id, predecessor.refounded_id) == (recorded.id, recorded.id)
+    assert read_cluster(tmp_path).token == "recorded"

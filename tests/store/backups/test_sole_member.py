@@ -9,11 +9,14 @@ import pytest
 from minik8s.kit.process.errors import StartError
 from minik8s.store.backups import forced_cluster
 from minik8s.store.backups.restore_member_data import read_stopped_member
+from minik8s.store.backups.restored_member import write_restored_member
 from minik8s.store.backups.sole_member import rename_sole_member
 from minik8s.store.cluster_record import read_cluster, write_cluster
 from minik8s.store.initial_cluster import parse_cluster
 from minik8s.store.predecessors import predecessors_in
 from minik8s.store.state import commands
+from minik8s.store.state.state_machine import StoreStateMachine
+from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.factories import scenario
 from tests.store.backups.member_logs import put, write_log
 from tests.store.whole_members import WholeMembers
@@ -115,3 +118,25 @@ def test_record_without_data_is_left_to_the_start(tmp_path):
     write_cluster(tmp_path, parse_cluster(f"a={URL[0]}", "token"))
     rename_sole_member(tmp_path, "b", {})
     assert forced_cluster.recorded_member(tmp_path) == ("a", URL)
+
+
+def test_member_that_keeps_its_name_keeps_its_log(tmp_path):
+    write_member(tmp_path)
+    rename_sole_member(tmp_path, "a", {"a": URL})
+    assert list(tmp_path.glob("wal/*.wal"))
+
+
+def test_restored_member_that_has_not_run_gets_the_name_in_its_record(tmp_path):
+    write_restored_member(StoreStateMachine(), tmp_path, parse_cluster(f"a={URL[0]}", "token"))
+    rename_sole_member(tmp_path, "b", {})
+    assert read_cluster(tmp_path) == parse_cluster(f"b={URL[0]}", "token")
+
+
+def test_renamed_member_has_no_entry_and_no_alarm_of_its_old_id(tmp_path):
+    alarm = rpc.AlarmRequest(action=rpc.AlarmRequest.ACTIVATE, memberID=7, alarm=rpc.NOSPACE)
+    published = commands.PUBLISH + rpc.Member(ID=7, name="a").SerializeToString()
+    write_log(tmp_path, published, commands.ALARM + alarm.SerializeToString())
+    write_cluster(tmp_path, parse_cluster(f"a={URL[0]}", "token"))
+    rename_sole_member(tmp_path, "b", {})
+    machine = read_stopped_member(tmp_path, "b").machine
+    assert not machine.members and not machine.raised_alarms

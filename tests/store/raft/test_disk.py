@@ -11,10 +11,12 @@ import msgspec
 import pytest
 
 from minik8s.kit.process.run import StartError
+from minik8s.store.backups.restore_member_data import write_member_data
 from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.errors import LogWriteFailed, MemberDataDamaged
 from minik8s.store.raft.journal import HardState
 from minik8s.store.raft.snapshots import RESTORED_INDEX, RESTORED_TERM, SnapshotHeader
+from minik8s.store.state.state_machine import StoreStateMachine
 from tests.helpers.factories import scenario
 from tests.store.raft.members import config_of_a, configs
 from tests.store.raft.storages import encode_snapshot, open_files, record_syncs
@@ -177,3 +179,25 @@ async def test_slow_disk_delays_each_write_before_it_begins(tmp_path):
         for _ in range(2):
             await disk.append(NO_RECORDS, NO_RECORDS, 0)
     assert segment_counts == [0, 1]
+
+
+@scenario
+async def test_first_start_is_known_to_follow_the_flag_before_it_is_recorded_as_joining(tmp_path, syncs):
+    await start(tmp_path, joins=True)
+    (mark,) = {path.name for path in tmp_path.glob("wal/*")} - {"LOCK"}
+    earlier = syncs[: syncs.index(("initial-cluster-state", b"existing"))]
+    assert any(name == "wal" and mark in content for name, content in earlier)
+
+
+@pytest.mark.parametrize("recorded", ["", "existing"])
+@scenario
+async def test_restored_member_joins_only_once_it_has_found_a_store(tmp_path, recorded):
+    write_member_data(StoreStateMachine(), tmp_path)
+    if recorded:
+        await start(tmp_path)
+        (tmp_path / "initial-cluster-state").write_text(recorded)
+    with storage(tmp_path, joins=True) as disk:
+        assert (await disk.open()).joins is False
+        await disk.record_joining()
+        await disk.append(FIRST_TERM, NO_RECORDS, 0)
+    assert (await start(tmp_path)).joins is True

@@ -26,6 +26,7 @@ def journal_of(*changes: str, commit_index: int, join_index: int = 0) -> Journal
         pytest.param(["bc"], 2, 2, id="removed"),
         pytest.param(["bc"], 1, 0, id="removal is not committed"),
         pytest.param(["bc", "abc"], 2, 0, id="being added again"),
+        pytest.param(["abc", "bc"], 2, 0, id="removal after a committed change"),
         pytest.param([], 1, 0, id="members never changed"),
     ],
 )
@@ -40,6 +41,7 @@ def test_peer_reports_only_a_committed_list(changes, commit_index, expected):
         pytest.param(journal_of(commit_index=1), False, 0, False, id="peer cannot tell"),
         pytest.param(journal_of("bc", "abc", commit_index=3, join_index=3), True, 5, True, id="added member"),
         pytest.param(journal_of("bc", "abc", commit_index=3, join_index=3), True, 2, False, id="peer is behind"),
+        pytest.param(journal_of("bc", "abc", commit_index=3), True, 3, False, id="same entry"),
         pytest.param(journal_of("bc", commit_index=2, join_index=2), True, 3, False, id="not yet added here"),
         pytest.param(journal_of("abc", commit_index=2, join_index=9), True, 5, False, id="earlier one of its name"),
         pytest.param(journal_of(commit_index=1), True, 5, False, id="new member"),
