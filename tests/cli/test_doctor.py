@@ -6,7 +6,9 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
+from types import SimpleNamespace
 
+import msgspec
 import pytest
 from click.testing import CliRunner
 
@@ -16,9 +18,8 @@ from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.teardown import stop_cluster
 from tests.helpers.waiting import wait_until
 
-pytestmark = pytest.mark.long
 
-
+@pytest.mark.long
 def test_engine_check_passes_for_the_process_engine_and_leaves_no_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -28,6 +29,7 @@ def test_engine_check_passes_for_the_process_engine_and_leaves_no_files(
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.long
 def test_engine_check_reports_an_import_error_of_a_broken_python_installation(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -50,6 +52,7 @@ engine_smoke_test.run_engine_smoke_test("fake")
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("number", "has_started"), [(signal.SIGTERM, True), (signal.SIGKILL, False)])
 def test_temporary_cluster_and_its_files_end_with_the_command(number: signal.Signals, *, has_started: bool) -> None:
     line = [sys.executable, "-c", HANGING_CHECK]
@@ -70,12 +73,14 @@ def test_temporary_cluster_and_its_files_end_with_the_command(number: signal.Sig
             stop_cluster(directory)
 
 
+@pytest.mark.long
 def test_proxy_without_an_exception_for_the_cluster_gets_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("minik8s.cluster.doctor.find_missing_requirements", lambda machine: {})
     environment = {"HTTPS_PROXY": "http://127.0.0.1:1", "NO_PROXY": None, "no_proxy": None}
     assert "warning: HTTPS_PROXY is set" in CliRunner().invoke(command, env=environment).output
 
 
+@pytest.mark.long
 def test_engine_whose_volumes_were_not_mounted_works_only_in_part(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("minik8s.cluster.doctor.find_missing_requirements", lambda machine: {"process": []})
     trial = EngineTrial(mount_warning="mount is refused")
@@ -83,3 +88,40 @@ def test_engine_whose_volumes_were_not_mounted_works_only_in_part(monkeypatch: p
     output = CliRunner().invoke(command).output
     assert "works in part" in output
     assert "its pod's volumes were not at their mountPath" in output
+
+
+@pytest.mark.parametrize(
+    ("is_needed", "has_user", "trial", "verdict", "detail"),
+    [
+        (False, True, EngineTrial(), "works:", "limitation: a tool"),
+        (False, False, EngineTrial(), "works in part:", "only run as root"),
+        (False, True, EngineTrial(mount_warning="refused"), "works in part:", "limitation: refused"),
+        (False, False, EngineTrial("no sandbox"), "does not work:", "failed: no sandbox"),
+        (True, False, None, "does not work:", "missing: a tool"),
+    ],
+)
+def test_engine_works_only_as_far_as_its_pod_has_shown(
+    monkeypatch, is_needed, has_user, trial, verdict, detail
+) -> None:
+    def requirement(what: str) -> SimpleNamespace:
+        return SimpleNamespace(what=what, remedy="install it", is_needed=is_needed)
+
+    def try_engine(engine: str, *, as_root: bool) -> EngineTrial:
+        assert trial and as_root != has_user
+        return trial
+
+    replacements = {
+        "kit.machine.facts.collect_machine_facts": lambda **options: msgspec.defstruct("Facts", ["disks_error"])(""),
+        "node.disks.loop_devices.why_loop_mounts_unsupported": lambda directory: "",
+        "cluster.doctor.find_missing_requirements": lambda machine: {"process": [requirement("a tool")]},
+        "cluster.doctor.has_pod_user": lambda *arguments: has_user,
+        "cluster.doctor.unmounted_volumes": lambda machine, warning: [requirement(warning)],
+        "cli.engine_smoke_test.try_engine": try_engine,
+    }
+    for name, replacement in replacements.items():
+        monkeypatch.setattr(f"minik8s.{name}", replacement)
+    result = CliRunner().invoke(command, catch_exceptions=False)
+    assert f"process  {verdict}" in result.output and detail in result.output
+    assert ("its pod" in result.output) == (verdict == "works in part:")
+    assert ("failed" in result.output) == ("failed" in detail)
+    assert result.exit_code == (verdict == "does not work:")

@@ -3,9 +3,14 @@
 import os
 import subprocess
 import sys
+from importlib import metadata
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
+
+from minik8s.api.releases import NEWEST
+from minik8s.cli import entry
 
 
 @pytest.mark.long
@@ -23,3 +28,20 @@ def test_ctrl_c_during_the_imports_prints_no_traceback(tmp_path: Path) -> None:
     line = [Path(sys.executable).with_name("minik8s"), "status"]
     done = subprocess.run(line, env=os.environ | {"PYTHONPATH": str(tmp_path)}, capture_output=True, text=True)
     assert (done.returncode, done.stderr.strip()) == (1, "Aborted!")
+
+
+@pytest.mark.parametrize(
+    ("module", "version", "raised"),
+    [
+        ("lightkube.models.core_v1", "1.2.0", SystemExit),
+        ("lightkube.models.core_v1", f"1.{NEWEST}0.0", SystemExit),
+        ("lightkube.models.core_v1", f"1.{NEWEST}.0", ImportError),
+        ("yaml", "1.2.0", ImportError),
+        (None, "1.2.0", ImportError),
+    ],
+)
+def test_missing_model_is_blamed_only_on_models_of_another_release(monkeypatch, module, version, raised) -> None:
+    monkeypatch.setattr(entry, "_run_main_command", Mock(side_effect=ImportError("missing", name=module)))
+    monkeypatch.setattr(metadata, "version", lambda name: version)
+    with pytest.raises(raised, match=f"lightkube-models {version}" if raised is SystemExit else "missing"):
+        entry.run()

@@ -23,3 +23,22 @@ def test_port_forward_rule_does_not_reject_other_ports_of_the_same_ip() -> None:
     ruleset = nft.render(rules, "10.20.0.0/16")
     assert "192.0.2.1 . tcp . 8080" in ruleset.elements["services"]
     assert ruleset.elements["cluster-ips"] == {}
+
+
+def proxy_with_mapped_ports(text: str, mode: str = "userspace") -> tuple[int, tuple]:
+    shared = ComponentGroup()
+    args = ["--server", "127.0.0.1:1", "--proxy-mode", mode, "--cluster-cidr", "10.244.0.0/16", "--map-ports", text]
+    done = CliRunner().invoke(command, args, obj=shared)
+    return done.exit_code, shared.parts[0].component._config.mapped if shared.parts else ()
+
+
+def test_only_a_mapped_port_of_tcp_has_a_fallback_and_only_a_proxy_in_user_space_serves_it() -> None:
+    text = ",".join(f"192.0.2.1:80/{protocol}=192.0.2.2:81=192.0.2.3:82" for protocol in ("TCP", "UDP"))
+    _, (tcp, udp, plain) = proxy_with_mapped_ports(f"{text},192.0.2.1:90/TCP=192.0.2.2:91,")
+    assert (tcp.target.port, tcp.fallback.port, udp.fallback, plain.fallback) == (81, 82, None, None)
+    assert proxy_with_mapped_ports(text, "nftables") == (0, ())
+
+
+@pytest.mark.parametrize("text", ["192.0.2.1:80/SCTP=192.0.2.2:80", "192.0.2.1:80/TCP=name:80", "192.0.2.1:80/TCP"])
+def test_wrong_mapped_port_is_a_usage_error(text: str) -> None:
+    assert proxy_with_mapped_ports(text) == (2, ())

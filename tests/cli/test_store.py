@@ -13,14 +13,17 @@ from click.testing import CliRunner
 
 from minik8s.cli import store
 from minik8s.cli.main import main
-from minik8s.store.cluster_record import write_cluster
+from minik8s.store.backups.restored_member import write_restored_member
+from minik8s.store.cluster_record import read_cluster, write_cluster
 from minik8s.store.initial_cluster import parse_cluster
+from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.ports import free_port
 from tests.store.backups import member_logs
 from tests.store.replicas import Replicas
 
-pytestmark = pytest.mark.long
+TWO_MEMBERS = "new=http://h:1,b=http://h:2"
+
 
 STORE = [Path(sys.executable).parent / "minik8s", "store"]
 
@@ -29,6 +32,7 @@ def run(*flags: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([*STORE, *flags], capture_output=True, text=True, timeout=120, check=False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("flags", "expected"),
     [
@@ -48,6 +52,7 @@ def test_wrong_flags_are_refused(flags, expected):
     assert expected in done.stderr
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flag", ["--listen-client-urls", "--listen-peer-urls", "--listen-metrics-urls"])
 def test_port_in_use_is_reported(flag, tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as taken:
@@ -61,6 +66,7 @@ def test_port_in_use_is_reported(flag, tmp_path):
     assert "Traceback" not in done.stderr
 
 
+@pytest.mark.long
 def test_unwritable_data_directory_is_reported():
     urls = [f"--listen-{what}-urls=http://127.0.0.1:{free_port()}" for what in ("client", "peer")]
     done = run("--data-dir=/proc/minik8s", *urls)
@@ -79,6 +85,7 @@ def small_disk(tmp_path):
     subprocess.run(["umount", "--lazy", tmp_path], check=True)
 
 
+@pytest.mark.long
 def test_a_full_disk_stops_the_store_and_loses_nothing(small_disk):
     async def main() -> None:
         async with Replicas(small_disk, count=1) as replicas:
@@ -102,6 +109,7 @@ def test_a_full_disk_stops_the_store_and_loses_nothing(small_disk):
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_store_keeps_its_data_across_sigterm_and_restart(tmp_path):
     async def main() -> None:
         async with Replicas(tmp_path, count=1) as replicas:
@@ -125,6 +133,10 @@ def test_store_keeps_its_data_across_sigterm_and_restart(tmp_path):
     [
         pytest.param([], "a", "http://h:1", id="short command"),
         pytest.param(["--name=new"], "new", "http://h:1", id="new name"),
+        pytest.param(["--name=b"], "b", "http://h:2", id="name of a peer"),
+        pytest.param(
+            ["--name=new", "--listen-peer-urls=http://127.0.0.1:3"], "new", "http://127.0.0.1:3", id="new URL"
+        ),
         pytest.param(["--initial-cluster=default=http://h:3"], "default", "http://h:3", id="listed default name"),
     ],
 )
@@ -140,3 +152,25 @@ def test_forced_member_keeps_its_name_and_url_unless_flags_give_others(tmp_path,
     write_cluster(tmp_path, parse_cluster("b=http://h:2,a=http://h:1", "token"), is_synced=False)
     done = CliRunner().invoke(main, ["store", "--force-new-cluster", f"--data-dir={tmp_path}", *flags])
     assert chosen == [(name, {name: (url,)})], done.output
+
+
+@pytest.mark.parametrize(
+    ("flags", "is_restored", "name"),
+    [
+        pytest.param([], False, "new", id="has run"),
+        pytest.param([f"--initial-cluster={TWO_MEMBERS}"], False, "new", id="has run, and will grow"),
+        pytest.param(["--force-new-cluster"], False, "a", id="left to the forcing"),
+        pytest.param(["--initial-cluster=new=http://h:1"], True, "new", id="restored"),
+        pytest.param([f"--initial-cluster={TWO_MEMBERS}"], True, "a", id="restored to found a larger store"),
+    ],
+)
+def test_only_member_of_a_store_takes_the_name_of_its_start(tmp_path, monkeypatch, flags, is_restored, name):
+    monkeypatch.setattr(store, "_build_member", lambda config: sys.exit())
+    cluster = parse_cluster("a=http://h:1", "token")
+    if is_restored:
+        write_restored_member(StoreStateMachine(), tmp_path, cluster)
+    else:
+        member_logs.write_log(tmp_path)
+        write_cluster(tmp_path, cluster, is_synced=False)
+    done = CliRunner().invoke(main, ["store", "--name=new", f"--data-dir={tmp_path}", *flags])
+    assert (done.exit_code, list(read_cluster(tmp_path).peer_urls)) == (0, [name]), done.output

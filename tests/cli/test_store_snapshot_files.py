@@ -12,6 +12,7 @@ from minik8s.cluster.backups.archive import ArchiveWriter
 from minik8s.cluster_copy.errors import CopyError
 from minik8s.cluster_copy.sources.dumps import read_dump
 from minik8s.kit.process.errors import StartError
+from minik8s.store.backups.backup import UnconfirmedState, encode_backup
 from minik8s.store.backups.restore_member_data import write_member_data
 from minik8s.store.etcd_data import refuse_etcd_data
 from minik8s.store.state.state_machine import StoreStateMachine
@@ -128,3 +129,18 @@ def test_restored_members_start_although_their_flags_say_existing(tmp_path):
 
     peer_urls = WholeMembers(tmp_path).peer_urls
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("mark", [None, UnconfirmedState("s1", 2)], ids=["confirmed", "unconfirmed"])
+@pytest.mark.parametrize("reader", OWN_FORMATS["snapshot"])
+def test_each_reader_warns_only_of_a_snapshot_that_may_lack_writes(reader, mark, tmp_path):
+    file = tmp_path / "saved"
+    file.write_bytes(b"".join(encode_backup(StoreStateMachine(), mark)))
+    result = run(reader, file)
+    assert (MAY_LACK in result.output, "warning" in result.stderr) == (bool(mark), bool(mark))
+    assert reader != "check" or (MAY_LACK in result.stdout) == bool(mark)
+
+
+def test_snapshot_of_a_later_release_is_refused_without_a_traceback(tmp_path):
+    (tmp_path / "saved").write_bytes(b"minik8s store backup 9\nwhatever follows")
+    assert "has format 9" in run("status", tmp_path / "saved").stderr

@@ -133,3 +133,22 @@ def test_file_is_read_as_people_save_it(content):
 def test_unreadable_file_is_refused_with_the_cause(content, reason):
     result = CliRunner().invoke(command, ["-"], input=content)
     assert result.exit_code == 2 and reason in result.output
+
+
+def test_report_of_a_run_is_on_standard_output_unless_that_has_the_json():
+    text, as_json = (CliRunner().invoke(command, ["-", *flags], input=f"\n{RUN}") for flags in ([], ["--json"]))
+    assert text.stdout.startswith("calls: 1 ") and text.stdout.endswith("verdict: no mistake found\n")
+    assert (as_json.stderr, json.loads(as_json.stdout)["verdict"]) == (text.stdout, "no mistake found")
+
+
+@pytest.mark.parametrize(
+    "revision, verdict, is_linearizable", [(2, "no mistake found", True), (90, "cannot be judged", None)]
+)
+def test_json_of_a_complete_history_claims_only_what_was_judged(revision, verdict, is_linearizable):
+    line = encode_line(call(Put("a", "1"), CallResponse(revision, (PutResult(),)), 0, 1))
+    report = json.loads(CliRunner().invoke(command, ["-", "--json"], input=line).stdout)
+    assert (report["verdict"], report["linearizable"]) == (verdict, is_linearizable)
+
+
+def test_file_that_cannot_be_decoded_is_no_verdict():
+    assert CliRunner().invoke(command, ["-"], input=RUN.encode("utf-16")[:-1]).exit_code == 2

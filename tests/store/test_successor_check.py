@@ -12,6 +12,7 @@ from minik8s.store.raft.frames import encode_frame
 from minik8s.store.raft.journal import Journal
 from minik8s.store.successor_check import FORMAT, StoreReplaced, SuccessorCheck, record_path
 from tests.store.backups.member_logs import put, write_log
+from tests.store.raft.storages import record_syncs
 
 SUCCESSOR = encode_origin("digest", [Predecessor(cluster_id=5, refounded_id=5, revision=1, log=LogSummary())])
 
@@ -53,3 +54,20 @@ def test_torn_record_is_ignored_and_one_of_a_later_release_is_refused(tmp_path):
     record_path(tmp_path).write_bytes(encode_frame(FORMAT + 1, b"{}"))
     with pytest.raises(StartError, match="format"):
         SuccessorCheck("a", tmp_path)
+
+
+def test_word_of_a_peer_is_recorded_durably_and_once_in_place_of_a_torn_record(tmp_path, monkeypatch):
+    (tmp_path / "wal").mkdir()
+    record_path(tmp_path).write_bytes(b"torn" * 200)
+    syncs = record_syncs(monkeypatch)
+    check = SuccessorCheck("a", tmp_path)
+    check.on_peer_origin("h:1", SUCCESSOR)
+    assert is_stopped(check) and is_stopped(SuccessorCheck("a", tmp_path))
+    (_, content), directory = syncs
+    assert directory == ("wal", ["REPLACED"]) and b"h:1" in content and b"torn" not in content
+
+
+@pytest.mark.parametrize(("has_more_writes", "words"), [(True, "has"), (None, "may have"), (False, "has no")])
+def test_error_says_whether_writes_would_be_lost(tmp_path, has_more_writes, words):
+    error = StoreReplaced("a", tmp_path, peer_address="h:1", has_more_writes=has_more_writes)
+    assert f"is kept, and {words} writes" in str(error)

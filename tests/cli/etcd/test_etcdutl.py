@@ -122,3 +122,29 @@ def test_restore_that_fills_the_disk_can_be_repeated(monkeypatch):
         full_disk.setattr("os.write", fail)
         assert "No space left" in etcdutl("snapshot restore saved.db").stderr
     assert etcdutl("snapshot restore saved.db").exit_code == 0
+
+
+@pytest.mark.parametrize(("size_bytes", "text"), [(9, "9 B"), (9_960, "10 kB"), (25_400, "25 kB"), (1_240, "1.2 kB")])
+def test_size_has_a_decimal_only_below_ten_of_a_larger_unit(size_bytes, text):
+    summary = SnapshotSummary(hash=1, revision=1, keys=1, versions=1, size_bytes=size_bytes)
+    assert f", {text}," in format_status(summary, "simple")
+
+
+def test_file_after_two_dashes_can_look_like_a_flag():
+    Path("saved.db").rename("-w=saved")
+    assert etcdutl("snapshot status -- -w=saved").exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("flags", "reason"),
+    [
+        (f"--name a --initial-cluster {MEMBERS}", ""),
+        ("--name a --initial-cluster a", "not NAME=URL"),
+        (f"--name c --initial-cluster {MEMBERS}", "no member 'c'"),
+        (f"{AS_A} --name b", "other URLs for b"),
+    ],
+)
+def test_own_command_restores_only_a_member_of_the_listed_store(flags, reason):
+    done = CliRunner().invoke(store_snapshot.command, f"restore saved.db --data-dir new {flags}".split())
+    assert (done.exit_code, Path("new").exists()) == ((2, False) if reason else (0, True))
+    assert reason in done.output

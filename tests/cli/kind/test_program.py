@@ -233,3 +233,37 @@ def test_exported_logs_leave_out_what_links_lead_to(kind: Kind, tmp_path: Path) 
 def test_errors_name_their_cause(kind: Kind, line: str, named: str) -> None:
     with pytest.raises(SystemExit, match=f"ERROR: .*{named}"):
         kind(line)
+
+
+@pytest.mark.parametrize(("words", "left"), [("one", "two\n"), ("--all", "")])
+def test_deletion_of_several_clusters_takes_only_the_named_ones(kind: Kind, words: str, left: str) -> None:
+    for name in ("one", "two"):
+        stopped_cluster(f"kind-{name}", kind_name=name)
+    kind(f"delete clusters {words}")
+    assert kind("get clusters") == left
+
+
+@pytest.mark.parametrize(("source", "error"), [("new/folder", "oci cannot run"), ("file/folder", "cannot be created")])
+def test_missing_source_of_a_mount_is_created_before_the_start(
+    kind: Kind, monkeypatch: pytest.MonkeyPatch, source: str, error: str
+) -> None:
+    monkeypatch.setattr(shutil, "which", lambda *args, **options: None)
+    mounts = [{"hostPath": path, "containerPath": f"/{path}"} for path in ("file", source)]
+    config = {"kind": "Cluster", "apiVersion": "kind.x-k8s.io/v1alpha4", "nodes": [{"extraMounts": mounts}]}
+    Path("file").write_text(json.dumps(config))
+    with pytest.raises(SystemExit, match=error):
+        kind("create cluster --config file")
+    assert Path(source).is_dir() == (source == "new/folder")
+
+
+@pytest.mark.parametrize(
+    ("flag", "is_warned"), [("", False), ("--nodes=node-0,node-1", False), ("--nodes=node-1", True)]
+)
+def test_load_warns_if_it_is_meant_for_only_some_nodes(
+    kind: Kind, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], flag: str, is_warned: bool
+) -> None:
+    monkeypatch.setattr(shutil, "which", lambda *args, **options: None)
+    resolve_settings(default_data_directory() / "kind-ci", RequestedSettings(name="kind-ci", kind_name="ci", nodes=2))
+    with pytest.raises(SystemExit, match="no program `docker`"):
+        kind(f"load docker-image app -n ci {flag}")
+    assert ("--nodes has no effect" in capsys.readouterr().err) == is_warned

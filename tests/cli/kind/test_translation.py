@@ -37,6 +37,10 @@ def warnings_of(config: str) -> list[str]:
         "nodes:\n- role:\tcontrol-plane\t# the first node\t\n",
         "featureGates: {DynamicResourceAllocation: Yes}\nruntimeConfig: {resource.k8s.io/v1: 'true'}",
         "---\nkind: Other",
+        "networking: {disableDefaultCNI: 'OFF', podSubnet: '', ipFamily: , other: {}}",
+        "nodes: [{extraMounts: [{hostPath: /a, containerPath: /var/lib/app}], image: , unknown: []}]",
+        "nodes: [{extraPortMappings: [{containerPort: 80, hostPort: 1}]}]",
+        patches("---\n---\nkind: KubeletConfiguration"),
     ],
 )
 def test_default_is_one_control_plane_node_that_runs_pods(config: str) -> None:
@@ -76,6 +80,7 @@ def test_patches_become_flags_of_components() -> None:
     [
         ("v1.30", "v1.30-worker v1.30-control-plane v1.30-worker2"),
         ("-a", "node-0 node-1 node-2"),
+        ("a" * 38, " ".join(f"{'a' * 38}-{role}" for role in ("worker", "control-plane", "worker2"))),
         ("a" * 39, "node-0 node-1 node-2"),
     ],
 )
@@ -103,6 +108,8 @@ def test_mounts_belong_to_their_node_and_get_absolute_paths() -> None:
         ("nodes: [{extraMounts: [{hostPath: /a, containerPath: /var/lib/kubelet/config.json}]}]", "config.json"),
         (f"nodes: [{{}}, {{role: worker, {patches(_PATCH)}}}]", "InitConfiguration"),
         ("nodes: [{image: 'kindest/node:v1.99.0'}]", "1.99"),
+        ("nodes: [{extraMounts: [{hostPath: /a, containerPath: /a, selinuxRelabel: true}]}]", "selinuxRelabel"),
+        ("name: a.-b", "node-0"),
     ],
 )
 def test_setting_without_its_effect_gets_one_warning(config: str, named: str) -> None:
@@ -168,6 +175,9 @@ def test_names_that_only_kind_allows_become_distinct_valid_names() -> None:
         ("networking: {ipFamily: ipv6}", "ipFamily"),
         ("nodes: [{extraMounts: [{hostPath: /a}]}]", "extraMounts"),
         ("nodes: [{extraMounts: [{hostPath: /a, containerPath: a}]}]", "absolute"),
+        ("nodes: [{extraMounts: [{hostPath: /a, containerPath: /b/..}]}]", "other than /"),
+        ('nodes: [{extraMounts: [{hostPath: "/a\\0", containerPath: /a}]}]', "null character"),
+        (patches("{kind: InitConfiguration, nodeRegistration: {taints: [{key: 'a b', effect: NoSchedule}]}}"), "a b"),
         ("nodes: [{role: worker}]", "at least one control-plane"),
         ("nodes: [{labels: {'a b': c}}]", "a b"),
         ("nodes: [{image: 'mine/node:v1.30.0'}]", "mine/node"),
@@ -188,3 +198,38 @@ def test_names_that_only_kind_allows_become_distinct_valid_names() -> None:
 def test_what_has_no_equivalent_is_refused_by_name(config: str, named: str) -> None:
     with pytest.raises(ClusterError, match=named):
         plan(config)
+
+
+def test_empty_file_is_refused() -> None:
+    with pytest.raises(ClusterError, match="empty"):
+        parse_config(b"# nothing\n")
+
+
+def test_api_version_is_wanted_unless_it_is_turned_off() -> None:
+    versions = plan("runtimeConfig: {api/v1: , batch/v1: 'False', apps/v1: 'YES', api/all: true}").api_versions
+    assert versions == {"v1": True, "batch/v1": False, "apps/v1": True}
+
+
+@pytest.mark.parametrize("minor", [releases.OLDEST, releases.NEWEST])
+def test_images_of_the_oldest_and_the_newest_release_get_no_warning(minor: int) -> None:
+    assert not warnings_of(f"nodes: [{{image: 'kindest/node:v1.{minor}.0'}}]")
+
+
+def test_worker_can_map_the_port_of_the_api_and_a_mapping_without_a_host_port_is_not_published() -> None:
+    mappings = "{containerPort: 6443, hostPort: 7443}, {containerPort: 80}"
+    ports = plan(f"nodes: [{{}}, {{role: worker, extraPortMappings: [{mappings}]}}]").settings.published_ports or []
+    assert list(map(str, ports)) == ["7443:6443"]
+
+
+def test_later_patch_keeps_what_it_does_not_name() -> None:
+    taints = "{kind: InitConfiguration, nodeRegistration: {taints: [{key: gpu, effect: NoSchedule}]}}"
+    labels = _PATCH.replace("edge=true,rack=2", "edge = true, rack=2")
+    planned = plan(patches(taints, labels, "{kind: KubeletConfiguration, containerLogMaxFiles: 3}"))
+    (node,) = planned.nodes
+    assert [taint.key for taint in node.taints] == ["gpu"]
+    assert node.labels == {CONTROL_PLANE_ROLE: "", "edge": "true", "rack": "2"}
+    assert planned.settings.extra_config == {"kubelet.container-log-max-files": "3"}
+
+
+def test_patch_that_applies_to_its_node_gets_no_warning() -> None:
+    assert not warnings_of(f"nodes: [{{{patches(_PATCH)}}}]")

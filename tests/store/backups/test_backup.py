@@ -139,12 +139,14 @@ def test_a_stalled_backup_keeps_no_later_versions():
     assert first + b"".join(pieces) == expected
 
 
-def test_member_without_a_quorum_logs_and_records_what_its_snapshot_leaves_out(caplog):
+@pytest.mark.parametrize("error", [ReadTimeout, TimeoutError])
+def test_member_without_a_quorum_logs_and_records_what_its_snapshot_leaves_out(caplog, error):
     class CutOff(SingleMemberConsensus):
-        last_index = 3
+        last_index = 5
 
         async def read_index(self) -> None:
-            raise ReadTimeout
+            self.applied_index = 2
+            raise error
 
     async def save() -> bytes:
         state = machine()

@@ -216,3 +216,18 @@ def test_founder_without_keys_can_be_forced_and_its_record_outranks_its_flags(tm
     [predecessor] = predecessors_in(read_stopped_member(tmp_path, "a").origin)
     assert (predecessor.cluster_id, predecessor.refounded_id) == (recorded.id, recorded.id)
     assert read_cluster(tmp_path).token == "recorded"
+
+
+def test_each_step_of_the_switch_is_durable_before_the_next_one(tmp_path, monkeypatch):
+    write_log(tmp_path, put(b"key"))
+    force(tmp_path)
+    (old,) = tmp_path.glob("snap/*.snap")
+    old.rename(old.with_name(f"{'9' * len(old.stem)}.snap"))
+    (tmp_path / "wal/old.wal").touch()
+    syncs = record_syncs(monkeypatch)
+    forced_cluster.stage_snapshot(tmp_path, StoreStateMachine(), [])
+    assert [content for _, content in syncs] == [(tmp_path / "snap/FORCED").read_bytes()]
+    force(tmp_path)
+    assert syncs[-2:] == [("snap", ["FORCED"]), ("snap", [old.name])]
+    without_log = [name for name, content in syncs if name in ("wal", tmp_path.name) and "old.wal" not in content]
+    assert without_log[0] == "wal"

@@ -9,16 +9,20 @@ from minik8s.store.raft.life import CATCH_UP
 from minik8s.store.raft.messages import (
     ADDRESS_NUMBER,
     CLUSTER_ID_NUMBER,
+    FOUNDING_NUMBER,
+    ROSTER_QUERY,
+    UNLISTED_NUMBER,
     MembershipChangeReply,
     OriginQuery,
     OriginReply,
     PeerHandshake,
     ReadRequest,
+    encode,
 )
 from minik8s.store.raft.transport import UNNAMED
 from tests.helpers.waiting import until
 from tests.sim.control.steered import in_virtual_time
-from tests.store.raft.links import wired_member
+from tests.store.raft.links import frame, wired_member
 from tests.store.raft.members import config_of_a
 
 REQUEST = ReadRequest(1)
@@ -261,3 +265,80 @@ async def test_answer_from_an_address_that_a_peer_has_left_does_not_count(port, 
         query.receive(OriginReply("origin"))
         await asyncio.sleep(0.01)
         assert heard == expected
+
+
+@pytest.mark.parametrize(("token", "answers"), [("", [OriginReply("origin")]), ("other", [])])
+@in_virtual_time
+async def test_origin_is_told_only_to_a_caller_with_the_token(token, answers):
+    async with wired_member() as a:
+        a.restored_from = "origin"
+        asking = a.connect(OriginQuery(token))
+        assert (asking.sent, asking.state) == (answers, "closed")
+        for query in (OriginQuery(token), hello(ROSTER_QUERY, sender="c")):
+            assert a.connect(query, dialled="b").state == "aborted"
+
+
+@in_virtual_time
+async def test_origins_are_asked_before_the_start_goes_on_and_again_while_a_peer_is_not_connected():
+    asked, heard = [], []
+    async with wired_member(on_origins_asked=lambda: asked.append(1), on_origin=lambda *told: heard.append(told)) as a:
+
+        def queries() -> list:
+            return [wire for wire in a.dialled_wires if wire.sent == [OriginQuery("")]]
+
+        a.takes_queries = a.is_reachable = True
+        await asyncio.sleep(0.01)
+        assert not asked
+        queries()[0].receive(OriginReply(""))
+        await asyncio.sleep(0.01)
+        assert (asked, heard, queries()[0].state) == ([1], [], "aborted")
+        link = a.connect(hello())
+        await asyncio.sleep(10)
+        assert len(queries()) == 1
+        link.link.connection_lost(None)
+        await asyncio.sleep(10)
+        assert len(queries()) > 1
+
+
+@in_virtual_time
+async def test_answer_to_a_query_may_arrive_in_pieces():
+    heard = []
+    async with wired_member(on_origin=lambda *told: heard.append(told)) as a:
+        a.takes_queries = a.is_reachable = True
+        await asyncio.sleep(0.01)
+        (query, *_) = [wire for wire in a.dialled_wires if wire.sent == [OriginQuery("")]]
+        for byte in frame(encode(OriginReply("origin"))):
+            query.link.data_received(bytes([byte]))
+        await asyncio.sleep(0.01)
+        assert heard == [(("h", 2), "origin")]
+
+
+@pytest.mark.parametrize(("own", "other", "state"), [(5, 5, "open"), (0, 5, "open"), (5, 6, "aborted")])
+@in_virtual_time
+async def test_peers_whose_logs_have_begun_differently_refuse_each_other(own, other, state):
+    async with wired_member() as a:
+        a.founding_number = lambda: own
+        wire = a.connect(hello(), MembershipChangeReply(FOUNDING_NUMBER, other, 0))
+        assert (wire.state, bool(a.problems)) == (state, state == "aborted")
+        assert (MembershipChangeReply(FOUNDING_NUMBER, own, 0) in wire.sent) == bool(own)
+
+
+@pytest.mark.parametrize(
+    ("own_id", "peer_id", "token", "is_believed"),
+    [(7, 7, "", True), (7, 8, "", False), (0, 0, "", False), (7, 7, "other", False)],
+)
+@in_virtual_time
+async def test_member_believes_only_a_peer_of_its_own_store_that_does_not_list_it(own_id, peer_id, token, is_believed):
+    indexes = []
+    async with wired_member(cluster_id=lambda: own_id) as a:
+        a.on_unlisted = indexes.append
+        a.connect(hello(token), MembershipChangeReply(UNLISTED_NUMBER, 9, peer_id))
+        assert indexes == [9] * is_believed
+
+
+@pytest.mark.parametrize(("refusal", "state"), [("", "open"), ("removed", "aborted")])
+@in_virtual_time
+async def test_link_ends_with_a_notice_only_if_that_is_a_refusal(refusal, state):
+    async with wired_member() as a:
+        wire = a.connect(hello(), MembershipChangeReply(UNLISTED_NUMBER, 9, 0, refusal=refusal), dialled="b")
+        assert wire.state == state
