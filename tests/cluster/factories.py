@@ -46,3 +46,9 @@ def running(directory: Path) -> Iterator[None]:
         state = SupervisorState(supervisor=find_process(process.pid), tasks=[])
         (directory / STATE_FILE).write_bytes(msgspec.json.encode(state))
         yield
+
+
+def recorded(**fields: object) -> Cluster:
+    """The record of a small cluster, without a directory."""
+    ports = {"dns": 20001, "ingress": 20002, "ingress/https": 20003, "store-0/client": 20004}
+    return Cluster(**{"name": "a", "stores": 1, "apiservers": 1, "nodes": 2, "network": 44, "ports": ports, **fields})

@@ -197,3 +197,33 @@ def test_facts_name_the_basic_programs_that_are_on_no_path(tmp_path: Path, monke
     assert "setpriv" in machine.missing_basics
     assert "mount" not in machine.missing_basics
     assert not machine.has_sudo
+
+
+def test_missing_basics_and_refused_mounts_are_only_limitations() -> None:
+    (basics,) = find_missing_requirements(MachineFacts(missing_basics=["unshare"]))["process"]
+    (mounts,) = doctor.unmounted_volumes(MachineFacts(), "mount is refused")
+    assert not basics.is_needed and not mounts.is_needed
+
+
+@pytest.mark.parametrize(
+    ("facts", "remedy"),
+    [
+        ({"user": "anna", "is_container": True, "carriers": []}, "install passt"),
+        ({"user": "anna", "is_container": True, "has_cgroups": False, "delegates_cgroups": True}, "enable-linger"),
+        ({"is_container": True, "disks_error": "no losetup"}, "install e2fsprogs"),
+    ],
+)
+def test_container_gets_no_remedy_that_misses_the_cause(facts: dict, remedy: str) -> None:
+    (missing,) = find_missing_requirements(MachineFacts(**facts))["oci"]
+    assert remedy in missing.remedy
+
+
+@pytest.mark.parametrize(("user", "users", "is_warned"), [("anna", 1, True), ("anna", 2, False), ("", 1, False)])
+def test_only_a_user_without_further_ids_is_warned(monkeypatch, user: str, users: int, is_warned: bool) -> None:
+    monkeypatch.setattr(doctor, "collect_user_facts", lambda: MachineFacts(user=user, users=users))
+    assert bool(doctor.single_user_warning()) == is_warned
+
+
+def test_setup_line_installs_the_missing_programs_without_sudo() -> None:
+    line = doctor.oci_setup_command(MachineFacts(missing=["runc"]))
+    assert "install runc" in line and "sudo" not in line

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from minik8s.cli.restore import command
-from minik8s.cluster import launch
+from minik8s.cluster import launch, store_restore
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.restore import RestoreOptions
 from minik8s.cluster.directory.cluster import ClusterError, RemoteStoreMember, load_cluster, save_cluster
@@ -146,3 +146,30 @@ def test_store_is_not_replaced_while_other_machines_have_a_majority(tmp_path: Pa
     assert contents(directory) == before
     del running["store-c-0"]
     assert restore(file, directory)
+
+
+@pytest.mark.parametrize("forget_nodes", [False, True])
+def test_cluster_is_stopped_only_for_usable_options_and_forgets_nodes_only_on_request(
+    tmp_path: Path, monkeypatch, forget_nodes: bool
+) -> None:
+    file, directory = tmp_path / "etcd.db", tmp_path / "a"
+    file.touch()
+    resolve_settings(directory, wanted(stores=1, apiservers=1, nodes=1))
+    steps = []
+
+    def rebuild(directory, from_backup, address):
+        from_backup({}, [], [])
+
+    def write_members(source, members, dropped_keys, skipped_revisions):
+        steps.append((bool(dropped_keys), skipped_revisions > 0))
+
+    monkeypatch.setattr(store_restore, "stop_cluster", lambda directory: steps.append("stop"))
+    monkeypatch.setattr(store_restore, "rebuild_store_locally", rebuild)
+    with pytest.raises(ClusterError):
+        store_restore.restore_store_snapshot(file, directory, RestoreOptions(advertise_address="192.0.2.1"), print)
+    store_restore.restore_store_snapshot(file, directory, RestoreOptions(forget_nodes=forget_nodes), write_members)
+    assert steps == ["stop", (forget_nodes, True)]
+    assert load_cluster(directory).store_restores == 1
+
+    for value in (b"{}", b"[]"):
+        assert "cannot check" in store_restore.check_snapshot_owner(file, directory, cluster_keys(value).get)

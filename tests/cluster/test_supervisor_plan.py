@@ -1,5 +1,7 @@
 """What a supervisor is to run."""
 
+import os
+import sys
 from pathlib import Path
 
 import msgspec
@@ -10,6 +12,8 @@ from minik8s.cluster.directory import node_record as joined_record
 from minik8s.cluster.directory.cluster import save_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.machines import node_components
+from minik8s.cluster.processes.process_identity import Process
+from minik8s.cluster.processes.supervisor_state import SupervisorState, own_release
 from tests.cluster.factories import joined, wanted
 
 
@@ -29,3 +33,26 @@ def test_machine_that_is_control_plane_and_node_runs_shared_components_only_once
     assert proxy[proxy.index("--health-port") + 1] == str(seated.ports["proxy/health"])
     assert proxy[proxy.index("--server") + 1] == f"127.0.0.1:{seated.ports['loadbalancer/grpc']}"
     assert both.networks[0].commands == [node_components.blackhole_route(joined())]
+
+
+@pytest.mark.parametrize(
+    ("release", "python", "pid", "is_refused"),
+    [
+        ("0.1.0", "other/python", os.getpid(), True),
+        ("", "other/python", os.getpid(), True),
+        (own_release(), "other/python", os.getpid(), False),
+        ("0.1.0", "own/python", os.getpid(), False),
+        ("0.1.0", "other/python", 0, False),
+    ],
+    ids=["other environment", "release unknown", "same release", "upgraded in place", "has ended"],
+)
+def test_plan_is_refused_for_a_supervisor_that_would_start_another_release(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, release: str, python: str, pid: int, is_refused: bool
+) -> None:
+    running = Path(os.fsdecode(Path("/proc/self/cmdline").read_bytes().partition(b"\0")[0])).absolute()
+    (tmp_path / "other").mkdir()
+    (tmp_path / "other/python").symlink_to(running)  # Virtual environments link to the same program.
+    monkeypatch.setattr(sys, "executable", str(running if python == "own/python" else tmp_path / python))
+    state = SupervisorState(supervisor=Process(pid, ""), tasks=[], release=release)
+    error = supervisor_plan.other_environment_error(state, tmp_path)
+    assert (f"runs minik8s {release or '0.5.0'}" in error) == bool(error) == is_refused

@@ -22,3 +22,9 @@ def test_holder_that_is_not_of_this_machine_leads_until_its_lease_expires(
     spec = {"holderIdentity": "elsewhere", "renewTime": renewed_at, "leaseDurationSeconds": 3600}
     api = SimpleNamespace(get=lambda path, timeout_s: {"spec": spec})
     assert str(read_lease_holder(api, tmp_path, "scheduler")) == expected
+
+
+@pytest.mark.parametrize("fields", [{"renewTime": micro_rfc3339(1)}, {"leaseDurationSeconds": 15}], ids=str)
+def test_lease_without_its_times_does_not_expire(tmp_path: Path, fields: dict) -> None:
+    api = SimpleNamespace(get=lambda path, timeout_s: {"spec": {"holderIdentity": "elsewhere", **fields}})
+    assert str(read_lease_holder(api, tmp_path, "scheduler")) == "elsewhere"

@@ -498,3 +498,26 @@ def test_no_sequence_of_commands_changes_the_cluster_of_a_context(
             sequence.step()
         sequence.finish()
         shutil.rmtree(home)
+
+
+def test_only_a_displaced_context_is_reported(user: User) -> None:
+    write("b", NAME)
+    user.create()
+    user.export()
+    (note,) = user.notes
+    assert note.startswith(f"{user.home}/b had") and f"called {NAME}.displaced" in note
+
+
+def test_deletion_says_that_it_has_left_an_unreadable_file_alone(user: User) -> None:
+    user.create()
+    Path("a").write_text("{")
+    with pytest.raises(kubeconfig.KubeconfigError, match="is deleted, but its context was not removed"):
+        user.delete()
+    assert "cannot be read as a kubeconfig" in user.notes[0] and Path("a").read_text() == "{"
+
+
+def test_stop_leaves_the_entries_in_a_separate_file(user: User) -> None:
+    authority = user.create()
+    user.export("separate")
+    user.stop()
+    assert (cluster_of(NAME), cluster_of(NAME, "separate")) == (None, authority)

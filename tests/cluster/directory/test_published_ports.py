@@ -2,6 +2,7 @@
 
 import os
 import socket
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -10,9 +11,9 @@ from msgspec.structs import replace
 
 from minik8s.cli import up
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, PublishedPort, load_cluster
-from minik8s.cluster.directory.published_ports import parse_published_port
+from minik8s.cluster.directory.published_ports import check_ports, listening_error, parse_published_port
 from minik8s.cluster.directory.requested_settings import resolve_settings, restore_settings
-from tests.cluster.factories import wanted
+from tests.cluster.factories import recorded, wanted
 from tests.helpers.ports import free_port
 
 
@@ -91,3 +92,36 @@ def test_wrong_ports_are_refused_before_a_cluster_is_created(tmp_path: Path, fla
 def test_rootless_cluster_forwards_no_remote_client_from_loopback(ip: str, expected: dict[str, str]) -> None:
     cluster = Cluster(name="a", stores=1, apiservers=1, nodes=1, network=4, ports={}, engine="oci", is_rootless=True)
     assert replace(cluster, published_ports=[PublishedPort(ip, 88, 80)]).forwards() == expected
+
+
+def mapped(port: int, ip: str = "127.0.0.1", protocol: str = "TCP", node: str = "node-0") -> PublishedPort:
+    return PublishedPort(ip, port, 9000, node, protocol)
+
+
+@pytest.mark.parametrize(
+    ("ports", "error"),
+    [
+        ([mapped(80), mapped(81), mapped(80, protocol="UDP"), mapped(80, "127.0.0.2")], ""),
+        ([mapped(80), mapped(80, node="node-1")], "has the same port"),
+        ([mapped(80, node="node-2")], "would not have its node"),
+        ([mapped(20004)], "has this port for store-0"),
+        ([mapped(20004, protocol="UDP")], ""),
+        ([mapped(20001, protocol="UDP")], "has this port for dns"),
+    ],
+)
+def test_mapped_port_needs_its_node_and_a_place_of_its_own(ports: list[PublishedPort], error: str) -> None:
+    with pytest.raises(ClusterError, match=error) if error else nullcontext():
+        check_ports(recorded(published_ports=ports))
+
+
+@pytest.mark.parametrize(("own", "other"), [("127.0.0.1", "0.0.0.0"), ("0.0.0.0", "127.0.0.1")])
+def test_port_at_every_address_overlaps_with_that_of_a_running_cluster(own: str, other: str) -> None:
+    running = recorded(name="b", published_ports=[mapped(80, other)])
+    assert "cluster b has this port" in listening_error([mapped(80, own)], [running])
+
+
+def test_port_of_udp_is_in_use_although_its_program_would_share_it() -> None:
+    with socket.socket(type=socket.SOCK_DGRAM) as other:
+        other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        other.bind(("127.0.0.1", 0))
+        assert "in use by another program" in listening_error([mapped(other.getsockname()[1], protocol="UDP")], [])

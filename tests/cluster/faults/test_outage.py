@@ -8,9 +8,11 @@ import pytest
 
 from minik8s.cluster.clients.lease_holders import LeaseHolder
 from minik8s.cluster.clients.store_members import open_channel
+from minik8s.cluster.faults import outage as outage_module
 from minik8s.cluster.faults.fault_log import FaultOverlap
 from minik8s.cluster.faults.outage import FaultError, Outage
 from minik8s.cluster.faults.takeover import TakeoverProbe
+from tests.helpers.clocks import HandClock
 
 
 class HealthyApi:
@@ -112,3 +114,54 @@ def test_channel_does_not_wait_longer_after_each_failed_connection():
             connection, _ = member.accept()
             connection.close()
         call.cancel()
+
+
+def ended_write(outcome: str) -> Future:
+    write = Future()
+    if outcome == "cancelled":
+        write.cancel()
+    elif outcome == "failed":
+        write.set_exception(TimeoutError())
+    else:
+        write.set_result(None)
+    return write
+
+
+def test_each_member_gets_a_write_at_once_and_only_an_acknowledged_one_ends_the_outage(monkeypatch):
+    clock = HandClock()
+    monkeypatch.setattr(outage_module, "MachineClock", lambda: clock)
+    outcomes = ["cancelled", "failed", "acknowledged", "acknowledged"]
+
+    def start_write() -> Future:
+        clock.at_s += 1
+        return ended_write(outcomes.pop(0))
+
+    gaps_s = []
+    outage = Outage("killed store-0", [start_write] * 4, gaps_s.append)
+    outage.begin()
+    assert (outage.end(), gaps_s, outcomes) == (3, [None, 3], [])
+
+
+@pytest.mark.parametrize("stops_later", [False, True])
+def test_outage_that_does_not_end_is_reported_with_its_remarks(monkeypatch, stops_later):
+    clock = HandClock()
+    monkeypatch.setattr(outage_module, "MachineClock", lambda: clock)
+
+    def start_write() -> Future:
+        clock.at_s += 3600
+        return Future()
+
+    outage = Outage(
+        "killed store-0", [start_write] * 2, print, has_cluster_stopped=lambda: stops_later and outage.has_given_up
+    )
+    outage.add_remark("one member was down")
+    outage.begin()
+    with pytest.raises(FaultError, match=r"no write was acknowledged.*one member was down"):
+        _ = outage.writes_after_s
+
+
+def test_fault_beside_one_that_has_stopped_all_writes_measures_nothing():
+    outage = Outage("killed dns", [], lambda gap_s: None, find_overlap=lambda: FaultOverlap(next_text="paused proxy"))
+    outage.begin()
+    assert outage.next_fault == "paused proxy"
+    assert outage.end() is None

@@ -16,14 +16,14 @@ from minik8s.cluster.directory.record import PublishedPort
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.launch import ClusterLauncher
 from minik8s.cluster.processes import supervisor_pool
-from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.process_identity import Process, find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, reserve_host_wide_name
 from minik8s.cluster.startup import busy_ports
 from minik8s.cluster.startup.busy_ports import ClusterPort, cluster_ports, find_busy_ports
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, StartupWaiter
 from minik8s.cluster.status import collect_cluster_status
-from tests.cluster.factories import wanted
+from tests.cluster.factories import recorded, wanted
 from tests.helpers.ports import free_port
 
 
@@ -199,3 +199,18 @@ def test_component_that_outlives_its_supervisor_is_no_other_program(cluster: Clu
             state = SupervisorState(supervisor=find_process(supervisor.pid), tasks=tasks)
         (tmp_path / "a" / STATE_FILE).write_bytes(msgspec.json.encode(state))
         assert named_ports(cluster, tmp_path / "a") == ["loadbalancer"]
+
+
+def test_only_a_rootless_cluster_has_further_ports_and_a_fork_only_those_that_it_serves() -> None:
+    ports = {"store-0/client": 1, "loadbalancer/health": 2, "ingress/health": 3, "ingress": 4, "ingress/https": 5}
+    assert [place.port for place in cluster_ports(recorded(ports=ports))] == [1]
+    for apiservers, further in ((1, [3, 4, 5]), (2, [3, 2, 4, 5])):
+        first, *others = cluster_ports(recorded(ports=ports, engine="oci", is_rootless=True, apiservers=apiservers))
+        assert first.is_required and [place.port for place in others if not place.is_required] == further
+
+
+def test_state_of_a_cluster_that_has_ended_excuses_no_port(cluster: Cluster, tmp_path: Path) -> None:
+    ended = Process(os.getpid(), "at another time")
+    (tmp_path / "a" / STATE_FILE).write_bytes(msgspec.json.encode(SupervisorState(supervisor=ended, tasks=[])))
+    with occupy(cluster, "loadbalancer"):
+        assert [busy.place.name for busy in find_busy_ports(cluster, tmp_path / "a")] == ["loadbalancer"]

@@ -4,12 +4,14 @@ import os
 import shutil
 import subprocess
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 
 import lightkube
 import pytest
 
 from minik8s.cluster.startup.installed_models import check_installed_models
+from minik8s.cluster.startup.wait_until_ready import StartupError
 
 
 def install_metadata(folder: Path, version: str) -> None:
@@ -45,3 +47,12 @@ def test_command_names_models_that_lack_a_kind_in_one_line(tmp_path: Path, comma
     assert done.returncode == 1
     (error,) = done.stderr.splitlines()
     assert error.startswith("Error: minik8s cannot run with lightkube-models 1.35.0.8: run `pip install")
+
+
+@pytest.mark.parametrize("exit_code", [0, 1])
+def test_other_models_stop_a_start_only_if_the_api_server_cannot_import_them(monkeypatch, capsys, exit_code) -> None:
+    monkeypatch.setattr("importlib.metadata.version", lambda name: "1.99.0")
+    monkeypatch.setattr(subprocess, "run", lambda line, **options: subprocess.CompletedProcess(line, exit_code))
+    with pytest.raises(StartupError, match="cannot run with") if exit_code else nullcontext():
+        check_installed_models()
+    assert ("other fields" in capsys.readouterr().err) == (not exit_code)

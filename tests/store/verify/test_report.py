@@ -3,9 +3,26 @@
 import msgspec
 import pytest
 
-from minik8s.store.verify.history import HashKvResponse, KeyValue, Put, Range, RecordedCall
+from minik8s.store.verify.history import (
+    CallResponse,
+    Delete,
+    DeleteResult,
+    Event,
+    HashKvResponse,
+    KeyValue,
+    Put,
+    PutResult,
+    QuiescentPoint,
+    Range,
+    RangeResult,
+    RecordedCall,
+    RecordedWatch,
+    Txn,
+    TxnResult,
+    WatchResponse,
+)
 from minik8s.store.verify.report import verify
-from tests.store.verify.histories import A1, call, history, ranged
+from tests.store.verify.histories import A1, ALL, call, history, ranged
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -51,3 +68,45 @@ def test_serializable_read_must_match_some_earlier_state():
 def test_rejected_write_that_took_effect_is_reported_as_a_violation():
     refused = msgspec.structs.replace(call(Put("a", "1"), None, 0, 1), refused="etcdserver: no leader")
     assert not verify([refused, call(Range("a"), ranged(2, A1), 2, 3)]).has_passed
+
+
+def put(key: str, value: str, revision: int, at_s: float) -> RecordedCall:
+    return call(Put(key, value), CallResponse(revision, (PutResult(),)), at_s, at_s + 1)
+
+
+@pytest.mark.parametrize("proof", [[], [QuiescentPoint(1)], [HashKvResponse("s0", 1, 0, 1)]], ids=str)
+def test_revision_without_a_call_is_a_violation_only_in_a_history_that_is_known_to_be_complete(proof):
+    report = verify([put("a", "1", 2, 0), put("a", "2", 4, 2), *proof])
+    assert report.violations and bool(report.unjudged) != bool(proof)
+
+
+def watch_of(*kvs: KeyValue) -> RecordedWatch:
+    responses = [WatchResponse(9, kv.mod_revision, (Event("put", kv),)) for kv in kvs]
+    return RecordedWatch(1, "s0", *ALL, replies=[WatchResponse(0, 1, is_created=True), *responses])
+
+
+@pytest.mark.parametrize("has_later_call", [False, True])
+@pytest.mark.parametrize(("value", "is_judged"), [("1", True), ("of another writer", False)])
+def test_watched_change_without_a_call_accuses_the_store_only_if_it_repeats_a_put(value, is_judged, has_later_call):
+    kvs = [A1, KeyValue("a", value, 2, 3, 2), *[KeyValue("b", "1", 4, 4, 1)] * has_later_call]
+    report = verify([put("a", "1", 2, 0), *[put("b", "1", 4, 2)] * has_later_call, watch_of(*kvs)])
+    assert report.violations and bool(report.unjudged) != is_judged
+
+
+REPEATED = KeyValue("a", "1", 2, 3, 2)
+
+
+@pytest.mark.parametrize(
+    ("request_", "result", "is_judged"),
+    [
+        (Delete("a", has_previous=True), DeleteResult(1, (REPEATED,)), True),
+        (Put("a", "2", has_previous=True), PutResult(REPEATED), True),
+        (Put("a", "2", has_previous=True), PutResult(KeyValue("a", "other", 2, 3, 2)), False),
+        (Txn(success=(Range("a"),)), TxnResult(True, (RangeResult((REPEATED,)),)), True),
+    ],
+)
+def test_any_result_can_show_that_the_store_has_repeated_a_put(request_, result, is_judged):
+    refused = msgspec.structs.replace(call(Put("b", "1"), None, 0, 1), refused="etcdserver: no leader")
+    showing = call(Txn(success=(request_,)), CallResponse(4, (result,), True), 2, 3)
+    report = verify([put("a", "1", 2, 0), refused, showing])
+    assert report.violations and bool(report.unjudged) != is_judged

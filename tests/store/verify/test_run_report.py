@@ -16,7 +16,14 @@ from minik8s.store.verify.history import (
     RangeResult,
     Txn,
 )
-from minik8s.store.verify.run_format import ProgramCall, RecordedFault, RunEnd, WatchDelivery
+from minik8s.store.verify.run_format import (
+    FollowedSpan,
+    ProgramCall,
+    RecordedFault,
+    RecordingProblem,
+    RunEnd,
+    WatchDelivery,
+)
 from minik8s.store.verify.run_report import judge_run
 from minik8s.store.verify.run_text import describe_run
 from tests.store.verify.runs import EVERYTHING, FAST_S, SLOW_S, Run
@@ -407,3 +414,88 @@ def correct_run(seed: int) -> Run:
 def test_correct_program_is_never_accused(seed):
     report = correct_run(seed).judge()
     assert report.has_passed, describe_run(report)
+
+
+def test_run_across_a_restore_of_the_store_is_not_judged():
+    run = Run()
+    run.call(Put("a", "1"), attempts=0)
+    report = run.judge(revision=9)
+    assert not report.mistakes and "lower revision" in report.unjudged[0]
+
+
+@pytest.mark.parametrize(
+    "layer, has_account, is_judged", [("program", False, False), ("program", True, True), ("stub", False, True)]
+)
+def test_call_after_the_end_revision_is_excused_only_if_the_program_has_read_that_itself(layer, has_account, is_judged):
+    run = Run()
+    run.call(Put("a", "1"), attempts=0, answer=CallResponse(2), layer=layer)
+    report = run.judge(has_account=has_account)
+    assert (bool(report.mistakes), bool(report.unjudged)) == (is_judged, not is_judged)
+
+
+def test_read_of_a_revision_before_the_account_is_not_judged_unless_it_has_failed():
+    run = Run(Put("a", "1"), Put("a", "2"))
+    run.call(Range("a", revision=2), attempts=0, outcome="failed")
+    assert run.judge().has_passed
+    run.call(Range("a", revision=2), attempts=0, answer=value_only("a", "1"))
+    report = run.judge()
+    assert not report.mistakes and "missing for 1 of the calls" in report.unjudged[0]
+
+
+def test_problem_of_the_recording_hides_no_mistake_and_needs_no_second_reason():
+    run = Run()
+    run.records.append(RecordingProblem("the store cannot be read"))
+    run.call(Put("a", "1"), attempts=2)
+    assert run.judge().mistakes
+    without_account = [record for record in run.finished() if not isinstance(record, FollowedSpan)]
+    assert judge_run(without_account).unjudged == ["the store cannot be read"]
+    run.records.remove(RecordingProblem("the store cannot be read"))
+    assert judge_run([record for record in run.finished() if not isinstance(record, FollowedSpan)]).unjudged
+
+
+def test_only_acknowledged_writes_and_changes_during_the_run_are_counted():
+    run = Run()
+    run.apply(Put("a", "before the run"))
+    run.apply(Put("a", "other"))
+    run.call(Range("a"))
+    run.call(Put("a", "1"))
+    run.call(Put("a", "2"), attempts=0, outcome="failed")
+    run.call(Put("a", "3"), attempts=0, outcome="unknown")
+    run.events.append(Event("put", KeyValue("later", "1", 9, 9, 1)))
+    report = run.judge(revision=2)
+    assert (report.calls, report.acked, report.failed, report.unknown, report.foreign) == (4, 1, 1, 1, 1)
+
+
+@pytest.mark.parametrize("outcome, attempts, notes", [("unknown", 1, 1), ("unknown", 0, 0), ("ok", 1, 0)])
+def test_put_that_a_caller_repeats_after_an_unknown_outcome_gets_one_note(outcome, attempts, notes):
+    run = Run()
+    run.call(Put("b", "other"))
+    run.call(Put("a", "1"), attempts=attempts, outcome=outcome)
+    for _ in range(2):
+        run.call(Put("a", "1"))
+    report = run.judge()
+    assert report.has_passed and [note.startswith('put "a" = "1" was') for note in report.notes] == [True] * notes
+
+
+def test_read_must_not_lack_a_change_that_a_watch_has_delivered():
+    run = Run(Put("a", "old"))
+    run.watch("a")
+    run.apply(Put("a", "new"))
+    run.deliver(3)
+    run.call(Range("a"), answer=value_only("a", "old"))
+    assert run.mistakes() == [STALE]
+
+
+def test_lost_puts_are_named_if_another_one_shows_that_the_store_is_the_right_one():
+    run = Run()
+    run.call(Put("a", "0"))
+    for value in ("1", "2", "é"):
+        run.call(Put("a", value), attempts=0)
+    assert run.mistakes() == [MISSING] * 3
+
+
+def test_recorder_is_not_suspected_of_writing_text():
+    run = Run()
+    run.apply(Put("a", "é".encode().decode("latin-1")))
+    run.call(Put("a", "é"), attempts=0)
+    assert run.mistakes(has_account=True) == [MISSING]

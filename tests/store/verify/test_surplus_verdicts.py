@@ -314,3 +314,112 @@ def test_put_of_the_branch_that_has_not_run_is_no_marker(layer, mistakes):
     run.apply(Txn(success=(*request.success, *request.failure)))
     assert is_only_noted(run)
     assert run.mistakes(only_writer=True) == mistakes
+
+
+@pytest.mark.parametrize(
+    ("request_", "words"),
+    [
+        (Txn((Compare("a", "version", 0),), (Put("a", "x"),)), "its condition had failed"),
+        (Txn(success=(Txn((Compare("a", "version", 0),), (Put("a", "x"),)),)), "had chosen another branch"),
+        (Txn(success=(Put("a", "x"),)), "was applied at revisions 2 and 3."),
+    ],
+)
+def test_repeated_transaction_is_named_with_what_its_caller_was_told(request_, words):
+    run = Run()
+    run.call(request_, attempts=2)
+    (mistake,) = run.judge(only_writer=True).mistakes
+    assert words in mistake.text and (mistake.kind == "write applied twice") == ("revisions" in words)
+
+
+@pytest.mark.parametrize("layer", ["program", "client"])
+def test_half_a_transaction_is_a_wrong_answer_that_is_not_blamed_on_the_store(layer):
+    run = Run()
+    run.call(Txn(success=(Put("a", "x"), Put("b", "x"))), attempts=0, outcome="unknown", layer=layer)
+    run.apply(Put("a", "x"))
+    assert run.mistakes(only_writer=True) == ["program: wrong answer"]
+    assert run.judge().foreign == 1
+
+
+@pytest.mark.parametrize("change", [Put("a", "other"), Put("b", "other"), Delete("c")], ids=str)
+def test_open_call_is_not_suspected_of_a_change_that_none_of_its_writes_makes(change):
+    run = Run(Put("c", "1"))
+    request = Txn(success=(Put("a", "x"), Put("c", ""), Delete("b"), Delete("x", "y")))
+    run.call(request, attempts=0, outcome="unknown")
+    run.apply(change)
+    report = run.judge()
+    assert (report.has_passed, report.notes, report.foreign) == (True, [], 1)
+
+
+def test_failed_call_is_not_suspected_of_a_part_that_comes_after_a_later_call():
+    run = Run()
+    run.call(Txn(success=(Put("a", "x"), Put("b", "x"))), attempts=0, outcome="failed")
+    run.call(Put("later", "1"))
+    run.apply(Put("a", "x"))
+    assert run.judge().notes == []
+
+
+@pytest.mark.parametrize(
+    ("fields", "others", "notes"),
+    [
+        ({}, [Delete("b")], 1),
+        ({"layer": "stub"}, [Delete("b")], 0),
+        ({}, [Delete("b"), Put("c", "1")], 0),
+        ({"attempts": 1}, [Delete("b")], 0),
+    ],
+    ids=["suspected", "stub", "revision with a put", "has its change"],
+)
+def test_only_a_deletion_of_the_program_without_a_change_is_suspected_of_deleting_other_keys(fields, others, notes):
+    run = Run(Put("a", "1"), Put("b", "1"))
+    run.call(Delete("a"), **{"attempts": 0, "outcome": "unknown"} | fields)
+    run.apply(Txn(success=tuple(others)))
+    assert len(run.judge().notes) == notes
+
+
+def test_further_keys_in_the_revision_of_a_stub_are_those_of_an_unrecorded_call():
+    run = Run(Put("a", "1"), Put("b", "1"))
+    run.apply(Delete("a", "c"))
+    run.call(Delete("a"), attempts=0, answer=CallResponse(), layer="stub")
+    (mistake,) = run.judge(only_writer=True).mistakes
+    assert mistake.text.startswith('no recorded call has deleted "b"') and run.judge().foreign == 1
+
+
+def test_transaction_with_a_deletion_must_name_all_that_it_deletes():
+    run = Run(Put("a", "1"), Put("b", "1"))
+    answer = run.apply(Txn(success=(Put("c", "1"), Delete("a", "c"))))
+    run.call(Txn(success=(Put("c", "1"), Delete("a"))), attempts=0, answer=CallResponse(answer.revision, (), True))
+    assert run.mistakes() == [DELETED]
+
+
+def test_revision_is_the_only_writers_if_one_of_its_keys_is_in_one_of_its_ranges():
+    run = Run()
+    for prefix in "pq":
+        run.call(Delete(prefix, f"{prefix}z"))
+    run.apply(Txn(success=(Put("foreign", "1"), Put("q1", "1"))))
+    assert run.mistakes(only_writer=True) == [NO_CALL]
+
+
+def test_marker_and_end_of_a_lease_are_no_sign_of_unrecorded_writes():
+    run = Run(Put("p/leased", "1", lease=7))
+    run.records.append(UnrecordedMethod("lock"))
+    run.apply(Delete("p/leased"))
+    run.apply(Txn(success=(Put("p/a", "1"), Put("p/marker", "1"))))
+    run.call(Put("p/a", "1"), attempts=0)
+    report = run.judge(only_writer=True, prefixes=("p/",))
+    assert report.has_passed and report.foreign == 1
+
+
+def test_repetition_that_cannot_be_blamed_on_the_store_is_still_noted():
+    run = Run()
+    run.records.append(UnrecordedMethod("lock"))
+    run.call(Put("a", "up"), attempts=2, layer="client")
+    note = run.judge(only_writer=True).notes[-1]
+    assert note.endswith("was applied at revisions 2 and 3.")
+
+
+@pytest.mark.parametrize("has_doubt", [False, True])
+def test_only_writer_with_a_call_that_was_not_recorded_is_told_of_a_doubtful_change(has_doubt):
+    run = Run()
+    run.records.append(RecordingProblem("a call cannot be recorded"))
+    run.apply(Put("foreign", "1"))
+    run.call(Put("a", "up"), attempts=1 + has_doubt, layer="client")
+    assert len(run.judge(only_writer=True).unjudged) == 1 + has_doubt
