@@ -72,3 +72,9 @@ def test_pod_without_a_dns_name_is_told_both_fields_that_it_needs(spec: str) -> 
     documents = [client, *service("db", spec="clusterIP: None"), pod("first", spec=spec, labels={"app": "db"})]
     advice = ask(documents, {"client/c": "wget: bad address 'first.db'"}).advice
     assert "the hostname first and the subdomain db" in advice
+
+
+def test_pod_on_its_own_network_gets_the_plain_dns_policy() -> None:
+    client = pod("client", "env: [{name: URL, value: 'http://web/'}]", "dnsPolicy: Default", CRASHED)
+    answer = ask([client, *service(), pod()], {"client/c": "wget: bad address 'web'"})
+    assert "dnsPolicy" in answer.cause and answer.fix and "WithHostNet" not in command_of(answer)

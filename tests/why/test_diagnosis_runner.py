@@ -371,3 +371,10 @@ def test_url_with_another_port_is_not_sent_to_a_port_that_may_not_speak_http(app
     web = application.expose("port: 7000", "externalIPs: [127.0.0.1]")
     answer = diagnosis_runner.diagnose_url(application.context(web), "http://127.0.0.1:1/")
     assert "has no TCP port 1" in answer.cause and answer.request is None and not application.requests
+
+
+@pytest.mark.parametrize(("path", "has_request"), [("/open", True), ("/hook/a8Xq27LmZ0pw", False)])
+def test_request_is_not_shown_if_its_path_is_a_secret(application: Application, path: str, has_request: bool) -> None:
+    application.documents.append(secret("hook", token="a8Xq27LmZ0pw"))
+    answer = application.why(application.route({path: "web"}))
+    assert bool(answer.request) == has_request and "a8Xq27LmZ0pw" not in repr(answer)

@@ -1,9 +1,11 @@
 """Which address and which URL `minik8s why` tries for a Service or an Ingress."""
 
+from urllib.parse import urlsplit
+
 import pytest
 
 from minik8s.why.cluster_objects import ClusterObjects, Key, resource_of
-from minik8s.why.entrances import ClientPlace, ingress_entrances, service_entrances
+from minik8s.why.entrances import ClientPlace, entrances_for_url, ingress_entrances, service_entrances
 from minik8s.why.observations import CONNECTIONS, ENTRANCES, UrlResponse
 from minik8s.why.urls import curl_request
 from tests.why.cluster_states import Document, document, event, node, parse, pod, service
@@ -98,3 +100,40 @@ def test_backend_for_grpc_only_gets_a_connection(protocol: str) -> None:
     ingress = document("networking.k8s.io/v1/Ingress", "web", fields, annotations=grpc)
     own = document("networking.k8s.io/v1/IngressClass", "own", "spec: {controller: minik8s.io/ingress-controller}")
     assert [entrance.is_connection_only for entrance in ingress_entrances(ingress, cluster(own))] == [True]
+
+
+def test_service_without_a_selector_is_not_tried() -> None:
+    web, _ = service(ports=NODE_PORT, spec="selector: {}")
+    assert not urls_of(web, cluster())
+
+
+def test_address_of_another_load_balancer_or_a_host_name_needs_permission() -> None:
+    web, _ = service()
+    web["status"] = parse("loadBalancer: {ingress: [{ip: 127.9.254.1}, {hostname: lb.test}]}")
+    assert urls_of(web, cluster()) == ["127.9.254.1:80"]
+    web["spec"]["loadBalancerClass"] = "other"
+    assert not urls_of(web, cluster())
+
+
+@pytest.mark.parametrize(
+    ("asked", "urls"), [(0, ["https://127.0.0.1:30443/"]), (443, ["https://127.0.0.1:30443/"]), (81, [])]
+)
+def test_port_of_a_url_leaves_out_the_others_and_each_has_its_scheme(asked: int, urls: list[str]) -> None:
+    web, _ = service(ports="port: 443, nodePort: 30443")
+    web["spec"]["ports"].append({"port": 81, "targetPort": "unknown"})
+    entrances = service_entrances(web, HERE, cluster(accepting=443), number=asked)
+    assert [entrance.url.geturl() for entrance in entrances] == urls
+
+
+@pytest.mark.parametrize(("place", "type_"), [(HERE, "InternalIP"), (ELSEWHERE, "ExternalIP")])
+def test_node_port_is_tried_at_the_addresses_of_its_node_that_are_not_hidden(place: ClientPlace, type_: str) -> None:
+    objects = cluster()
+    objects.get("nodes", "n1")["status"]["addresses"] = [{"type": type_, "address": "127.9.0.1"}]
+    assert urls_of(service(ports=NODE_PORT)[0], objects, place)[-1] == "127.9.0.1:30080"
+
+
+@pytest.mark.parametrize("host", ["127.9.0.1", "[::1]"])
+def test_url_with_an_address_gets_that_of_the_ingress_with_its_port(host: str) -> None:
+    status = "spec: {}, status: {loadBalancer: {ingress: [{ip: 127.9.0.1, ports: [{port: 20080}]}]}}"
+    (entrance,) = entrances_for_url(urlsplit(f"http://{host}/a"), document("Ingress", "web", status))
+    assert entrance.url.geturl() == "http://127.9.0.1:20080/a"

@@ -2,6 +2,7 @@
 
 import pytest
 
+from minik8s.why.log_errors import current_errors
 from tests.why.cluster_states import CRASHED, RUNNING, ask, document, event, pod, secret, service, workload
 
 SITE = "volumeMounts: [{name: v, mountPath: /site}]"
@@ -136,3 +137,33 @@ def test_long_variable_is_not_quoted_in_part() -> None:
     web = pod(container=f"env: [{{name: LICENCE, value: {'Xq7' * 99}}}]", state=CRASHED)
     answer = ask([web], {"web/c": "FATAL: LICENCE has expired"})
     assert "the variable LICENCE" in answer.cause and "Xq7" not in answer.cause
+
+
+@pytest.mark.parametrize(
+    ("requests", "fails_requests", "paths"),
+    [
+        ([("GET", "/", 400)], False, []),
+        ([("GET", "/", 500), ("HEAD", "/cart", 500), ("GET", "/form", 400)], True, ["/", "/cart"]),
+        ([("GET", "/", 500), ("POST", "/form", 500)], True, []),
+        ([("POST", "/", 500), ("GET", "/", 200)], True, []),
+    ],
+    ids=["mistake of a client", "pages", "a write among them", "page of a form"],
+)
+def test_paths_are_named_only_if_a_request_for_them_can_refute_their_failure(requests, fails_requests, paths) -> None:
+    errors = current_errors([f'a - - [x] "{method} {path} HTTP/1.1" {status} 9' for method, path, status in requests])
+    assert errors.is_clear and (errors.fails_requests, list(errors.failed_paths)) == (fails_requests, paths)
+
+
+@pytest.mark.parametrize(
+    ("count", "caused", "is_clear", "fails_requests"), [(1, 0, False, False), (2, 0, True, False), (2, 1, True, True)]
+)
+def test_doubtful_line_is_clear_if_it_repeats_or_a_failed_request_has_caused_it(
+    count, caused, is_clear, fails_requests
+):
+    errors = current_errors(["could not reach the shelf"] * count, caused=caused)
+    assert (errors.is_clear, errors.fails_requests) == (is_clear, fails_requests)
+    assert errors.repeats == count - caused
+
+
+def test_harmless_line_during_a_failed_request_is_no_evidence() -> None:
+    assert not current_errors(["serving"], caused=1).fails_requests

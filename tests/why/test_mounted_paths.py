@@ -1,5 +1,7 @@
 """Files in volumes that have the wrong mode."""
 
+import json
+
 import pytest
 
 from tests.why.cluster_states import CRASHED, ask, command_of, document, pod, secret, workload
@@ -42,3 +44,38 @@ def test_key_that_is_too_private_or_too_open_gets_the_same_remedy(mode: int, err
     web = pod("web", MOUNT, f"volumes: [{{name: v, secret: {{secretName: s, defaultMode: {mode}}}}}]", CRASHED)
     advice = ask([web, *SOURCES], {"web/c": error}).advice
     assert "fsGroup" in advice and "0640" in advice
+
+
+POSTGRES = 'FATAL: private key file "/s/create" has group or world access'
+SSH = "error: Permissions 0644 for '/s/create' are too open."
+
+
+@pytest.mark.parametrize(
+    ("error", "mode", "context", "values"),
+    [
+        (POSTGRES, 0o644, "runAsUser: 7", [0o640, 7]),
+        (POSTGRES, 0o644, "fsGroup: 7", [0o640]),
+        (POSTGRES, 0o640, "fsGroup: 7", []),
+        (SSH, 0o644, "runAsUser: 7", []),
+        (SSH, 0o644, "fsGroup: 7", []),
+        (SSH, 0o644, "", [0o400]),
+    ],
+)
+def test_open_key_gets_only_a_mode_with_which_its_program_can_still_read_it(
+    error: str, mode: int, context: str, values: list[int]
+) -> None:
+    spec = f"volumes: [{{name: v, secret: {{secretName: s, defaultMode: {mode}}}}}], securityContext: {{{context}}}"
+    answer = ask([*workload("Deployment", pod("web", MOUNT, spec, CRASHED)), *SOURCES], {"web/c": error})
+    patch = json.loads(answer.fix.runs[0][-1]) if answer.fix else []
+    assert [operation["value"] for operation in patch] == values
+    assert values or "init container" in answer.advice
+    assert ("fsGroup lets the group" in answer.cause) == ("fsGroup" in context)
+
+
+@pytest.mark.parametrize(
+    ("context", "advice"), [("runAsUser: 7", ""), ("", "Set securityContext.fsGroup"), ("fsGroup: 7", "init container")]
+)
+def test_fs_group_is_proposed_only_to_a_pod_that_lacks_it(context: str, advice: str) -> None:
+    web = pod("web", MOUNT, f"volumes: [{{name: v, emptyDir: {{}}}}], securityContext: {{{context}}}", CRASHED)
+    answer = ask(workload("Deployment", web), {"web/c": "error: cannot create /s/data: Permission denied"})
+    assert advice in answer.advice and bool(advice) != ("fsGroup" in command_of(answer))

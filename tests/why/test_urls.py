@@ -19,10 +19,20 @@ from minik8s.kubectl.connection.command_line import parse as parse_flags
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.why import diagnosis_runner
 from minik8s.why.cluster_objects import Key, cluster_objects_from_documents
+from minik8s.why.diagnosis import Diagnosis, TriedRequest, unknown_diagnosis
 from minik8s.why.entrances import Entrance
+from minik8s.why.observations import UrlResponse
 from minik8s.why.observer import NetworkObserver
 from minik8s.why.url_requests import request_first_entrance
-from minik8s.why.urls import find_url_target
+from minik8s.why.urls import (
+    UrlAttempt,
+    curl_request,
+    find_url_target,
+    observe_own_request,
+    with_other_way,
+    with_redirect_advice,
+)
+from minik8s.why.verdict import RequestOutcome
 from tests.cluster.factories import wanted
 from tests.why.cluster_states import CRASHED, Document, ask, document, own_node, parse, pod, secret, service
 
@@ -218,3 +228,45 @@ def test_server_without_head_gets_no_other_request_at_the_first_address_that_acc
         request = request_first_entrance(entrances, observer, "HEAD").request
     assert request and request.command_line() == f"curl --head http://127.0.0.1:{site.server_port}/page"
     assert (request.status, site.paths) == (501, [])
+
+
+CURL = TriedRequest(("curl", "http://a/"), "a:80")
+
+
+@pytest.mark.parametrize(
+    ("kind", "response", "text", "asks_for_protocol"),
+    [
+        ("Service", UrlResponse(error="reset", is_connected=True), "request fails: reset", True),
+        ("Service", UrlResponse(error="refused"), "request fails: refused", False),
+        ("Service", UrlResponse(503, is_connected=True), "request gets the status 503", False),
+        ("Ingress", UrlResponse(error="reset", is_connected=True), "request fails: reset", False),
+    ],
+)
+def test_only_a_service_that_connects_without_a_response_may_speak_another_protocol(
+    kind: str, response: UrlResponse, text: str, asks_for_protocol: bool
+) -> None:
+    observed = observe_own_request(UrlAttempt(response, request=CURL), document(kind, "web", "spec: {}"))
+    assert observed.outcome is RequestOutcome.FAILED and observed.text.endswith(text)
+    assert ("appProtocol" in observed.advice) == asks_for_protocol
+
+
+def test_command_for_a_url_with_brackets_sends_it_as_it_is() -> None:
+    assert "--globoff" in curl_request(urlsplit("http://a/?ids[]=1"), ("a", 80), UrlResponse(200)).words
+
+
+@pytest.mark.parametrize(
+    ("status", "advice", "expected"),
+    [(308, "Wait.", "Wait. Publish."), (308, "Publish.", "Publish."), (500, "Wait.", "Wait.")],
+)
+def test_advice_for_a_redirect_is_added_once(status: int, advice: str, expected: str) -> None:
+    attempt = UrlAttempt(UrlResponse(status), advice="Publish.")
+    assert with_redirect_advice(Diagnosis("it fails", advice=advice), attempt).advice == expected
+
+
+def test_other_address_is_the_answer_only_if_it_connects_and_nothing_else_is_wrong() -> None:
+    unknown = unknown_diagnosis("no connection", "Look.")
+    connected = UrlAttempt(UrlResponse(200, is_connected=True), request=CURL)
+    answer = with_other_way(unknown, connected)
+    assert answer.is_problem and "a:80 instead" in answer.advice
+    assert with_other_way(unknown, UrlAttempt(UrlResponse(error="refused"), request=CURL)) == unknown
+    assert with_other_way(unknown.as_hint(), connected) == replace(unknown.as_hint(), request=CURL)

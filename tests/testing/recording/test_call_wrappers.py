@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.store import client
 from minik8s.store.verify.history import CallResponse, Delete, Put, Range, Txn
-from minik8s.store.verify.run_format import RecordingProblem, UnrecordedMethod
+from minik8s.store.verify.run_format import ProgramCall, RecordingProblem, UnrecordedMethod
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.testing.recording.offline import REVISION
 
@@ -279,3 +279,69 @@ def test_closing_a_client_closes_its_watches(recording):
     with suppress(StopIteration):
         next(watch)
     assert recording.watch_steps() == ["closed"]
+
+
+def test_coroutine_works_unrecorded_after_the_run(recording):
+    async def put(key, value):
+        return 7
+
+    wrapped = recording.wrap(put)
+    recording.recorder.close()
+    assert asyncio.run(wrapped("late", "1")) == 7 and len(recording.follower.followed) == 1
+
+
+def test_text_is_recorded_as_its_bytes_also_on_the_shortcut(recording):
+    put = recording.wrap(lambda key, value: 7, "put")
+    for key in ("a/é", "a/é", "a/é".encode(), "a/é".encode(), b"other"):
+        put(key, "1")
+    assert [call.request.key for call in recording.calls()] == ["a/Ã©"] * 4 + ["other"]
+    assert recording.follower.followed[-1] == ("other", "", 0)
+
+
+def test_repeated_call_for_a_followed_key_takes_the_shortcut(recording):
+    put, get = recording.wrap(lambda key, value: 7, "put"), recording.wrap(lambda key: b"1", "get")
+    send = recording.wrap(lambda request: PUT_RESPONSE)
+    for _ in range(3):
+        put("a/1", "1")
+        get(b"a/1")
+        send(rpc.PutRequest(key=b"a/1"))
+    assert len(recording.follower.followed) == 1 + 3 and len(recording.calls()) == 9
+
+
+def test_argument_of_one_call_is_no_default_of_the_next(recording):
+    get = recording.wrap(lambda key, revision=0: None, "get")
+    get("a", revision=3)
+    get("a")
+    assert [call.request.revision for call in recording.calls()] == [3, 0]
+
+
+def test_cancelled_future_is_recorded_when_it_is_cancelled(recording):
+    recording.wrap(lambda key, value: Future(), "put")("a", "1").cancel()
+    recording.wrap(lambda key: None, "get")("a")
+    assert [call.outcome for call in recording.records(ProgramCall)] == ["unknown", "ok"]
+
+
+@pytest.mark.parametrize("result", [(PUT_RESPONSE, None), (PUT_RESPONSE,), SimpleNamespace(result=7)], ids=repr)
+def test_result_that_only_resembles_a_pair_or_a_future_of_grpc_is_a_problem(recording, result):
+    assert recording.wrap(lambda key, value: result, "put")("a", "1") is result
+    assert outcomes(recording) == [("unknown", 0, "")]
+
+
+def test_update_with_a_value_that_cannot_be_read_is_not_taken_for_its_earlier_write(recording):
+    values = iter(["1", 2])
+    recording.wrap(lambda key, decide: [decide(None), decide(None)], "update")(b"a", lambda current: next(values))
+    [call] = recording.calls()
+    assert (call.request, call.outcome) == (Range("a"), "unknown") and not recording.records(UnrecordedMethod)
+
+
+def test_write_after_the_decision_of_an_update_is_its_attempt(recording):
+    put = recording.wrap(lambda key, value: 7, "put")
+    update = recording.wrap(lambda key, decide: put(key, decide(None)), "update")
+    update(key="a", decide=lambda current: "1")
+    assert len(recording.calls()) == 1 and not recording.records(UnrecordedMethod)
+
+
+def test_only_a_method_of_the_client_counts_as_a_further_write_within_a_call(recording):
+    helper = recording.wrap(SimpleNamespace(log=lambda text: None, stop=False))
+    recording.wrap(lambda key, value: helper.log("writing"), "put")("a", "1")
+    assert helper.stop is False and not recording.records(UnrecordedMethod)

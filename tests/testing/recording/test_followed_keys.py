@@ -153,6 +153,18 @@ async def test_compaction_that_overtakes_the_streams_leaves_a_hole(overtaken):
 
 
 @in_virtual_time
+async def test_range_is_behind_after_a_hole_of_one_revision_until_it_has_its_new_snapshot():
+    async with following() as store:
+        await store.send(0, canceled=True, compact_revision=7)
+        store.channels[1].responses.put_nowait(watch_response(canceled=True, compact_revision=7))
+        await asyncio.sleep(0.01)
+        store.keys.flush()
+        assert store.keys.count_behind(7) == 1
+        await store.keys.write_last_snapshots(8)
+        assert (store.snapshots(), store.spans()) == ([5], [(5, 5)])
+
+
+@in_virtual_time
 async def test_compaction_leaves_no_hole_if_another_member_sends_the_events_in_time():
     async with following() as store:
         await store.wait(5)
@@ -187,3 +199,12 @@ async def test_account_is_complete_although_the_last_snapshot_fails():
         store.compact_revision = 9
         await store.keys.write_last_snapshots(6)
         assert (store.snapshots(), store.spans()) == ([5], [(5, 6)])
+
+
+@in_virtual_time
+async def test_events_that_wait_are_written_with_the_spans():
+    async with following() as store:
+        await store.send(0, watch_id=-1, at=5)
+        store.channels[1].responses.put_nowait(watch_response(6))
+        await asyncio.sleep(0.01)
+        assert store.spans() == [(5, 6)] and store.records(StoreChanges)[-1].events

@@ -55,7 +55,8 @@ def test_keys_are_followed_from_the_start_of_the_run_or_from_the_earlier_revisio
 
 @pytest.mark.parametrize("is_live", [False, True])
 def test_only_a_pipe_is_not_read_beyond_the_end_of_the_run(follower, is_live):
-    assert (CALL in completed(END, CALL, is_live=is_live)) != is_live
+    run = completed(CALL, END, CALL, is_live=is_live)
+    assert END in run and run.count(CALL) == 2 - is_live
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,7 @@ from click.testing import CliRunner
 from minik8s.cli.verify import command
 from minik8s.store.client import AsyncStoreClient, Compare, Delete, Get, OutcomeUnknown, Put, StoreClient
 from minik8s.store.embedded import EmbeddedMember
+from minik8s.store.verify.run_format import ProgramCall, read_run
 from minik8s.testing import CallRecorder, StoreCluster, verified_calls
 from minik8s.testing.recording.python_calls import update_request
 from minik8s.wire.etcd import rpc_pb2
@@ -537,3 +538,21 @@ def test_checkpoint_of_a_wrapped_watch_is_not_accused(endpoint, client, tmp_path
         next(watch("a/1", inner.put("a/1", "1")))
     code, report = verify(tmp_path / "history")
     assert code == 3 and report["notes"][0].endswith(": put (within another recorded call).")
+
+
+def test_client_answers_for_its_calls_and_its_update_is_one_write_at_its_revision(endpoint, client, tmp_path):
+    def interfere(kv):
+        if not kv:
+            client.put("a", "other")
+        return "mine"
+
+    async def put(recorder: CallRecorder) -> None:
+        async with recorder.wrap(AsyncStoreClient(endpoint)) as recorded:
+            await recorded.put("b", "1")
+
+    with CallRecorder(tmp_path / "history", endpoint) as recorder:
+        revision = recorder.wrap(client).update("a", interfere).mod_revision
+        asyncio.run(put(recorder))
+    records = read_run((tmp_path / "history").read_bytes().splitlines())
+    calls = [(call.layer, call.answer.revision, call.earlier) for call in records if isinstance(call, ProgramCall)]
+    assert calls == [("client", revision, ()), ("client", revision + 1, ())]

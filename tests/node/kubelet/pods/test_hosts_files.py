@@ -49,3 +49,11 @@ def test_pod_that_uses_the_resolver_of_its_node_finds_the_machine_in_its_hosts_f
     asyncio.run(writer.write_file_and_get_mounts(pod, pod.spec.containers[0], ["10.1.0.2"]))
     lines = (tmp_path / "etc-hosts").read_text().splitlines()
     assert ("10.1.253.2\thost.minik8s.internal" in lines) == has_host_network
+
+
+def test_hosts_file_that_stands_in_for_dns_has_the_machine_too(tmp_path):
+    pod = api_pod()
+    cluster = ClusterDns(has_hosts_file=True, extra_hosts=(("host.minik8s.internal", "10.1.253.2"),))
+    writer = EtcHostsWriter(cluster, list, list, lambda uid: tmp_path)
+    asyncio.run(writer.write_file_and_get_mounts(pod, pod.spec.containers[0], ["10.1.0.2"]))
+    assert "10.1.253.2\thost.minik8s.internal\n" in (tmp_path / "etc-hosts").read_text()

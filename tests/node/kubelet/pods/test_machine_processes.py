@@ -1,10 +1,15 @@
 """Which containers on a node of `kind` could enter the machine's processes. tests/e2e/test_from_kind.py runs one."""
 
+import asyncio
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 
+from minik8s.node.kubelet.pods.container_setup import create_container
 from minik8s.node.kubelet.pods.machine_processes import WITHOUT_PTRACE, can_enter
+from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
-from minik8s.wire.cri.api_pb2 import ContainerConfig, Mount
+from minik8s.wire.cri.api_pb2 import ContainerConfig, Mount, PodSandboxConfig
 from tests.node.kubelet.factories import api_pod
 
 
@@ -38,3 +43,13 @@ def test_runtime_takes_away_only_tracing(ability: str) -> None:
     assert granted_capabilities(config, host) == host.capabilities
     config.annotations[WITHOUT_PTRACE] = "true"
     assert granted_capabilities(config, host) == ["CAP_SYS_ADMIN"]
+
+
+@pytest.mark.parametrize(("is_of_kind", "has_host_pid"), [(True, True), (True, False), (False, True)])
+def test_only_a_container_that_could_enter_the_machine_from_a_node_of_kind_loses_tracing(
+    is_of_kind: bool, has_host_pid: bool
+) -> None:
+    node = Mock(files=Mock(isolation=NodeIsolation() if is_of_kind else None), cri=AsyncMock(), log_bytes_max=0)
+    pod, config = api_pod(hostPID=has_host_pid), container("privileged")
+    asyncio.run(create_container(node, pod, pod.spec.containers[0], "sandbox", config, PodSandboxConfig()))
+    assert (WITHOUT_PTRACE in config.annotations) == node.warn.called == (is_of_kind and has_host_pid)

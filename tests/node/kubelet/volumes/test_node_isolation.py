@@ -1,12 +1,15 @@
 """Where the hostPaths of a node are that takes only some paths from the machine."""
 
+import asyncio
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import HostPathVolumeSource, Volume, VolumeMount
 from minik8s.kit.linux.node_mounts import NodeMount
+from minik8s.node.kubelet.pods.host_path_setup import locate_mounts
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.volumes.claim_volumes import claim_link
 from minik8s.node.kubelet.volumes.host_path_records import HostPathRecords
@@ -19,6 +22,7 @@ from minik8s.node.kubelet.volumes.system_logs import compose_system_logs
 from minik8s.node.kubelet.volumes.volume_placement import PathVolume
 from minik8s.node.kubelet.volumes.volumes import VolumeError
 from minik8s.node.kubelet.volumes.volumes_by_path import VolumesByPath
+from tests.helpers.factories import make_pod
 from tests.node.kubelet.volumes.machine_files import started
 
 
@@ -321,3 +325,20 @@ def test_mount_of_a_read_only_path_is_read_only_with_any_propagation(files: Node
     mount = VolumeMount(name="v", mountPath="/v", mountPropagation=propagation)
     [mount] = with_read_only_mounts([mount], [volume], files.root, files.isolation)
     assert mount.readOnly and bool(mount.recursiveReadOnly) == (propagation != "HostToContainer")
+
+
+def test_container_on_a_node_of_kind_gets_its_read_only_mounts_and_hears_of_a_path_of_the_machine(
+    files: NodeFiles, machine: Path
+) -> None:
+    paths = {"source": "/src", "home": str(machine)}
+    volumes = [{"name": name, "hostPath": {"path": path}} for name, path in paths.items()]
+    mounts = [{"name": name, "mountPath": f"/{name}"} for name in paths]
+    pod = make_pod(container={"volumeMounts": mounts}, spec={"volumes": volumes})
+    node = Mock(files=files, pod_directory=lambda uid: files.root / "pods/web")
+    _, container = asyncio.run(locate_mounts(node, pod, pod.spec.containers[0], {}))
+    assert [(mount.name, bool(mount.readOnly)) for mount in container.volumeMounts] == [
+        ("source", True),
+        ("home", False),
+    ]
+    assert node.warn.call_args.args[1] == "HostPathNotInExtraMounts"
+    assert node.events.event.call_args.args[3].startswith(f'No extraMounts name "{machine}", so this node keeps')

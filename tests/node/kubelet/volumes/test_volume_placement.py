@@ -10,6 +10,7 @@ from minik8s.node.kubelet.volumes.volume_placement import (
     choose_copy,
     place_volume,
     sharing_with,
+    without_emptied_homes,
 )
 from tests.node.kubelet.volumes.mount_requests import EMPTY, FILES, SHARING, VANISHED, record, request, volume
 
@@ -180,3 +181,21 @@ def test_only_an_empty_volume_is_told_of_files_that_belong_to_nobody(own, fields
 )
 def test_sharing_is_known_once_the_other_volume_has_a_record(records, sharing):
     assert sharing_with(volume(), "node-0", records) is sharing
+
+
+@pytest.mark.parametrize(
+    ("content", "fields", "uid", "is_kept"),
+    [
+        (EMPTY, {}, "deleted", False),
+        (FILES, {}, "deleted", True),
+        (VANISHED, {}, "deleted", True),
+        (EMPTY, {}, "data", True),
+        (EMPTY, {"volume": volume()}, "deleted", True),
+        (EMPTY, {"mounted_from": "node-1"}, "deleted", True),
+    ],
+    ids=["emptied", "has files", "missing disk", "same volume", "no host", "in use"],
+)
+def test_volume_that_is_created_again_for_a_host_leaves_only_a_home_that_was_emptied(content, fields, uid, is_kept):
+    records = [record("node-1", "other", uid="gone"), record("node-1", uid=uid)]
+    mount = request({}, content, records=records, **{"volume": volume(only_node="node-0")} | fields)
+    assert without_emptied_homes(mount).records == records[: 1 + is_kept]

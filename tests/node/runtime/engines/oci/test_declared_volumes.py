@@ -1,6 +1,7 @@
 """The runtime tells which VOLUMEs of its image a container has written to."""
 
 import os
+from unittest.mock import Mock
 
 import pytest
 
@@ -23,3 +24,14 @@ def test_only_a_file_of_the_container_counts(tmp_path, content, time_s, is_writt
     if time_s:
         os.utime(file, (time_s, time_s))
     assert written_volumes(tmp_path, MOUNTS) == ["/data"] * is_written
+
+
+@pytest.mark.parametrize(("time_s", "written"), [(None, ["/private"]), (1, [])], ids=["changed", "as in the image"])
+def test_private_directory_counts_if_it_has_changed_and_no_mount_point_explains_that(
+    tmp_path, monkeypatch, time_s, written
+):
+    for mount in create_volume_mounts(tmp_path, ["/data", "/private"], MOUNTS):
+        os.utime(mount.host_path, time_s and (time_s, time_s))
+    with monkeypatch.context() as without_root:
+        without_root.setattr(os, "scandir", Mock(side_effect=PermissionError))
+        assert written_volumes(tmp_path, MOUNTS) == written
