@@ -20,7 +20,7 @@ from click.testing import CliRunner
 from minik8s.cli.verify import command
 from minik8s.store.client import AsyncStoreClient, Compare, Delete, Get, OutcomeUnknown, Put, StoreClient
 from minik8s.store.embedded import EmbeddedMember
-from minik8s.store.verify.run_format import ProgramCall, read_run
+from minik8s.store.verify.run_format import ProgramCall, WatchDelivery, WatchEnd, read_run
 from minik8s.testing import CallRecorder, StoreCluster, verified_calls
 from minik8s.testing.recording.python_calls import update_request
 from minik8s.wire.etcd import rpc_pb2
@@ -556,3 +556,16 @@ def test_client_answers_for_its_calls_and_its_update_is_one_write_at_its_revisio
     records = read_run((tmp_path / "history").read_bytes().splitlines())
     calls = [(call.layer, call.answer.revision, call.earlier) for call in records if isinstance(call, ProgramCall)]
     assert calls == [("client", revision, ()), ("client", revision + 1, ())]
+
+
+def test_watch_of_the_client_owes_the_changes_after_its_creation_and_ends_only_by_being_closed(
+    endpoint, client, tmp_path
+):
+    revision = client.put("a", "earlier")
+    with CallRecorder(tmp_path / "history", endpoint) as recorder, StoreClient(endpoint) as other:
+        watch = recorder.wrap(other).watch("a")
+        other.close()
+        assert list(watch) == []
+    records = list(read_run((tmp_path / "history").read_bytes().splitlines()))
+    assert [record.created_revision for record in records if isinstance(record, WatchDelivery)] == [revision]
+    assert [record.reason for record in records if isinstance(record, WatchEnd)] == ["closed"]

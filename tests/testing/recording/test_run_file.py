@@ -2,6 +2,8 @@
 
 import errno
 import os
+from concurrent.futures import Future
+from types import SimpleNamespace
 
 import pytest
 
@@ -54,3 +56,24 @@ def test_full_disk_fails_no_call_and_is_raised_at_the_end(recording):
     with pytest.raises(OSError) as failure, CallRecorder("/dev/full", "unused") as recorder:
         results = [recorder.wrap(lambda key, value: 7, "put")("a", "1")]
     assert (failure.value.errno, results) == (errno.ENOSPC, [7])
+
+
+@pytest.mark.parametrize("prefix", ["é/", "é/".encode(), ["é/"]])
+def test_prefix_is_text_or_bytes_or_a_list_and_the_store_may_be_a_cluster(recording, tmp_path, prefix):
+    CallRecorder(tmp_path / "other", SimpleNamespace(endpoints=["unused"]), prefix=prefix).close()
+    assert recording.follower.followed[1:] == [("Ã©/", "Ã©0", REVISION)]
+
+
+def test_wrong_use_of_a_recorder_is_refused_at_once(recording, tmp_path):
+    with pytest.raises(ValueError, match="name is one of put"):
+        recording.wrap(print, "set")
+    with pytest.raises(TypeError, match="wrap an instance"):
+        recording.wrap(dict)
+    with pytest.raises(TypeError, match="not int"):
+        CallRecorder(tmp_path / "other", 2379)
+
+
+def test_call_that_returns_while_the_last_revision_is_read_has_an_unknown_outcome(recording):
+    future = recording.wrap(lambda key, value: Future(), "put", failed=(KeyError, IndexError))("a", "1")
+    recording.follower.read_revision = lambda: future.set_result(REVISION + 1) or REVISION
+    assert [call.outcome for call in recording.calls()] == ["unknown"]
