@@ -109,3 +109,20 @@ def test_resolver_knows_which_new_pods_are_peers_of_rendered_rules(spec, peers):
 def test_network_policy_renders_no_rules_for_pods_on_other_nodes():
     assert OUTSIDE not in render(CLUSTER, [policy(ingress=[])], "elsewhere", "")
     assert "drop" not in render(CLUSTER, [policy(ingress=[])], "elsewhere", "")
+
+
+@pytest.mark.parametrize(
+    ("rule", "namespaces", "has_other_apps"),
+    [
+        ({"to": [WEB]}, "a", False),
+        ({"to": [TEAM]}, "ab", True),
+        ({"ports": [{"port": 80}, {"port": "http"}]}, "abc", True),
+        ({"ports": [{"port": 80}]}, "", False),
+    ],
+)
+def test_new_pod_matters_only_if_a_resolved_rule_can_select_it(rule, namespaces, has_other_apps):
+    resolver = PolicyPeerResolver([], {"a": {"team": "x"}, "b": {"team": "x"}, "c": {}})
+    list(resolver.allowed_traffic(policy(egress=[rule]), "Egress"))
+    matching = [name for name in "abc" if resolver.matches_any_resolved_peer(pod_at("10.4.0.9", name, app="web"))]
+    assert "".join(matching) == namespaces
+    assert resolver.matches_any_resolved_peer(pod_at("10.4.0.9", app="other")) == has_other_apps

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster.faults.fault_log import LoggedFault, append_fault, read_faults, record_fault
-from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.process_identity import Process, find_process
 from minik8s.timeline.collect import read_components
 from minik8s.timeline.component_logs import ComponentHistory
-from minik8s.timeline.document import TimelineMarker
-from minik8s.timeline.faults import fault_marks, in_cluster_time
+from minik8s.timeline.document import ComponentState, TimelineMarker
+from minik8s.timeline.faults import fault_marks, in_cluster_time, with_fault_states
 
 
 @pytest.mark.parametrize(
@@ -88,3 +88,20 @@ def test_past_faults_of_connections_are_states_of_their_components(
     (tmp_path / "logs/faults.jsonl").write_text("\n".join(map(json.dumps, records)))
     states = read_components(tmp_path).components
     assert ", ".join(f"{state.at_ms / 1000:g} {state.state}" for state in states) == expected
+
+
+def test_each_component_shows_only_its_own_faults_for_as_long_as_they_are_known_to_last():
+    holder = Process(1, "holder")
+    faults = [
+        LoggedFault(id="a", at_s=2, until_s=5, text="", kind="cut", component="dns,proxy"),
+        LoggedFault(id="b", at_s=3, holder=holder, text="", kind="delay", component="dns"),
+        LoggedFault(id="c", at_s=4, text="its program was killed", kind="cut", component="ingress"),
+    ]
+    states = [ComponentState(at_ms=1000, name=name, state="running") for name in ("dns", "proxy", "ingress")]
+    changes = [(state.at_ms / 1000, state.name, state.state) for state in with_fault_states(states, faults)[3:]]
+    assert changes == [
+        (2, "dns", "partitioned"),
+        (2, "proxy", "partitioned"),
+        (5, "dns", "delayed"),
+        (5, "proxy", "running"),
+    ]

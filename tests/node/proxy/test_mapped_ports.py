@@ -19,6 +19,7 @@ def test_fallback_comes_after_the_node_and_only_while_no_pod_has_the_port(
 ) -> None:
     port = MappedPort(frontend=ServiceFrontend("127.0.0.1", 8080), target=_NODE, fallback=_INGRESS)
     rules = with_mapped_ports({}, [port], node_ips=(), unused_ports=unused_ports)
+    assert rules[port.frontend].is_external and rules[port.frontend].hides_client
     balancer = EndpointBalancer(rules[port.frontend], clock=SystemClock())
     balancer.record_failure(_NODE)
     assert list(balancer.candidate_endpoints("127.0.0.1")) == tried
@@ -31,11 +32,12 @@ def test_port_at_every_address_replaces_the_node_port_of_its_protocol() -> None:
     assert with_mapped_ports(services, [port], node_ips=["127.0.0.1"], unused_ports=()).keys() == {tcp, port.frontend}
 
 
-@pytest.mark.parametrize(("phase", "ports"), [("Pending", ["80"]), ("Running", ["80"]), ("Failed", [])])
+@pytest.mark.parametrize(("phase", "ports"), [("Pending", ["80", "81"]), ("Running", ["80", "81"]), ("Failed", [])])
 def test_pod_has_its_tcp_host_ports_until_it_has_ended(phase: str, ports: list[str]) -> None:
     container_ports = [
         {"containerPort": 8080, "hostPort": 80},
         {"containerPort": 443},
+        {"containerPort": 81, "hostPort": 81, "protocol": "TCP"},
         {"containerPort": 443, "hostPort": 443, "protocol": "UDP"},
     ]
     assert tcp_host_ports(make_pod(container={"ports": container_ports}, status={"phase": phase})) == ports

@@ -1,7 +1,10 @@
 """Clients learn that the built-in DNS server reads no Corefile."""
 
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 
+from minik8s.control.apiserver.admission.corefile_warning import CorefileWarning
 from tests.control.apiserver.harness import local_core
 from tests.control.apiserver.writes.client import Client
 from tests.helpers.scenario import scenario
@@ -25,3 +28,11 @@ async def test_corefile_gets_a_warning_unless_pods_serve_the_dns(name, selector,
         assert ("Corefile" in str(client.response.warnings)) == is_warned
         await client.patch("configmaps", name, {"data": {"Corefile": ".:53 { log }"}}, namespace=_SYSTEM)
         assert ("Corefile" in str(client.response.warnings)) == is_warned
+
+
+@pytest.mark.parametrize(("namespace", "service"), [("default", {"spec": {}}), (_SYSTEM, None)])
+@scenario
+async def test_corefile_of_another_namespace_or_without_the_service_gets_no_warning(namespace, service):
+    attributes = Mock(namespace=namespace, reader=Mock(get=AsyncMock(return_value=service)))
+    await CorefileWarning().validate({"metadata": {"name": "coredns"}}, attributes)
+    assert not attributes.warn.called

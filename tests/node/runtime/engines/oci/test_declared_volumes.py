@@ -35,3 +35,11 @@ def test_private_directory_counts_if_it_has_changed_and_no_mount_point_explains_
     with monkeypatch.context() as without_root:
         without_root.setattr(os, "scandir", Mock(side_effect=PermissionError))
         assert written_volumes(tmp_path, MOUNTS) == written
+
+
+def test_link_is_neither_followed_nor_counted_and_a_container_without_volumes_has_written_none(tmp_path):
+    assert written_volumes(tmp_path, []) == []
+    (data,) = create_volume_mounts(tmp_path, ["/data"], [])
+    (tmp_path / "outside").write_text("rows")
+    (tmp_path / data.host_path / "link").symlink_to(tmp_path / "outside")
+    assert written_volumes(tmp_path, []) == []
