@@ -540,3 +540,21 @@ def test_directory_that_a_database_has_made_private_counts_as_data(data, monkeyp
 
     monkeypatch.setattr(os, "scandir", denied)
     assert data.mount(0) == private
+
+
+def test_renamed_copy_loses_its_record_although_nothing_else_changes(data):
+    data.created = BEFORE_UPGRADE
+    data.mount_own(0, write="kept")
+    other = data.mount_own(1, write="given up")
+    data.mount(0)
+    other.rename(other.with_name("aside"))
+    data.mount(0)
+    assert not list(data.cluster.glob("volumes/*node-1/.volumes/*"))
+
+
+def test_backup_says_from_when_on_all_volumes_have_records(data):
+    data.mount(0, "other", name="recorded")
+    (data.cluster / "kubelet-node-0/host-paths/placements").write_text(str(10**9))  # The time of a restore.
+    data.mount_own(1, write="rows")
+    place = data.mount(0, name="new", accessModes=FOR_SEVERAL_NODES)
+    assert place == data.mount_own(0) and "HostPathOnOtherNodes" not in data.notes

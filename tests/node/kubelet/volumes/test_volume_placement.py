@@ -199,3 +199,35 @@ def test_volume_that_is_created_again_for_a_host_leaves_only_a_home_that_was_emp
     records = [record("node-1", "other", uid="gone"), record("node-1", uid=uid)]
     mount = request({}, content, records=records, **{"volume": volume(only_node="node-0")} | fields)
     assert without_emptied_homes(mount).records == records[: 1 + is_kept]
+
+
+@pytest.mark.parametrize(
+    ("own_host", "other_host", "recorded_host", "home"),
+    [
+        ("", "", "", "node-1"),
+        ("", "node-0", "", "node-1"),
+        ("host", "host", "", "node-1"),
+        ("", "node-2", "", "node-0"),
+        ("", "node-2", "node-0", "node-1"),
+    ],
+    ids=["no host", "this node", "one label", "tied to another host", "left on this one"],
+)
+def test_volume_does_not_share_with_one_that_takes_its_files_to_another_host(own_host, other_host, recorded_host, home):
+    recorded = record("node-1", "other", node="node-0", only_node=recorded_host)
+    others = [volume("other", only_node=other_host)]
+    assert place_volume(request(volume=volume(only_node=own_host), others=others, records=[recorded])).home == home
+
+
+@pytest.mark.parametrize("affinity", AFFINITIES, ids=str)
+def test_files_that_are_for_another_node_are_not_the_volumes_here(affinity):
+    earlier = record("node-1", only_node="node-1", is_per_node=True)
+    assert place_volume(request({}, FILES, volume=volume(**affinity), records=[earlier])).home == "node-0"
+    assert sharing_with(volume(only_node="node-0"), "node-1", [earlier]) is Sharing.UNDECIDED
+
+
+def test_volume_with_files_on_several_nodes_gets_those_of_the_pods_node():
+    assert place_volume(request(FILES, FILES, node="node-1", records=BOTH_HOMES)).home == "node-1"
+
+
+def test_volume_for_one_node_does_not_share_with_one_that_asks_for_it():
+    assert not ask_to_share(volume(), volume(**SHARING)) and not ask_to_share(volume(**SHARING), volume())
