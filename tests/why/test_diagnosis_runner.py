@@ -378,3 +378,10 @@ def test_request_is_not_shown_if_its_path_is_a_secret(application: Application, 
     application.documents.append(secret("hook", token="a8Xq27LmZ0pw"))
     answer = application.why(application.route({path: "web"}))
     assert bool(answer.request) == has_request and "a8Xq27LmZ0pw" not in repr(answer)
+
+
+def test_logs_are_not_waited_for_after_an_own_request_that_has_worked(application: Application) -> None:
+    web = application.expose()
+    application.documents += [*workload("Deployment", pod("web-1")), *workload("StatefulSet", pod("web-2"))]
+    assert application.why(web).is_hint
+    assert application.requests and application.late_readings == 0

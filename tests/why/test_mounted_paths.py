@@ -79,3 +79,8 @@ def test_fs_group_is_proposed_only_to_a_pod_that_lacks_it(context: str, advice: 
     web = pod("web", MOUNT, f"volumes: [{{name: v, emptyDir: {{}}}}], securityContext: {{{context}}}", CRASHED)
     answer = ask(workload("Deployment", web), {"web/c": "error: cannot create /s/data: Permission denied"})
     assert advice in answer.advice and bool(advice) != ("fsGroup" in command_of(answer))
+
+
+def test_open_key_in_a_volume_without_modes_is_not_put_down_to_a_default_mode() -> None:
+    answer = ask([pod("web", MOUNT, "volumes: [{name: v, emptyDir: {}}]", CRASHED)], {"web/c": SSH})
+    assert "has the mode" not in answer.cause and not answer.fix

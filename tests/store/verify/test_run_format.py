@@ -61,8 +61,9 @@ def test_conditions_get_the_type_of_their_target_also_in_inner_and_earlier_trans
 
 def test_first_line_tells_a_run_from_other_files():
     assert is_run(START) and not is_run(b'{"type": "\xff"}')
-    with pytest.raises(BadHistory, match="first line"):
-        is_run(END)
+    for later_line in (END, json.dumps(WATCH).encode(), json.dumps(call()).encode()):
+        with pytest.raises(BadHistory, match="first line"):
+            is_run(later_line)
 
 
 @pytest.mark.parametrize(

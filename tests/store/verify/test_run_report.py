@@ -499,3 +499,11 @@ def test_recorder_is_not_suspected_of_writing_text():
     run.apply(Put("a", "é".encode().decode("latin-1")))
     run.call(Put("a", "é"), attempts=0)
     assert run.mistakes(has_account=True) == [MISSING]
+
+
+def test_applied_deletion_does_not_show_that_the_store_has_the_programs_values():
+    run = Run(Put("a", "0"))
+    run.call(Delete("a"))
+    for value in "123":
+        run.call(Put("b", value), attempts=0)
+    assert "none of the acknowledged puts" in run.judge().unjudged[0]

@@ -423,3 +423,13 @@ def test_only_writer_with_a_call_that_was_not_recorded_is_told_of_a_doubtful_cha
     run.apply(Put("foreign", "1"))
     run.call(Put("a", "up"), attempts=1 + has_doubt, layer="client")
     assert len(run.judge(only_writer=True).unjudged) == 1 + has_doubt
+
+
+def test_part_of_a_transaction_is_rather_put_down_to_a_call_without_a_change_of_its_own():
+    run = Run()
+    run.call(Txn(success=(Put("a", "x"), Put("b", "x"))), attempts=0, outcome="unknown", source="without")
+    run.call(Txn(success=(Put("a", "x"), Put("c", "x"))), outcome="unknown", source="with")
+    run.overlap(2)
+    run.apply(Put("a", "x"))
+    (mistake,) = run.judge(only_writer=True).mistakes
+    assert "(without)" in mistake.text
