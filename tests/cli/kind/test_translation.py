@@ -64,6 +64,12 @@ def test_patches_replace_the_taints() -> None:
     assert msgspec.to_builtins([node.taints for node in nodes]) == [[], [{"key": "gpu", "effect": "NoSchedule"}]]
 
 
+def test_taints_of_a_node_replace_those_of_the_cluster() -> None:
+    gpu = "{kind: InitConfiguration, nodeRegistration: {taints: [{key: gpu, effect: NoSchedule}]}}"
+    (node,) = plan(f"{patches(gpu)}\nnodes: [{{{patches(gpu.replace('gpu', 'edge'))}}}]").nodes
+    assert [taint.key for taint in node.taints] == ["edge"]
+
+
 def test_patches_become_flags_of_components() -> None:
     arguments = "[{name: enable-admission-plugins, value: AlwaysPullImages}]"
     cluster = f"kind: ClusterConfiguration\napiServer: {{extraArgs: {arguments}, certSANs: [Dev.test]}}"

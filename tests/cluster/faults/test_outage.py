@@ -160,6 +160,20 @@ def test_outage_that_does_not_end_is_reported_with_its_remarks(monkeypatch, stop
         _ = outage.writes_after_s
 
 
+def test_outage_that_does_not_end_names_the_fault_that_it_was_together_with(monkeypatch):
+    clock = HandClock()
+    monkeypatch.setattr(outage_module, "MachineClock", lambda: clock)
+
+    def start_write() -> Future:
+        clock.at_s += 3600
+        return Future()
+
+    outage = Outage("killed store-0", [start_write], print, find_overlap=lambda: FaultOverlap(("killed store-1",)))
+    outage.begin()
+    with pytest.raises(FaultError, match=r"no write was acknowledged.*another fault, which killed store-1"):
+        _ = outage.writes_after_s
+
+
 def test_fault_beside_one_that_has_stopped_all_writes_measures_nothing():
     outage = Outage("killed dns", [], lambda gap_s: None, find_overlap=lambda: FaultOverlap(next_text="paused proxy"))
     outage.begin()

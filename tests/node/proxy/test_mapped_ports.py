@@ -41,3 +41,9 @@ def test_pod_has_its_tcp_host_ports_until_it_has_ended(phase: str, ports: list[s
         {"containerPort": 443, "hostPort": 443, "protocol": "UDP"},
     ]
     assert tcp_host_ports(make_pod(container={"ports": container_ports}, status={"phase": phase})) == ports
+
+
+def test_host_port_of_a_sidecar_belongs_to_its_pod() -> None:
+    ports = [{"containerPort": 8080, "hostPort": 80}]
+    sidecar = {"name": "proxy", "image": "proxy", "restartPolicy": "Always", "ports": ports}
+    assert tcp_host_ports(make_pod(spec={"initContainers": [sidecar]})) == ["80"]

@@ -144,6 +144,14 @@ def test_writer_of_similar_values_turns_a_repetition_into_a_note(other, is_named
     assert run.mistakes() == [TWICE] if is_named else is_only_noted(run)
 
 
+def test_single_value_does_not_show_which_of_its_numbers_names_the_writer():
+    run = Run()
+    run.call(Put("a", "w1-2"), attempts=2)
+    run.apply(Put("a", "w1-9"))
+    assert is_only_noted(run)
+    assert TWICE in run.mistakes(only_writer=True)
+
+
 def test_all_calls_that_fit_a_change_are_named():
     run = Run()
     run.call(Put("a", "up"), outcome="failed", attempts=0, source="first")
