@@ -1,6 +1,7 @@
 """When the metrics server reads the metrics of kubelets; in virtual time."""
 
 import asyncio
+import math
 import ssl
 
 import pytest
@@ -10,7 +11,8 @@ from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.client.client import ObjectList
 from minik8s.control.metrics.scraper import GROWING_S, IDLE_PER_NODE_S, MANY_NODES, Scraper
 from minik8s.control.metrics.usage import ResourceUsageStore
-from minik8s.kit.time.clock import LoopClock
+from minik8s.kit.time import cluster_timers
+from minik8s.kit.time.clock import LoopClock, SystemClock
 from tests.control.apiserver.harness import running
 from tests.sim.store.virtual_loop import run
 
@@ -45,6 +47,55 @@ def test_request_after_idle_time_waits_for_a_scrape_only_in_very_large_clusters(
             assert clock.monotonic_s() - started_s == pytest.approx(wait_s)
             await asyncio.sleep(50)
             assert scraper._successful_scrapes - before >= 9
+
+    run(main())
+
+
+class _MovableClock(LoopClock):
+    """Virtual time that also moves with the cluster's clock."""
+
+    def monotonic_s(self):
+        return super().monotonic_s() + SystemClock.moved_s
+
+
+class _InstantScraper(Scraper):
+    """Needs no kubelets, and no time for a scrape."""
+
+    async def _scrape_all_nodes(self, session):
+        self._successful_scrapes += 1
+
+
+@pytest.fixture
+def scraper(monkeypatch):
+    monkeypatch.setattr(SystemClock, "moved_s", 0.0)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    return _InstantScraper(None, ResourceUsageStore(), tls=tls, resolution_s=5, clock=_MovableClock())
+
+
+def test_moving_the_clock_brings_the_first_usage_to_a_waiting_reader(scraper):
+    async def main():
+        async with running(scraper.run()):
+            reader = asyncio.create_task(scraper.wait_for_fresh_usage())
+            await asyncio.sleep(0.1)
+            assert not reader.done()
+            assert cluster_timers.seconds_until_next_timer() == math.inf, "scrapes are routine work"
+            cluster_timers.set_clock_offset(60)
+            await asyncio.sleep(0.1)
+            assert reader.done() and scraper._successful_scrapes == 2
+
+    run(main())
+
+
+def test_after_the_clock_was_moved_a_reader_gets_a_scrape_at_once_and_nobody_else_causes_one(scraper):
+    async def main():
+        async with running(scraper.run()):
+            await scraper.wait_for_fresh_usage()
+            cluster_timers.set_clock_offset(120)
+            await asyncio.sleep(0.1)
+            assert scraper._successful_scrapes == 2
+            reader = asyncio.create_task(scraper.wait_for_fresh_usage())
+            await asyncio.sleep(0.1)
+            assert reader.done() and scraper._successful_scrapes == 3
 
     run(main())
 

@@ -9,7 +9,6 @@ from metrics-server; they only wait if there is none of the last minute.
 import asyncio
 import math
 import ssl
-from asyncio import sleep
 from contextlib import suppress
 
 import aiohttp
@@ -22,6 +21,7 @@ from minik8s.control.metrics.kubelet_metrics import KubeletScrapeResult, parse
 from minik8s.control.metrics.usage import ResourceUsageStore
 from minik8s.kit.net.http_client import open_session, read_whole_body
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock
 
 log = get_logger(__name__)
@@ -64,6 +64,7 @@ class Scraper:
         self._is_postponed = False  # whether the last scrape was omitted, as more nodes may be starting
         self._reader_arrived = asyncio.Event()
         self._fresh = asyncio.Event()  # set when a scrape has given usage
+        self._reader_waits = asyncio.Event()  # set from when a reader lacks recent usage until there is some
         self._slots = asyncio.Semaphore(AT_ONCE)
         self._client = client
         self._usages = usages
@@ -78,6 +79,7 @@ class Scraper:
         if self._read_at_s - self._scraped_at_s <= max(AGE_MAX_S, self._resolution_s + TIMEOUT_S):
             return
         self._fresh.clear()
+        self._reader_waits.set()
         with suppress(TimeoutError):
             async with asyncio.timeout(REFRESH_S):
                 await self._fresh.wait()
@@ -106,10 +108,23 @@ class Scraper:
         if has_usage:
             self._scraped_at_s = self._clock.monotonic_s()
             self._fresh.set()
+            self._reader_waits.clear()
         pause_s = self._resolution_s if has_usage else min(SOON_S, self._resolution_s)
-        await sleep(max(0.0, started_s + pause_s - self._clock.monotonic_s()))
+        await self._pause_until(started_s + pause_s)
         if has_usage and not self._has_readers():
             await self._wait_for_usage_request(started_s + self._node_count * IDLE_PER_NODE_S)
+
+    async def _pause_until(self, until_s: float) -> None:
+        """Waits until a time: on the machine's clock, but on the cluster's as soon as a reader waits.
+
+        Otherwise an autoscaler would wait for real seconds, during which `minik8s clock` or a rehearsal lets many
+        minutes pass. Without such a reader, moving the clock costs no scrape.
+        """
+        with suppress(TimeoutError):
+            async with asyncio.timeout(until_s - self._clock.monotonic_s()):
+                await self._reader_waits.wait()
+        left_s = max(0.0, until_s - self._clock.monotonic_s())
+        await cluster_timers.sleep(cluster_timers.RoutineDelay(left_s))
 
     def _has_readers(self) -> bool:
         return self._clock.monotonic_s() - self._read_at_s <= READ_S
