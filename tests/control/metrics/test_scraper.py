@@ -8,6 +8,7 @@ import pytest
 
 from minik8s.api.core_v1 import Node, NodeAddress, NodeStatus
 from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.nodes.simulation import SIMULATED
 from minik8s.client.client import ObjectList
 from minik8s.control.metrics.scraper import GROWING_S, IDLE_PER_NODE_S, MANY_NODES, Scraper
 from minik8s.control.metrics.usage import ResourceUsageStore
@@ -59,21 +60,28 @@ class _MovableClock(LoopClock):
 
 
 class _InstantScraper(Scraper):
-    """Needs no kubelets, and no time for a scrape."""
+    """Has one node with these annotations, whose kubelet responds at once."""
 
-    async def _scrape_all_nodes(self, session):
-        self._successful_scrapes += 1
+    def __init__(self, annotations):
+        self._nodes = [Node(metadata=ObjectMeta(name="n", annotations=annotations))]
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        super().__init__(self, ResourceUsageStore(), tls=tls, resolution_s=5, clock=_MovableClock())
+
+    async def list(self, kind, **options):
+        return ObjectList(self._nodes, 1)
+
+    async def _scrape_node(self, session, node):
+        return True
 
 
-@pytest.fixture
-def scraper(monkeypatch):
+@pytest.fixture(autouse=True)
+def _unmoved_clock(monkeypatch):
     monkeypatch.setattr(SystemClock, "moved_s", 0.0)
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    return _InstantScraper(None, ResourceUsageStore(), tls=tls, resolution_s=5, clock=_MovableClock())
 
 
-def test_moving_the_clock_brings_the_first_usage_to_a_waiting_reader(scraper):
+def test_moving_the_clock_brings_the_first_usage_to_a_waiting_reader():
     async def main():
+        scraper = _InstantScraper({SIMULATED: "true"})
         async with running(scraper.run()):
             reader = asyncio.create_task(scraper.wait_for_fresh_usage())
             await asyncio.sleep(0.1)
@@ -86,8 +94,10 @@ def test_moving_the_clock_brings_the_first_usage_to_a_waiting_reader(scraper):
     run(main())
 
 
-def test_after_the_clock_was_moved_a_reader_gets_a_scrape_at_once_and_nobody_else_causes_one(scraper):
+@pytest.mark.parametrize(("annotations", "scrapes"), [({SIMULATED: "true"}, 3), ({}, 2)])
+def test_after_the_clock_was_moved_only_a_reader_of_simulated_nodes_causes_a_scrape(annotations, scrapes):
     async def main():
+        scraper = _InstantScraper(annotations)
         async with running(scraper.run()):
             await scraper.wait_for_fresh_usage()
             cluster_timers.set_clock_offset(120)
@@ -95,7 +105,8 @@ def test_after_the_clock_was_moved_a_reader_gets_a_scrape_at_once_and_nobody_els
             assert scraper._successful_scrapes == 2
             reader = asyncio.create_task(scraper.wait_for_fresh_usage())
             await asyncio.sleep(0.1)
-            assert reader.done() and scraper._successful_scrapes == 3
+            assert scraper._successful_scrapes == scrapes
+            await reader
 
     run(main())
 

@@ -15,6 +15,7 @@ import aiohttp
 
 from minik8s.api.core_v1 import Node
 from minik8s.api.errors import StatusError
+from minik8s.api.nodes.simulation import is_simulated
 from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.control.metrics.kubelet_metrics import KubeletScrapeResult, parse
@@ -61,6 +62,7 @@ class Scraper:
         self._read_at_s = -math.inf
         self._scraped_at_s = -math.inf
         self._node_count = 0
+        self._are_nodes_simulated = True
         self._is_postponed = False  # whether the last scrape was omitted, as more nodes may be starting
         self._reader_arrived = asyncio.Event()
         self._fresh = asyncio.Event()  # set when a scrape has given usage
@@ -115,16 +117,21 @@ class Scraper:
             await self._wait_for_usage_request(started_s + self._node_count * IDLE_PER_NODE_S)
 
     async def _pause_until(self, until_s: float) -> None:
-        """Waits until a time: on the machine's clock, but on the cluster's as soon as a reader waits.
+        """Waits until a time: on the machine's clock, but on the cluster's while a reader waits for simulated nodes.
 
-        Otherwise an autoscaler would wait for real seconds, during which `minik8s clock` or a rehearsal lets many
-        minutes pass. Without such a reader, moving the clock costs no scrape.
+        Otherwise an autoscaler would wait for real seconds, during which a rehearsal lets many minutes pass. Real pods
+        use no CPU in skipped time, so a scrape after each skip would only show them as idle.
         """
+        if not self._are_nodes_simulated:
+            await asyncio.sleep(self._seconds_until(until_s))
+            return
         with suppress(TimeoutError):
-            async with asyncio.timeout(until_s - self._clock.monotonic_s()):
+            async with asyncio.timeout(self._seconds_until(until_s)):
                 await self._reader_waits.wait()
-        left_s = max(0.0, until_s - self._clock.monotonic_s())
-        await cluster_timers.sleep(cluster_timers.RoutineDelay(left_s))
+        await cluster_timers.sleep(cluster_timers.RoutineDelay(self._seconds_until(until_s)))
+
+    def _seconds_until(self, at_s: float) -> float:
+        return max(0.0, at_s - self._clock.monotonic_s())
 
     def _has_readers(self) -> bool:
         return self._clock.monotonic_s() - self._read_at_s <= READ_S
@@ -146,6 +153,7 @@ class Scraper:
         nodes = (await self._client.list(COMPACT_NODES, page_size=_PAGE_NODES)).items
         is_growing = len(nodes) > max(self._node_count, MANY_NODES)  # see GROWING_S
         self._node_count = len(nodes)
+        self._are_nodes_simulated = all(map(is_simulated, nodes))
         if is_growing and not self._has_readers():
             self._is_postponed = True
             return
