@@ -24,6 +24,8 @@ official.read_namespaced_config_map("at-import", "default")  # Its connection st
 light = lightkube.Client()
 crates = kr8s.api()
 store = StoreClient()
+# A used client pings in the background. In a second test, the refusal of such a ping could come during the teardown.
+other_store = StoreClient()
 async_store = AsyncStoreClient()
 channel = grpc.insecure_channel(os.environ["ETCDCTL_ENDPOINTS"])
 
@@ -83,7 +85,7 @@ def test_escape(minik8s, how):
 
 
 def test_escape_with_a_store(minik8s_store):
-    store.delete("forbidden")
+    other_store.delete("forbidden")
 
 
 def test_without_our_fixtures(of_other_tests):
