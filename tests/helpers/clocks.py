@@ -2,7 +2,7 @@
 
 import asyncio
 
-from minik8s.kit.time.clock import LoopClock
+from minik8s.kit.time.clock import LoopClock, SystemClock
 
 
 class HandClock:
@@ -48,3 +48,10 @@ class WallClock(LoopClock):
 
     def now_s(self) -> float:
         return super().now_s() + self.jumped_s
+
+
+class SkippingClock(LoopClock):
+    """The event loop's clock, which also moves with `cluster_timers.set_clock_offset`."""
+
+    def monotonic_s(self) -> float:
+        return super().monotonic_s() + SystemClock.moved_s

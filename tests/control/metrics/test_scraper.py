@@ -15,6 +15,7 @@ from minik8s.control.metrics.usage import ResourceUsageStore
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import LoopClock, SystemClock
 from tests.control.apiserver.harness import running
+from tests.helpers.clocks import SkippingClock
 from tests.sim.store.virtual_loop import run
 
 
@@ -52,20 +53,13 @@ def test_request_after_idle_time_waits_for_a_scrape_only_in_very_large_clusters(
     run(main())
 
 
-class _MovableClock(LoopClock):
-    """Virtual time that also moves with the cluster's clock."""
-
-    def monotonic_s(self):
-        return super().monotonic_s() + SystemClock.moved_s
-
-
 class _InstantScraper(Scraper):
     """Has one node with these annotations, whose kubelet responds at once."""
 
     def __init__(self, annotations):
         self._nodes = [Node(metadata=ObjectMeta(name="n", annotations=annotations))]
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        super().__init__(self, ResourceUsageStore(), tls=tls, resolution_s=5, clock=_MovableClock())
+        super().__init__(self, ResourceUsageStore(), tls=tls, resolution_s=5, clock=SkippingClock())
 
     async def list(self, kind, **options):
         return ObjectList(self._nodes, 1)
