@@ -19,7 +19,7 @@ pytestmark = pytest.mark.long
 UP = "minik8s up --stores 1 --apiservers 1 --nodes 1 --wait 240"
 TUTORIALS = {  # with their shortcuts, and the lines that are not checked
     "first-cluster": ({}, ()),
-    "kill-a-leader": (tutorials.KILL_A_LEADER_SHORTCUTS, ("writer: write-",)),
+    "kill-a-leader": ({"--for 20s": "--for 5s"}, ("writer: write-",)),
     "fix-an-operator": (
         {"--kinds requests": "--only lost:create:configmaps:default/home:1"},
         ("Single runs", "     - "),

@@ -17,11 +17,6 @@ FOLDER = ROOT / "docs/tutorials"
 _BLOCK = re.compile(r"^```(shell|diff)\n(.*?)^```\n(?:```text\n(.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 _VARYING_WORDS = re.compile(r"\bweb-\w+-\w+|\d+(\.\d+)?|(?<=disturbance)s|(?<=\brun)s")  # also some plurals
 _ATTEMPTS = 5
-KILL_A_LEADER_SHORTCUTS = {
-    "--for 20s": "--for 5s",
-    # The tutorial advises another cut if the leader had nothing to drop. The next attempt must then show the line.
-    'uncommitted.*" | tail -n 1': 'uncommitted.*" | tail -n 1 | grep . || minik8s fault cut leader --for 5s',
-}
 
 
 def follow(

@@ -83,9 +83,10 @@ def test_quickstart(user: NewUser) -> None:
 def test_tutorial_loses_no_write_to_killed_members(user: NewUser, home: Path) -> None:
     os.chown(home, NOBODY, NOBODY)
     prefix = [*AS_NOBODY, "env", f"PATH={user.path}"]
-    shortcuts = tutorials.KILL_A_LEADER_SHORTCUTS
     try:
-        tutorials.follow("kill-a-leader", home, shortcuts=shortcuts, unchecked=("writer: write-",), prefix=prefix)
+        tutorials.follow(
+            "kill-a-leader", home, shortcuts={"--for 20s": "--for 5s"}, unchecked=("writer: write-",), prefix=prefix
+        )
     finally:
         tutorials.run("minik8s down --delete", home, home, prefix)
     assert not strays(home)
