@@ -13,12 +13,8 @@ Programs begin at these entry points. docs/python-api.md lists all public names.
 - `minik8s.client.client` is the client of the Kubernetes API, over gRPC or REST.
 - `minik8s.operators` runs a controller of yours.
 
-The command line begins in `minik8s.cli.main`. The import hook below keeps the names of earlier releases working.
+The command line begins in `minik8s.cli.main`.
 """
-
-import sys
-
-from minik8s import old_names
 
 __version__: str
 """The version of the installed package."""
@@ -30,6 +26,3 @@ def __getattr__(name: str) -> str:
     from importlib import metadata  # It is imported late, because it would slow down the start of every command.
 
     return metadata.version("minik8s")
-
-
-sys.meta_path.insert(0, old_names.OldNames)

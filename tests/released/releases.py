@@ -16,7 +16,6 @@ class Release:
 
     version: str
     commit: str
-    sweep_checks: int = 0
 
     def __str__(self) -> str:
         return f"{self.version}-{self.commit[:8]}"

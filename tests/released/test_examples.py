@@ -1,4 +1,4 @@
-"""The examples and tutorials of the last two releases work, unedited, with the present code.
+"""The examples and tutorials of the last release work, unedited, with the present code.
 
 What a release has unchanged is run by its own test anyway. For the rest, that test is run again in a copy of the
 repository that has the release's files. Rehearsals repeat their runs only with MINIK8S_THOROUGH=1.
@@ -46,7 +46,7 @@ VARYING_OUTPUT = (
 )
 
 
-@pytest.fixture(scope="module", params=RELEASES[-2:], ids=str)
+@pytest.fixture(scope="module", params=RELEASES[-1:], ids=str)
 def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The files of a released commit."""
     folder = tmp_path_factory.mktemp(request.param.commit[:8], numbered=False)
@@ -88,10 +88,8 @@ def test_released_examples_pass_their_tests(release: Path, tmp_path: Path) -> No
 def test_released_corrections_of_sweep_examples_still_pass(release: Path) -> None:
     names = {file.stem for file in changed_files(release, "docs/examples/sweep")} & SWEEP_EXAMPLES.keys()
     sweep = [Path(sys.executable).with_name("minik8s"), "sweep", "--crds=website.crd.yaml", "--apply=website.yaml"]
-    # Newer checks can find further bugs in an example.
-    (checks,) = (each.sweep_checks for each in RELEASES if each.commit.startswith(release.name))
     for name in sorted(names):
-        flags = [f"--checks={checks}", f"--only={SWEEP_EXAMPLES[name][0]}", "--recover=2s"]
+        flags = ["--checks=3", f"--only={SWEEP_EXAMPLES[name][0]}", "--recover=2s"]
         command = [*sweep, *flags, "--", sys.executable, f"{name}.py", "fixed"]
         done = subprocess.run(command, cwd=release / "docs/examples/sweep", capture_output=True, text=True)
         assert done.returncode == 0, f"{name}.py:\n{done.stdout}{done.stderr}"

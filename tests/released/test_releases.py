@@ -6,11 +6,7 @@ import tomllib
 from tests.released.releases import RELEASES, ROOT
 
 
-def test_each_release_has_its_lists_and_a_section_of_the_changelog() -> None:
-    numbers = range(1, len(RELEASES) + 1)
-    for kind in ("names", "surface"):
-        found = {file.name for file in ROOT.glob(f"tests/released/{kind}-*.txt")}
-        assert found == {f"{kind}-{number}.txt" for number in numbers}, "run scripts/record-release"
+def test_each_release_has_a_section_of_the_changelog() -> None:
     sections = re.findall(r"^## ([\d.]+) ", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
     assert {release.version for release in RELEASES} <= set(sections)
 

@@ -11,7 +11,6 @@ import shutil
 import subprocess
 import sys
 import urllib.request
-import warnings
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -205,7 +204,6 @@ def try_the_call() -> None:
 
 
 if __name__ == "__main__":
-    warnings.filterwarnings("error", r"\S+ is deprecated; ", DeprecationWarning)  # The old names of minik8s.
     asyncio.run(try_the_api())
     try_the_call()
     try_the_weight()

@@ -187,8 +187,6 @@ def layer_violations(place: str, tree: ast.Module) -> list[str]:
             continue
         if (place, name) == ("testing/__init__.py", "minik8s.sweep.decorator"):
             continue  # `minik8s.testing.sweep` is the decorator's public name. It is imported on first use.
-        if own == "_released":
-            continue  # Only the import hook for old names loads these modules.
         if parts[1] != own and parts[1] not in ALLOWED.get(own, set()):
             violations.append(f"{place}:{line}: {own} must not import {parts[1]}; it may import {sorted(ALLOWED[own])}")
         independent = INDEPENDENT.get(own, set())
@@ -563,7 +561,7 @@ def test_subprocesses_do_not_import_from_their_working_directory():
 
 
 def test_only_allowed_top_level_packages_exist_and_no_module_is_named_like_utils():
-    assert {path.parent.name for path in PACKAGE.glob("*/__init__.py")} == {*ALLOWED, "_released"}
+    assert {path.parent.name for path in PACKAGE.glob("*/__init__.py")} == set(ALLOWED)
     assert not [path for path in PACKAGE.rglob("*.py") if path.stem in {"utils", "common", "helpers", "misc", "base"}]
 
 

@@ -50,10 +50,7 @@ def test_example_in_the_testing_docs_matches_the_example_files() -> None:
 def test_importing_the_pytest_plugin_loads_no_cluster_modules() -> None:
     code = "import sys, minik8s.testing.plugin; print(*(name for name in sys.modules if name.startswith('minik8s')))"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert set(loaded) == {
-        "minik8s",
-        *(f"minik8s.{name}" for name in ("old_names", "_released", "testing", "testing.plugin")),
-    }
+    assert set(loaded) == {"minik8s", "minik8s.testing", "minik8s.testing.plugin"}
 
 
 @pytest.mark.long

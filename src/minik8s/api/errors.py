@@ -9,8 +9,6 @@ from typing import Any
 
 import msgspec
 
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
-
 REASON_CODES = {
     "BadRequest": 400,
     "Unauthorized": 401,
@@ -41,7 +39,7 @@ CAUSES_CHARS_MAX = 1 << 20
 """How long the causes in a response can be. The last one can exceed it."""
 
 
-class Cause(DataclassCompatible, msgspec.Struct, frozen=True):
+class Cause(msgspec.Struct, frozen=True):
     """One cause of an error. For validation errors: the field, and what is wrong with it."""
 
     reason: str  # FieldValueRequired, FieldValueInvalid, …

@@ -9,7 +9,6 @@ from collections.abc import Mapping
 import msgspec
 
 from minik8s.api.query import NO_QUERY, QueryOptions, RequestQuery
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 JSON = "application/json"
 MERGE_PATCH = "application/merge-patch+json"
@@ -25,7 +24,7 @@ def media_type(content_type: str) -> str:
     return content_type.partition(";")[0].strip().lower()
 
 
-class Request(DataclassCompatible, msgspec.Struct, frozen=True):
+class Request(msgspec.Struct, frozen=True):
     """One API request. `query` holds the REST query parameters by name (labelSelector, limit, dryRun, …)."""
 
     verb: str  # one of VERBS
@@ -67,7 +66,7 @@ class Request(DataclassCompatible, msgspec.Struct, frozen=True):
         return "/".join([*parts, *filter(None, (self.resource, self.name, self.subresource))])
 
 
-class Response(DataclassCompatible, msgspec.Struct, frozen=True):
+class Response(msgspec.Struct, frozen=True):
     """A successful response to an API request. Errors are api.errors.StatusError."""
 
     body: bytes  # a JSON document
@@ -76,7 +75,7 @@ class Response(DataclassCompatible, msgspec.Struct, frozen=True):
     warnings: tuple[str, ...] = ()
 
 
-class WatchEvent(DataclassCompatible, msgspec.Struct, frozen=True):
+class WatchEvent(msgspec.Struct, frozen=True):
     """One event of a watch. The object of an ERROR event is a Status; a BOOKMARK only has a resourceVersion."""
 
     type: str  # ADDED MODIFIED DELETED BOOKMARK ERROR

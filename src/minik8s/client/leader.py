@@ -112,11 +112,6 @@ def may_take(lease: Lease, seen: LeaseObservation, identity: str, now_s: float) 
     return now_s >= seen.changed_s + (spec.leaseDurationSeconds or 0)
 
 
-# The names of earlier releases. Type checkers see these assignments, but not the aliases of `minik8s.old_names`.
-Timing = LeaderElectionTiming
-Observation = LeaseObservation
-
-
 class LeaderElection:
     """One candidate in the leader election for the Lease `namespace`/`name`."""
 

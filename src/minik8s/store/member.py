@@ -13,7 +13,6 @@ from prometheus_client import CollectorRegistry, ProcessCollector
 
 from minik8s.kit.crypto import tls
 from minik8s.kit.crypto.tls_policy import TlsPolicy
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process import health
 from minik8s.kit.process.advice import advised_member_repair
 from minik8s.kit.process.log import get_logger
@@ -53,7 +52,7 @@ _HAND_OVER_S = 0.5  # How long a leader that is asked to stop has to hand over t
 _LOG_ENTRY_SLACK_BYTES = 64 * 1024  # What a log entry may contain besides the largest request.
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The settings of a store member, from the flags of `minik8s store`."""
 
     name: str

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from minik8s._released.policy_resolver import PolicyPeerResolver
 from minik8s.node.pod_links import pod_link_group
 from minik8s.node.policy.allowed_traffic import pod_addresses
 from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
 from tests.helpers.calls import counted_calls
 from tests.node.networks import Place, needs_networks
 from tests.node.policy.factories import WEB, pod_at, policy
+from tests.node.policy.policy_resolver import PolicyPeerResolver
 from tests.node.policy.random_cluster import ADDRESSES, NODE, PORTS, PROTOCOLS, RandomCluster
 from tests.node.policy.tables import Tables, is_within
 

@@ -13,7 +13,6 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from minik8s.api.syntax.duration import parse_duration_s
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 _NAMES = {
     "@yearly": "0 0 1 1 *",
@@ -80,7 +79,7 @@ def parse_schedule(text: str, zone: tzinfo = UTC) -> CronSchedule:
     return CronFieldSchedule(minutes, hours, days, months, weekdays, has_day_wildcard, zone)
 
 
-class IntervalSchedule(DataclassCompatible, msgspec.Struct, frozen=True):
+class IntervalSchedule(msgspec.Struct, frozen=True):
     """A schedule with a fixed interval, such as `@every 1h30m`."""
 
     length: timedelta
@@ -94,7 +93,7 @@ class IntervalSchedule(DataclassCompatible, msgspec.Struct, frozen=True):
         return start + count * self.length if count > 0 else None
 
 
-class CronFieldSchedule(DataclassCompatible, msgspec.Struct, frozen=True):
+class CronFieldSchedule(msgspec.Struct, frozen=True):
     """A schedule of five cron fields in a time zone."""
 
     minutes: frozenset[int]

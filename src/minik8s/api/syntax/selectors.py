@@ -13,7 +13,6 @@ import msgspec
 from minik8s.api.errors import StatusError, bad_request
 from minik8s.api.syntax.go_values import escape_field_value, parse_integer
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 _FIELD_TERM = re.compile(r"(?:\\.?|[^,\\])++", re.DOTALL)  # the text up to a comma that is not escaped, such as a=b\,c
 _FIELD_OPERATOR = re.compile(r"!=|==|=")
@@ -42,7 +41,7 @@ _SPACES = " \t\r\n"
 _UNPARSABLE = "unable to parse requirement: "
 
 
-class LabelRequirement(DataclassCompatible, msgspec.Struct, frozen=True):
+class LabelRequirement(msgspec.Struct, frozen=True):
     """One condition of a label selector. Operators: `=`, `==`, `!=`, `in`, `notin`, `exists`, `!`, `gt`, `lt`."""
 
     key: str
@@ -84,7 +83,7 @@ class LabelRequirement(DataclassCompatible, msgspec.Struct, frozen=True):
         return f"{self.key}{self.operator}{self.values[0]}"
 
 
-class ParsedLabelSelector(DataclassCompatible, msgspec.Struct, frozen=True):
+class ParsedLabelSelector(msgspec.Struct, frozen=True):
     """A parsed label selector. All requirements must hold; without any it matches every object."""
 
     requirements: tuple[LabelRequirement, ...] = ()
@@ -100,7 +99,7 @@ class ParsedLabelSelector(DataclassCompatible, msgspec.Struct, frozen=True):
         return ",".join(map(str, self.requirements))
 
 
-class ParsedFieldSelector(DataclassCompatible, msgspec.Struct, frozen=True):
+class ParsedFieldSelector(msgspec.Struct, frozen=True):
     """A parsed field selector. All terms must hold. A term is (field, whether it must be equal, value)."""
 
     terms: tuple[tuple[str, bool, str], ...] = ()

@@ -43,7 +43,6 @@ from minik8s.cluster.loadbalancer.stalled_backends import (
     is_apiserver_working,
 )
 from minik8s.kit.crypto.tls import Identity, client_context, context_trusting_ca
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.http_client import open_session
 from minik8s.kit.process import health
 from minik8s.kit.process.listener import BACKLOG, ConnectionTasks, close_servers
@@ -56,7 +55,7 @@ _IP_FREEBIND = 15  # linux/in.h
 _PROMPT_S = 0.25  # A backend whose connections were closed must pass a check in this time, or it is still too slow.
 
 
-class LoadBalancerConfig(DataclassCompatible, msgspec.Struct, frozen=True, kw_only=True):
+class LoadBalancerConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The settings of the load balancer."""
 
     listen: Address

@@ -70,7 +70,6 @@ from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipelin
 from minik8s.control.apiserver.writes.large_objects import compress_if_protobuf_fits
 from minik8s.control.apiserver.writes.pipeline import WritePipeline
 from minik8s.kit.data.backoff import Backoff
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.machine_route import NO_MACHINE_ROUTE, MachineRoute
 from minik8s.kit.net.own_address import reachable_address
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
@@ -82,7 +81,7 @@ log = get_logger(__name__)
 _RESTORE_INTERVAL_S = 10  # as upstream
 
 
-class CoreConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class CoreConfig(msgspec.Struct, frozen=True):
     """The configuration of an API server, except for its network listeners."""
 
     service_cidr: str = "10.96.0.0/16"

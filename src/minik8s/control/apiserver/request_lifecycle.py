@@ -33,7 +33,6 @@ from minik8s.control.apiserver.fairness.priority_level import Flow, QueuedReques
 from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.deadline import REQUEST_DEADLINE_S
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.time.clock import Clock
 
 SWITCHED = 101  # The status code Switching Protocols: the connection has become a stream.
@@ -42,7 +41,7 @@ _POLL_INTERVAL_S = 0.1
 LONG_SUBRESOURCES = frozenset({"log", "exec", "attach", "portforward", "proxy"})
 
 
-class RequestLimitsConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class RequestLimitsConfig(msgspec.Struct, frozen=True):
     """The limits on requests in flight and their time, and whether priority and fairness applies.
 
     The defaults are kube-apiserver's, except for `overload_s` and `exempt`, which it does not have.

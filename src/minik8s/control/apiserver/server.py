@@ -47,7 +47,6 @@ from minik8s.control.apiserver.storage.store import EtcdStore, Store
 from minik8s.control.apiserver.streams.kubelet_lookup import KubeletTls
 from minik8s.control.apiserver.streams.kubelet_stream_proxy import KubeletStreamProxy
 from minik8s.kit.crypto import tls
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process import health
 from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.log import get_logger
@@ -63,7 +62,7 @@ _CLEANUP_TIMEOUT_S = 1.0  # for connections that are still open after the shutdo
 _STREAMS_TIMEOUT_S = 1.0  # for watches to send their buffered events
 
 
-class ApiServerConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class ApiServerConfig(msgspec.Struct, frozen=True):
     """The configuration of an API server process: addresses, certificates, limits, audit and encryption.
 
     Port 0 chooses a free port.

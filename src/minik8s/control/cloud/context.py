@@ -7,12 +7,11 @@ import msgspec
 from minik8s.client import context
 from minik8s.client.context import Watch
 from minik8s.client.leader import LeaderElectionTiming
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 __all__ = ["Config", "Context", "Watch"]
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The settings of the cloud controller manager, including those of the provider `local`."""
 
     provider: str = "local"

@@ -11,7 +11,6 @@ from typing import Any, Protocol
 import msgspec
 
 from minik8s.api.core_v1 import Node, Service
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 Ingress = Sequence[Mapping[str, Any]]
 """The content of `status.loadBalancer.ingress`: entries with ip and ipMode, or with hostname."""
@@ -25,7 +24,7 @@ class InstanceNotFoundError(CloudError):
     """The cloud has no instance for a node."""
 
 
-class InstanceMetadata(DataclassCompatible, msgspec.Struct, frozen=True):
+class InstanceMetadata(msgspec.Struct, frozen=True):
     """The metadata of a node's cloud instance. Fields that are empty are unknown and leave the Node unchanged."""
 
     provider_id: str  # PROVIDER://…
@@ -103,7 +102,7 @@ class Routes(Protocol):
         """Deletes a route that `list_routes` returned."""
 
 
-class Provider(DataclassCompatible, msgspec.Struct, frozen=True):
+class Provider(msgspec.Struct, frozen=True):
     """A cloud provider and the services it offers. Controllers for services that are None do not run."""
 
     name: str

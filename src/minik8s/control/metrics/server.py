@@ -29,7 +29,6 @@ from minik8s.control.metrics.scraper import Scraper
 from minik8s.control.metrics.usage import ResourceUsageStore
 from minik8s.kit.crypto.subject import identity_of_peer
 from minik8s.kit.crypto.tls import Identity, client_context, server_context
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
@@ -40,7 +39,7 @@ _EXTRA_HEADER_PREFIX = "x-remote-extra-"
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The settings of a metrics server."""
 
     identity: Identity  # of the HTTPS server; its CA signs the certificates of front proxies

@@ -49,7 +49,6 @@ from minik8s.control.scheduler.snapshot import Snapshot, is_finished
 from minik8s.control.scheduler.volume_binder import PodVolumeBinder
 from minik8s.control.scheduler.waiting_pods import WaitingPods
 from minik8s.kit.data.backoff import Backoff
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.machine_route import NO_MACHINE_ROUTE, MachineRoute
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.kit.process.health import Check
@@ -61,7 +60,7 @@ log = get_logger(__name__)
 _GATES_PLUGIN = "SchedulingGates"
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The settings of the scheduler component."""
 
     settings: Configuration = msgspec.field(default_factory=lambda: with_defaults(Configuration()))  # from --config

@@ -7,10 +7,8 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
-
-class Identity(DataclassCompatible, msgspec.Struct, frozen=True):
+class Identity(msgspec.Struct, frozen=True):
     """The paths of a certificate, its private key, and the CA certificate that verifies peers."""
 
     cert_file: Path

@@ -10,7 +10,6 @@ from urllib.parse import SplitResult, urlsplit
 
 import msgspec
 
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.own_address import MACHINE_HOST
 
 PORTS = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}  # default ports by URL scheme
@@ -18,7 +17,7 @@ _Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 _WITH_PORT = re.compile(r"\[(.+)\]:(.*)|([^:]+):([^:]*)")  # [fd00::1]:443 or example.com:443
 
 
-class ProxySettings(DataclassCompatible, msgspec.Struct, frozen=True):
+class ProxySettings(msgspec.Struct, frozen=True):
     """The proxies for http and https servers, and the servers that are reached without a proxy."""
 
     http: str = ""

@@ -7,8 +7,6 @@ from aiohttp import web
 from prometheus_client import CollectorRegistry, Counter, Gauge, generate_latest
 from prometheus_client.exposition import CONTENT_TYPE_LATEST
 
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
-
 Check = Callable[[], str | None]
 """Returns None if the check passes, else the reason why it fails."""
 
@@ -22,7 +20,7 @@ _STORE = "etcd"
 _STORE_READINESS = "etcd-readiness"  # a second name of that check, which is excluded with the first
 
 
-class CheckResult(DataclassCompatible, msgspec.Struct, frozen=True):
+class CheckResult(msgspec.Struct, frozen=True):
     """The HTTP status and the text of the response to a health check."""
 
     code: int

@@ -16,7 +16,6 @@ from minik8s.api.core_v1 import NAMESPACES, PODS, SERVICES
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer, stale_watches_error
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.time.clock import Clock
 from minik8s.node.dns.handlers import HANDLERS, HandlerContext
@@ -27,7 +26,7 @@ from minik8s.node.dns.server import DnsServer
 from minik8s.node.dns.upstream_query import ServerAddress
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The configuration of a DNS server."""
 
     address: ServerAddress = ServerAddress("127.0.0.1", 53)

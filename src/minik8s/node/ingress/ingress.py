@@ -22,7 +22,6 @@ from minik8s.client.client import Client
 from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer, stale_watches_error
 from minik8s.client.leader import LeaderElection
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.machine_route import NO_MACHINE_ROUTE, MachineRoute
 from minik8s.kit.process.health import Check
 from minik8s.kit.rootless.socket_broker import SocketBroker
@@ -43,7 +42,7 @@ from minik8s.node.ingress.reverse_proxy.server import bound_socket
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The settings of the ingress controller: its address and ports, and how long it collects changes.
 
     The addresses appear in the status of Ingresses.

@@ -7,7 +7,6 @@ import msgspec
 
 from minik8s.client.certificates import CertificateSpec
 from minik8s.kit.crypto.tls import Identity
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.node.kubelet.images.image_gc import ImageGcPolicy
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.logs.log_rotation import LogRotationPolicy
@@ -21,7 +20,7 @@ from minik8s.node.kubelet.spec.dns import ClusterDns
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The configuration of a kubelet."""
 
     machine: StaticNodeInfo

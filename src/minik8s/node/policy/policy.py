@@ -19,7 +19,6 @@ from minik8s.api.pod_phases import has_ended
 from minik8s.client.client import Client
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.informer import Informer, stale_watches_error
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
@@ -37,7 +36,7 @@ log = get_logger(__name__)
 RETRY_S = 2.0
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The configuration of a network policy agent."""
 
     node: str  # the agent runs in this node's network, and enforces policies for its pods

@@ -21,7 +21,6 @@ from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.client.informer import Informer, stale_watches_error
 from minik8s.client.unstructured import PartialObject
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.socket_broker import SocketBroker
@@ -67,7 +66,7 @@ _PAUSE_PER_RULE_S = 20e-6
 _PAUSE_MAX_S = 1.0  # as upstream's minSyncPeriod
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The configuration of a service proxy."""
 
     mode: str = "userspace"  # or one of BACKENDS in kernelspace.py

@@ -18,7 +18,6 @@ from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.time.clock import Clock
 from minik8s.node.routes import link_watcher
@@ -27,7 +26,7 @@ from minik8s.node.routes.kernel_routes import KernelRoutes
 from minik8s.node.routes.tunnel import Tunnel
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The configuration of the route controller."""
 
     cluster_cidr: str  # the addresses of all pods

@@ -21,7 +21,6 @@ from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 from prometheus_client import CollectorRegistry, Counter
 
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.data.lazy_mapping import LazyMapping
 from minik8s.kit.linux.default_acls import drop_default_acl
 from minik8s.kit.net.long_socket_paths import short_path
@@ -56,7 +55,7 @@ _MESSAGE_LENGTH_MAX = 2000  # of an error
 _STREAMING_OPERATIONS = frozenset({"Exec", "Attach", "PortForward"})  # They return a URL of the stream server.
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The settings of a container runtime, from its command line."""
 
     listen: Path  # path of the unix socket

@@ -7,7 +7,6 @@ import msgspec
 
 from minik8s.kit.crypto import tls
 from minik8s.kit.crypto.tls_policy import TlsPolicy
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
 
 PROTOCOLS = (3, 4, 5, 6, 7)
@@ -22,7 +21,7 @@ ITEM_OVERHEAD_BYTES = 16
 _FRAME_SLACK_BYTES = 64 << 10  # for the other fields of a message and of a batch
 
 
-class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class RaftConfig(msgspec.Struct, frozen=True):
     """The settings of one Raft member. Names end in the unit: `_s` is seconds. Sizes are in bytes.
 
     The timeouts depend on each other: heartbeat_s < election_timeout_s < propose_timeout_s. Use the same timeouts and

@@ -14,7 +14,6 @@ import msgspec
 
 from minik8s.kit.crypto import tls
 from minik8s.kit.crypto.tls_policy import TlsPolicy
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.call_statistics import CallStatistics
 from minik8s.kit.rpc.headers import GrpcRequestHeaders
@@ -37,7 +36,7 @@ _STOP_GRACE_S = 0.5
 PING_INTERVAL_MIN_S = 0.4
 
 
-class ServerConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class ServerConfig(msgspec.Struct, frozen=True):
     """The addresses and the TLS certificates of a store member's gRPC server."""
 
     addresses: Sequence[tuple[str, int]]

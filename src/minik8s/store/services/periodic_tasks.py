@@ -9,7 +9,6 @@ from asyncio import TaskGroup, sleep
 
 import msgspec
 
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.errors import NO_LEADER, EtcdError
@@ -29,7 +28,7 @@ _ROLLBACK_WINDOW_S = 600.0
 _FAILING_MAX_S = 30.0  # Failures that last longer are reported as a problem of the member.
 
 
-class PeriodicTasksConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class PeriodicTasksConfig(msgspec.Struct, frozen=True):
     """The settings of the periodic tasks: intervals, limits, the client URLs to publish, and the history to keep."""
 
     beat_s: float = 0.5  # the pause between two rounds of the loop

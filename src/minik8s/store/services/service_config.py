@@ -4,12 +4,11 @@ from collections.abc import Mapping
 
 import msgspec
 
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.store.services import passwords
 from minik8s.wire.etcd import rpc_pb2
 
 
-class ServiceConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class ServiceConfig(msgspec.Struct, frozen=True):
     """The identity of a store member and its cluster, and the limits for requests."""
 
     member_id: int

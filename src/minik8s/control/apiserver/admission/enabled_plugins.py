@@ -21,7 +21,6 @@ from minik8s.control.apiserver.request.admission import AdmissionPlugin
 from minik8s.control.apiserver.request.authorization import Authorizer
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 QUOTA = "ResourceQuota"  # runs after the chain, not in it
 # Plugins for admission policies and webhooks; `chain_builder` creates them.
@@ -39,7 +38,7 @@ _LOOPBACK = "LoopbackEndpoints"
 _NOT_SELECTABLE = frozenset({"CertificateRequester", _LOOPBACK})
 
 
-class AdmissionConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class AdmissionConfig(msgspec.Struct, frozen=True):
     """The configuration of admission: which plugins run, and with which settings."""
 
     enabled: Sequence[str] = ()  # in addition to the default

@@ -20,7 +20,6 @@ from minik8s.api.errors import Cause
 from minik8s.control.apiserver.admission.pod_security_standards import LATEST, find_pod_violations
 from minik8s.control.apiserver.bodies.validation_causes import duplicate_indices, invalid
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 PREFIX = "pod-security.kubernetes.io/"
 LEVELS = ("privileged", "baseline", "restricted")
@@ -62,7 +61,7 @@ class SecurityStandard(msgspec.Struct, frozen=True):
         return find_pod_violations(self.level, minor, metadata.get("annotations") or {}, spec)
 
 
-class PodSecurityConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class PodSecurityConfig(msgspec.Struct, frozen=True):
     """Upstream's PodSecurityConfiguration: the levels of namespaces without labels, and exemptions."""
 
     defaults: Mapping[str, SecurityStandard] = msgspec.field(default_factory=dict)  # by mode

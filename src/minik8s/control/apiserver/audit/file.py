@@ -13,14 +13,12 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
-
 _MEBIBYTE = 1024 * 1024
 _TIME_FORMAT = "%Y-%m-%dT%H-%M-%S"
 _CLOSED = -1  # in place of a file descriptor
 
 
-class AuditFileConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class AuditFileConfig(msgspec.Struct, frozen=True):
     """The path of the audit log, and the limits for rotation. As kube-apiserver's flags; 0 is no limit."""
 
     path: str  # "-" is standard output, which is not rotated

@@ -23,7 +23,6 @@ from minik8s.control.apiserver.audit.webhook import AuditWebhook
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import KubeconfigWebhook, WebhookConfig
 from minik8s.kit.data import ids
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock, micro_timestamp
@@ -33,7 +32,7 @@ log = get_logger(__name__)
 _BATCH_EVENTS = 200
 
 
-class AuditConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class AuditConfig(msgspec.Struct, frozen=True):
     """The configuration of the audit log: policy, file, webhook and queue limits."""
 
     policy: AuditPolicy

@@ -23,13 +23,12 @@ from minik8s.control.apiserver.authn.token_file import TokenFile
 from minik8s.control.apiserver.authn.token_webhook import WebhookTokenAuthenticator
 from minik8s.control.apiserver.request.authorization import Authorizer
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.machine_route import NO_MACHINE_ROUTE, MachineRoute
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.kit.time.clock import Clock
 
 
-class AuthenticationConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class AuthenticationConfig(msgspec.Struct, frozen=True):
     """The enabled authentication methods, with their settings."""
 
     accounts: ServiceAccountTokenConfig = msgspec.field(default_factory=ServiceAccountTokenConfig)

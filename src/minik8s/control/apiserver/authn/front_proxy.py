@@ -13,11 +13,10 @@ from minik8s.control.apiserver.authn.authentication_methods import InvalidCreden
 from minik8s.control.apiserver.authn.certificates import is_issued_by, parse_certificate_subject
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.request.users import User
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.time.clock import Clock, clock_without_offset
 
 
-class FrontProxyConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class FrontProxyConfig(msgspec.Struct, frozen=True):
     """The CAs and certificate names of trusted front proxies, and the headers (in lower case) with the user."""
 
     authorities: tuple[x509.Certificate, ...]

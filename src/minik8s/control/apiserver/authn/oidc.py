@@ -14,7 +14,6 @@ from minik8s.control.apiserver.authn.signature_cache import SignatureCache
 from minik8s.control.apiserver.request.users import CREDENTIAL_ID, User
 from minik8s.kit.crypto import jws
 from minik8s.kit.crypto.jws import BadToken
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.machine_route import NO_MACHINE_ROUTE, MachineRoute
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.kit.time.clock import Clock
@@ -24,7 +23,7 @@ ALGORITHMS = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "PS256", "PS
 _NOT_BEFORE_LEEWAY_S = 60.0  # As upstream.
 
 
-class JwtConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class JwtConfig(msgspec.Struct, frozen=True):
     """The configuration of one OpenID Connect issuer, with functions that map claims to a user.
 
     Its functions raise InvalidCredentials for invalid claims.

@@ -23,7 +23,6 @@ from minik8s.control.apiserver.authn.signature_cache import SignatureCache
 from minik8s.control.apiserver.request.users import CREDENTIAL_ID, User
 from minik8s.kit.crypto import jws
 from minik8s.kit.crypto.jws import BadToken, SignedToken, SigningKey, VerificationKey
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 
@@ -60,7 +59,7 @@ class ObjectGetter(Protocol):
         ...
 
 
-class ServiceAccountTokenConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class ServiceAccountTokenConfig(msgspec.Struct, frozen=True):
     """The keys, issuers, audiences and maximum lifetime of service account tokens.
 
     They are equal on all API servers of a cluster.

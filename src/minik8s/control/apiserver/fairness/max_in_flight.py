@@ -9,13 +9,12 @@ import msgspec
 
 from minik8s.api.errors import StatusError, timeout
 from minik8s.control.apiserver.request.users import User
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 READ_VERBS = frozenset({"get", "list", "watch", "head", "options"})
 RETRY_AFTER_S = 1
 
 
-class MaxInFlightConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class MaxInFlightConfig(msgspec.Struct, frozen=True):
     """The highest numbers of reads and writes in flight; 0 is no limit. The defaults are kube-apiserver's."""
 
     read_only_max: int = 400

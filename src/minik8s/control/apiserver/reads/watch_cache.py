@@ -37,7 +37,6 @@ from minik8s.control.apiserver.storage.stored_object import (
     stored_from_key_value,
 )
 from minik8s.kit.data.backoff import Backoff
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
 from minik8s.wire.etcd import kv_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -45,7 +44,7 @@ from minik8s.wire.etcd import rpc_pb2 as rpc
 log = get_logger(__name__)
 
 
-class WatchCacheConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class WatchCacheConfig(msgspec.Struct, frozen=True):
     """The sizes and intervals of a WatchCache."""
 
     history_changes: int = 2048  # per kind, at least; a watch from before them reads the history of the store

@@ -24,7 +24,6 @@ from google.protobuf.message import Message
 from minik8s.control.apiserver.storage.leader_changes import HEALTH_READ, StalledCallDetector
 from minik8s.control.apiserver.storage.members_file import MembersFile
 from minik8s.kit.crypto import tls
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.client_call import ClientCall
@@ -156,7 +155,7 @@ class InProcessStore:
             raise StoreError(getattr(error, "code", "UNKNOWN"), getattr(error, "text", str(error))) from error
 
 
-class EtcdConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class EtcdConfig(msgspec.Struct, frozen=True):
     """The settings for connections to etcd: endpoints, TLS identity, timeouts, and discovery of members."""
 
     endpoints: tuple[str, ...]  # HOST:PORT

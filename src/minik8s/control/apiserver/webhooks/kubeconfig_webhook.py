@@ -19,7 +19,6 @@ from yarl import URL
 
 from minik8s.control.apiserver.webhooks.webhook_credentials import NOBODY, Credential
 from minik8s.kit.crypto.tls import system_trust_context
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.http_client import open_session, post, proxy_url, read_whole_body
 from minik8s.kit.net.machine_route import NO_MACHINE_ROUTE, MachineRoute
 from minik8s.kit.rootless.machine_connections import machine_connector, refusal_suffix
@@ -30,7 +29,7 @@ _BACKOFF_FACTOR = 1.5
 _JITTER = 0.2
 
 
-class WebhookConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class WebhookConfig(msgspec.Struct, frozen=True):
     """The address, credentials, time limits and cache times of a webhook that a kubeconfig file describes."""
 
     url: str

@@ -12,7 +12,6 @@ import msgspec
 from minik8s.client import context
 from minik8s.client.context import Watch
 from minik8s.client.leader import LeaderElectionTiming
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 if TYPE_CHECKING:
     from minik8s.control.controllers.shared.tcp_probe import Probe
@@ -53,7 +52,7 @@ class NodeEvictionSettings(msgspec.Struct, frozen=True):
     unhealthy_zone_threshold: float = 0.55  # the share of its nodes that are not ready
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class Config(msgspec.Struct, frozen=True):
     """The settings of all controllers of kube-controller-manager."""
 
     workers: int = 5  # concurrent keys per controller

@@ -5,13 +5,11 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
-
 COPY_ONLY = ".wh..wh.copy"
 """A file in a layer that must not be mounted, because overlayfs does not know the form of its whiteouts."""
 
 
-class ImageConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class ImageConfig(msgspec.Struct, frozen=True):
     """The `config` section of an OCI image configuration, with empty values for missing fields."""
 
     env: tuple[str, ...] = ()  # "NAME=value"

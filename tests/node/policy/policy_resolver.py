@@ -1,7 +1,6 @@
 """Converts NetworkPolicies to lists of allowed connections, by resolving selectors and named ports to pods. Pure.
 
-No component uses this. It stays for programs of earlier releases, and as the second opinion with which
-tests/node/policy/test_nft_changes.py compares the agent's tables.
+It is the second opinion with which test_nft_changes.py compares the agent's tables.
 """
 
 from collections import defaultdict
