@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 from tests.bench.sweep import run_measured
-from tests.cluster_copy.generated_dump import as_dump, generate
+from tests.tools.cluster_copy.generated_dump import as_dump, generate
 
 EVENTS = {"drain": ["node-0"], "lose": ["zone-a"], "upgrade-nodes": []}
 

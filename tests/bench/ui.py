@@ -25,10 +25,10 @@ from aiohttp import web
 
 from minik8s.cluster.processes.process_identity import memory_kib
 from minik8s.kit.data.json_tree import apply_merge_patch
-from minik8s.ui.render import render_page
+from minik8s.tools.ui.render import render_page
 from tests.bench.samples import POD
-from tests.ui.browser import Browser, chromium
-from tests.ui.documents import many_pods
+from tests.tools.ui.browser import Browser, chromium
+from tests.tools.ui.documents import many_pods
 
 CHANGES_PER_S = 100
 _STAMPS_EVERY = 50  # changes

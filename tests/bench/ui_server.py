@@ -7,9 +7,9 @@ import asyncio
 import secrets
 import sys
 
-from minik8s.ui.recorder import TimelineRecorder
-from minik8s.ui.server import PageServer
-from minik8s.ui.user_api import UserApiClient, UserApiCredentials
+from minik8s.tools.ui.recorder import TimelineRecorder
+from minik8s.tools.ui.server import PageServer
+from minik8s.tools.ui.user_api import UserApiClient, UserApiCredentials
 
 
 async def serve(api_url: str) -> None:

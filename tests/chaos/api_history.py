@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from minik8s.store.verify import history as h
+from minik8s.tools.verify import history as h
 
 
 def of_store(records: Iterable[h.Record]) -> Iterator[h.Record]:

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from minik8s.store import client as api
-from minik8s.store.verify import history as h
+from minik8s.tools.verify import history as h
 from tests.chaos.cluster import RECOVERY_TIMEOUT_S, Cluster
 from tests.chaos.recorder import Recorder
 from tests.chaos.traffic import KEYS

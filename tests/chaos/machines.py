@@ -27,8 +27,8 @@ from typing import Any
 
 from minik8s.cluster.clients import health
 from minik8s.cluster.directory.cluster import load_cluster
-from minik8s.store.verify import history as h
-from minik8s.store.verify.report import VerificationReport, verify
+from minik8s.tools.verify import history as h
+from minik8s.tools.verify.report import VerificationReport, verify
 from tests.chaos import answers
 from tests.chaos.answers import Absence, Answers
 from tests.chaos.api_history import of_store

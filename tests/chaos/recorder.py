@@ -1,4 +1,4 @@
-"""Clients that record what they ask and hear, as `minik8s.store.verify` reads it."""
+"""Clients that record what they ask and hear, as `minik8s.tools.verify` reads it."""
 
 import asyncio
 import time
@@ -6,7 +6,7 @@ from typing import Any, BinaryIO
 
 import grpc
 
-from minik8s.store.verify import history as h
+from minik8s.tools.verify import history as h
 from minik8s.wire.etcd import kv_pb2, rpc_pb2
 
 _CODES = grpc.StatusCode

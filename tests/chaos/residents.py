@@ -33,7 +33,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.kit.crypto.tls import client_context
 from minik8s.kit.time.clock import SystemClock
-from minik8s.store.verify import history as h
+from minik8s.tools.verify import history as h
 from tests.chaos.answers import PATIENCE_S, Asked
 from tests.e2e.machines import Machine
 

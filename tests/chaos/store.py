@@ -2,7 +2,7 @@
 
 Clients on all replicas read and write ten keys; watchers on all replicas follow; leaders are killed, replicas stopped
 and cut off, the whole cluster restarted. Every episode of at most ten seconds ends with a guard write that all earlier
-calls precede. Then `minik8s.store.verify` decides. Meanwhile, four Python clients increment a counter by
+calls precede. Then `minik8s.tools.verify` decides. Meanwhile, four Python clients increment a counter by
 compare-and-set. It must be exact, and none of its writes may have an unknown outcome, except with etcd. The
 clients wait for an outcome as long as the harness waits for the store to recover.
 
@@ -32,8 +32,8 @@ from pathlib import Path
 import grpc
 
 from minik8s.store.client import AsyncStoreClient
-from minik8s.store.verify import history as h
-from minik8s.store.verify.report import VerificationReport, verify
+from minik8s.tools.verify import history as h
+from minik8s.tools.verify.report import VerificationReport, verify
 from minik8s.wire.etcd import rpc_pb2
 from tests.chaos.client import (
     GUARD,

@@ -1,7 +1,7 @@
 """What clients of the API saw, as `minik8s verify` reads it: right where they saw what is true, and found out else."""
 
-from minik8s.store.verify import history as h
-from minik8s.store.verify.report import VerificationReport, verify
+from minik8s.tools.verify import history as h
+from minik8s.tools.verify.report import VerificationReport, verify
 from tests.chaos.api_history import of_store
 
 ALL = ("\0", "\0")

@@ -11,14 +11,14 @@ import pytest
 from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.watch_stream import WatchStream
-from minik8s.store.verify import history as h
-from minik8s.store.verify.report import VerificationReport, verify
 from minik8s.testing import verified_calls
+from minik8s.tools.verify import history as h
+from minik8s.tools.verify.report import VerificationReport, verify
 from minik8s.wire.etcd import rpc_pb2
 from tests.chaos.in_process import OneReplica
 from tests.chaos.recorder import Recorder
 from tests.chaos.store import Load
-from tests.testing.recording.stubs import Stub
+from tests.tools.recording.stubs import Stub
 
 pytestmark = pytest.mark.long
 

@@ -25,8 +25,8 @@ from minik8s.client.client import Client
 from minik8s.control.controllers.shared.context import Config
 from minik8s.control.controllers.shared.volume_directories import LocalVolumeDirectories
 from minik8s.control.controllers.volumes.local_volumes import LocalVolumeProvisioner
-from minik8s.control.storage.manager import StorageControllers
-from minik8s.control.storage.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTS
+from minik8s.control.csi.manager import StorageControllers
+from minik8s.control.csi.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTS
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.disks.controller import ControllerService
@@ -39,7 +39,7 @@ from tests.conformance.containerd.daemon import IMAGE
 from tests.conformance.containerd.ours import load_image
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.control.controllers.running import controllers
-from tests.control.storage.documented_driver import BINDERS, DOCS, documented
+from tests.control.csi.documented_driver import BINDERS, DOCS, documented
 from tests.helpers.programs import missing_programs
 from tests.helpers.thorough import IS_THOROUGH
 from tests.helpers.waiting import until

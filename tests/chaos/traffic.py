@@ -3,7 +3,7 @@
 import random
 from itertools import count
 
-from minik8s.store.verify import history as h
+from minik8s.tools.verify import history as h
 
 KEYS = tuple(f"k{number}" for number in range(10))
 LEASES = range(1, 5)

@@ -15,9 +15,9 @@ from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.processes.process_identity import Process, is_paused
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.testing import Cluster
-from minik8s.ui.fault_control import UiFaultInjector
+from minik8s.tools.ui.fault_control import UiFaultInjector
 from tests.helpers.waiting import wait_until
-from tests.ui.serving import place_of
+from tests.tools.ui.serving import place_of
 
 pytestmark = pytest.mark.long
 

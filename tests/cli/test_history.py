@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from minik8s.cli.history import format_version_row
-from minik8s.timeline.document import ApiRequest, ObjectIdentity, TimelineObjectChange
-from minik8s.timeline.object_versions import VersionWithPredecessor
+from minik8s.tools.timeline.document import ApiRequest, ObjectIdentity, TimelineObjectChange
+from minik8s.tools.timeline.object_versions import VersionWithPredecessor
 
 WEB = ObjectIdentity(id=0, kind="Pod", api_version="v1", resource="pods", namespace="a", name="web")
 SECRET = msgspec.structs.replace(WEB, kind="Secret", resource="secrets")

@@ -7,9 +7,9 @@ import click
 import pytest
 
 from minik8s.cli import operator_process
-from minik8s.install import apply_objects
-from minik8s.install.errors import InstallError
-from minik8s.install.installation_plan import InstallationPlan
+from minik8s.tools.install import apply_objects
+from minik8s.tools.install.errors import InstallError
+from minik8s.tools.install.installation_plan import InstallationPlan
 
 
 def test_secret_values_are_redacted_in_install_errors(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -9,13 +9,13 @@ from click.testing import CliRunner, Result
 
 from minik8s.cli import backup, restore, store_snapshot
 from minik8s.cluster.backups.archive import ArchiveWriter
-from minik8s.cluster_copy.errors import CopyError
-from minik8s.cluster_copy.sources.dumps import read_dump
 from minik8s.kit.process.errors import StartError
 from minik8s.store.backups.backup import UnconfirmedState, encode_backup
 from minik8s.store.backups.restore_member_data import write_member_data
 from minik8s.store.etcd_data import refuse_etcd_data
 from minik8s.store.state.state_machine import StoreStateMachine
+from minik8s.tools.cluster_copy.errors import CopyError
+from minik8s.tools.cluster_copy.sources.dumps import read_dump
 from tests.store.backups.snapshot_files import write_snapshot
 from tests.store.whole_members import PUT, WholeMembers
 

@@ -15,12 +15,12 @@ from minik8s.cli.sweep import command
 from minik8s.cli.sweep_clusters import max_clusters_fitting_memory
 from minik8s.cli.sweep_programs import ProjectUnderTest
 from minik8s.cli.sweep_project import _needs_discovery, infer_missing_flags
-from minik8s.install.sample_candidates import SampleCandidate
-from minik8s.install.samples import Sample
-from minik8s.install.stand_ins import operator_deployment, schemaless_definition
-from minik8s.sweep.setup.operator_trial import OperatorStartError, Reaction
-from minik8s.sweep.setup.sample_trial import ChosenSample
-from minik8s.sweep.setup.scenario import Scenario
+from minik8s.tools.install.sample_candidates import SampleCandidate
+from minik8s.tools.install.samples import Sample
+from minik8s.tools.install.stand_ins import operator_deployment, schemaless_definition
+from minik8s.tools.sweep.setup.operator_trial import OperatorStartError, Reaction
+from minik8s.tools.sweep.setup.sample_trial import ChosenSample
+from minik8s.tools.sweep.setup.scenario import Scenario
 
 OPERATOR = ["operator/.venv/bin/python", "-m", "shop_operator"]
 

@@ -7,8 +7,8 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.verify import command
-from minik8s.store.verify.history import CallResponse, KeyValue, Put, PutResult, Range, encode_line
-from tests.store.verify.histories import A1, call, history, ranged, skip, spoiled
+from minik8s.tools.verify.history import CallResponse, KeyValue, Put, PutResult, Range, encode_line
+from tests.tools.verify.histories import A1, call, history, ranged, skip, spoiled
 
 
 def test_exit_code_reports_the_verdict(tmp_path):

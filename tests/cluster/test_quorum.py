@@ -15,9 +15,9 @@ from minik8s import testing
 from minik8s.cluster.faults.faults import ClusterFaultInjector
 from minik8s.cluster.faults.outage import OutageProbe
 from minik8s.cluster.processes.supervisor_state import read_state
-from minik8s.timeline.collect import collect_timeline, read_components
+from minik8s.tools.timeline.collect import collect_timeline, read_components
 from tests.helpers.waiting import wait_until
-from tests.ui.serving import place_of
+from tests.tools.ui.serving import place_of
 
 pytestmark = pytest.mark.long
 

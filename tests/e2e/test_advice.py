@@ -14,11 +14,11 @@ from minik8s.kubectl.debug_pods import PROFILES
 from tests.e2e.learner import REQUIREMENTS, Learner, running_learner
 from tests.helpers.thorough import IS_THOROUGH
 from tests.helpers.waiting import wait_until
-from tests.why.live_run import play
-from tests.why.manifests import CONDITIONAL, WEB, deployment, manifest, single_pod, situation
-from tests.why.real_programs import IMAGE, MORE_WITH_PROGRAMS, WITH_PROGRAMS, command, once
-from tests.why.remedies_of_programs import OF_PROGRAMS
-from tests.why.tls_secret import tls_secret
+from tests.tools.why.live_run import play
+from tests.tools.why.manifests import CONDITIONAL, WEB, deployment, manifest, single_pod, situation
+from tests.tools.why.real_programs import IMAGE, MORE_WITH_PROGRAMS, WITH_PROGRAMS, command, once
+from tests.tools.why.remedies_of_programs import OF_PROGRAMS
+from tests.tools.why.tls_secret import tls_secret
 
 pytestmark = [pytest.mark.long, *REQUIREMENTS]
 OPEN_PORT = 8123  # The cluster has a network of its own.

@@ -12,16 +12,16 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.why.observations import ingress_address
+from minik8s.tools.why.observations import ingress_address
 from tests.e2e.advice_images import box, load, special_images
 from tests.e2e.harness import Cluster
 from tests.e2e.learner import QUICK_RESTARTS, REQUIREMENTS, Learner, running_learner
 from tests.helpers.thorough import IS_THOROUGH
 from tests.node.runtime.images.serving import fake_registry
-from tests.why.live_run import Run, Waiting, play
-from tests.why.manifests import Situation
-from tests.why.real_programs import IMAGE
-from tests.why.remedies_of_containers import (
+from tests.tools.why.live_run import Run, Waiting, play
+from tests.tools.why.manifests import Situation
+from tests.tools.why.real_programs import IMAGE
+from tests.tools.why.remedies_of_containers import (
     OF_IMAGES,
     OF_SERVERS,
     OF_SETTINGS,
@@ -29,7 +29,7 @@ from tests.why.remedies_of_containers import (
     OPEN_REGISTRY,
     PRIVATE_REGISTRY,
 )
-from tests.why.tls_secret import certificate_and_key
+from tests.tools.why.tls_secret import certificate_and_key
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH"), *REQUIREMENTS]
 

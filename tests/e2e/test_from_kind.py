@@ -24,7 +24,7 @@ from tests.helpers import tutorials
 from tests.helpers.ports import free_port
 from tests.helpers.programs import missing_programs
 from tests.helpers.waiting import wait_until
-from tests.ui.browser import chromium
+from tests.tools.ui.browser import chromium
 
 PAGE = ROOT / "docs/from-kind.md"
 _PAGES = (PAGE, ROOT / "docs/ingress.md", ROOT / "docs/reference/uninstall.md")

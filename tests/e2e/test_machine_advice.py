@@ -12,17 +12,17 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from minik8s.why.observer import send_request
+from minik8s.tools.why.observer import send_request
 from tests.e2e.advice_images import box, load
 from tests.e2e.harness import Cluster, granting_ids, run, strays
 from tests.e2e.learner import QUICK_RESTARTS, REQUIREMENTS, SMALL
 from tests.e2e.own_network import threads_in_own_network
 from tests.e2e.rootless_cluster import Rootless
 from tests.helpers.thorough import IS_THOROUGH
-from tests.why.live_run import Document, Run, Waiting, play
-from tests.why.manifests import FOLLOW, single_pod
-from tests.why.real_programs import IMAGE
-from tests.why.remedies_of_engines import (
+from tests.tools.why.live_run import Document, Run, Waiting, play
+from tests.tools.why.manifests import FOLLOW, single_pod
+from tests.tools.why.real_programs import IMAGE
+from tests.tools.why.remedies_of_engines import (
     EVICTED,
     FOR_OTHER_ENGINE,
     FULL_DISK,

@@ -19,11 +19,11 @@ from tests.e2e.harness import MINIK8S, run
 from tests.e2e.learner import REQUIREMENTS, Learner, running_learner
 from tests.helpers.thorough import IS_THOROUGH
 from tests.helpers.waiting import wait_until
-from tests.why.live_run import play
-from tests.why.manifests import ADVICE, HEALTHY, UNKNOWN, Situation, ingress, situation
-from tests.why.network_run import NetworkRun, misses, reaches
-from tests.why.real_programs import FAILED, IMAGE, SITE, once
-from tests.why.remedies_of_addresses import (
+from tests.tools.why.live_run import play
+from tests.tools.why.manifests import ADVICE, HEALTHY, UNKNOWN, Situation, ingress, situation
+from tests.tools.why.network_run import NetworkRun, misses, reaches
+from tests.tools.why.real_programs import FAILED, IMAGE, SITE, once
+from tests.tools.why.remedies_of_addresses import (
     OF_API_ACCESS,
     OF_NAMES,
     OF_PORTS,
@@ -33,9 +33,9 @@ from tests.why.remedies_of_addresses import (
     of_unused_address,
     patient,
 )
-from tests.why.remedies_of_ingresses import OF_GATEWAYS, OF_INGRESSES, OF_SEVERAL_CLASSES
-from tests.why.remedies_of_services import OF_POLICIES, OF_SERVICES, alias
-from tests.why.tls_secret import tls_secret
+from tests.tools.why.remedies_of_ingresses import OF_GATEWAYS, OF_INGRESSES, OF_SEVERAL_CLASSES
+from tests.tools.why.remedies_of_services import OF_POLICIES, OF_SERVICES, alias
+from tests.tools.why.tls_secret import tls_secret
 
 pytestmark = [pytest.mark.long, *REQUIREMENTS, pytest.mark.skipif(not shutil.which("nginx"), reason="needs nginx")]
 only_thorough = pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH")

@@ -10,10 +10,10 @@ from tests.e2e.advice_images import box, load
 from tests.e2e.harness import Cluster
 from tests.e2e.learner import REQUIREMENTS, Learner, running_learner
 from tests.helpers.thorough import IS_THOROUGH
-from tests.why.live_run import Run, play
-from tests.why.manifests import Situation
-from tests.why.real_programs import IMAGE
-from tests.why.remedies_of_shared_files import BEHIND_HOLDER, DATABASE_IMAGE, OF_SHARED_FILES
+from tests.tools.why.live_run import Run, play
+from tests.tools.why.manifests import Situation
+from tests.tools.why.real_programs import IMAGE
+from tests.tools.why.remedies_of_shared_files import BEHIND_HOLDER, DATABASE_IMAGE, OF_SHARED_FILES
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH"), *REQUIREMENTS]
 

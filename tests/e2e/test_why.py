@@ -1,4 +1,4 @@
-"""`minik8s why` in the situations that need programs which really run. The others are in tests/why."""
+"""`minik8s why` in the situations that need programs which really run. The others are in tests/tools/why."""
 
 import json
 import socket
@@ -8,8 +8,8 @@ import pytest
 from tests.e2e.harness import MINIK8S, Cluster, run
 from tests.helpers.ports import free_port
 from tests.helpers.waiting import wait_until
-from tests.why.live_run import play
-from tests.why.manifests import (
+from tests.tools.why.live_run import play
+from tests.tools.why.manifests import (
     ADVICE,
     COMMAND,
     CONDITIONAL,

@@ -14,7 +14,7 @@ FOLDERS = (
     "control/controllers/",
     "control/cloud/",
     "control/scheduler/",
-    "control/storage/",
+    "control/csi/",
     "node/kubelet/",
     "node/simulation/",
 )

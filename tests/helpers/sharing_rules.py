@@ -11,17 +11,23 @@ from tests.helpers.syntax_trees import statements
 
 # File below `tests` → its builders, and why the shared ones do not serve. This list may only shrink.
 OWN_BUILDERS = {
-    "cluster_copy/generated_dump.py": ("node pod deployment", "a dump has all fields that a real cluster fills in"),
+    "tools/cluster_copy/generated_dump.py": (
+        "node pod deployment",
+        "a dump has all fields that a cluster fills in",
+    ),
     "control/apiserver/resources/kinds.py": ("pod deployment", "tests of defaults need exactly the written fields"),
     "control/controllers/factories.py": ("pod node deployment", "short forms of the shared ones, for rows of tables"),
     "control/scheduler/factories.py": ("pod node", "short forms of the shared ones, for rows of tables"),
     "control/scheduler/upstream/cases.py": ("pod node", "kube-scheduler's verdicts were recorded for these objects"),
-    "rehearsal/objects.py": ("pod", "a few words give its state, and its uid is that of the other objects there"),
+    "tools/rehearsal/objects.py": ("pod", "a few words give its state, and its uid is that of the other objects there"),
     "sim/cluster/api/samples.py": ("_pod", "it is drawn from a seed"),
     "sim/cluster/samples.py": ("_pod _node _deployment", "they are drawn from a seed"),
-    "ui/documents.py": ("pod node deployment", "the pictures of the manual show these objects"),
-    "why/cluster_states.py": ("pod node", "their fields are given as YAML, like those of the other objects there"),
-    "why/manifests.py": ("deployment", "it returns YAML as a user writes it"),
+    "tools/ui/documents.py": ("pod node deployment", "the pictures of the manual show these objects"),
+    "tools/why/cluster_states.py": (
+        "pod node",
+        "their fields are YAML, like those of the other objects there",
+    ),
+    "tools/why/manifests.py": ("deployment", "it returns YAML as a user writes it"),
 }
 # The figures of benchmarks can only be compared while their objects stay the same.
 EXEMPT = ("helpers/factories.py", "bench/")

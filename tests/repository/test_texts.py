@@ -1,4 +1,4 @@
-"""Any text survives each way into a cluster and out of it. Rehearsals: tests/rehearsal/runs/test_release_actions.py."""
+"""Any text survives each way into a cluster and out of it. Rehearsals are in test_release_actions.py."""
 
 import asyncio
 import io
@@ -9,17 +9,17 @@ import pytest
 from minik8s.api.encoding.yaml_body import decode_yaml
 from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.api.request import APPLY_PATCH, JSON, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, Request
-from minik8s.cluster_copy.planning import plan_copy
-from minik8s.cluster_copy.sources.dumps import read_dump
 from minik8s.kubectl.root import main
 from minik8s.store.backups import backup
-from tests.cluster_copy import generated_dump
+from minik8s.tools.cluster_copy.planning import plan_copy
+from minik8s.tools.cluster_copy.sources.dumps import read_dump
 from tests.control.apiserver import protobuf_encoder
 from tests.control.apiserver.serving import MAPS, World
 from tests.control.apiserver.writes.every_write import MISSING, observed_server
 from tests.helpers.scenario import scenario
 from tests.helpers.texts import TEXTS
 from tests.sim.control.steered import in_virtual_time
+from tests.tools.cluster_copy import generated_dump
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 EMPTY = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "default"}}

@@ -30,7 +30,7 @@ PAGES = (
     ROOT / "tests/sim/DESIGN.md",
 )
 
-# Package → packages of ours it may import. `cli` alone may import everything.
+# Package, or folder of `tools` → those that it may import. `cli` alone may import everything.
 ALLOWED = {
     "wire": set(),
     "kit": set(),
@@ -47,6 +47,8 @@ ALLOWED = {
     "timeline": {"cluster", "api", "kit"},
     "ui": {"timeline", "cluster", "api", "kit"},
     "install": {"cluster", "kubectl", "node", "api", "kit"},
+    "verify": {"kit"},
+    "recording": {"verify", "testing", "cluster", "store", "kit", "wire"},
     "harness": {"testing", "install", "timeline", "cluster", "kubectl", "api", "kit"},
     "sweep": {"harness", "why", "testing", "install", "timeline", "cluster", "kubectl", "api", "kit"},
     "rehearsal": {
@@ -62,6 +64,8 @@ ALLOWED = {
         "kit",
     },
     "cli": {
+        "verify",
+        "recording",
         "cluster_copy",
         "rehearsal",
         "sweep",
@@ -85,7 +89,7 @@ ALLOWED = {
 }
 # Siblings that meet only at the API or at CRI, never by import.
 INDEPENDENT = {
-    "control": {"apiserver", "scheduler", "controllers", "metrics", "cloud", "storage"},
+    "control": {"apiserver", "scheduler", "controllers", "metrics", "cloud", "csi"},
     "node": {"kubelet", "runtime", "cni", "proxy", "policy", "dns", "ingress", "disks"},
 }
 # Package → its parts (folders and files), bottom first: a part imports from those before it. The star is the place of
@@ -98,8 +102,8 @@ ORDER = {
         processes directory clients loadbalancer plan addons startup teardown machines backups snapshots * faults
     """,
     "cluster/addons": "* gateway_api",
-    "cluster_copy": "errors sources copy_plan documents source_addresses stored_form draft repairs *",
-    "cluster_copy/sources": "contents limits copied_kinds formats *",
+    "tools/cluster_copy": "errors sources copy_plan documents source_addresses stored_form draft repairs *",
+    "tools/cluster_copy/sources": "contents limits copied_kinds formats *",
     "control/apiserver": """
         table_columns resource metrics storage encryption bodies
         request cel rules schemas resources removed_versions resource_registry
@@ -115,12 +119,12 @@ ORDER = {
     "control/controllers": """
         shared access autoscaling garbage_collection namespaces nodes volumes devices network workloads manager
     """,
-    "control/storage": "context storage_class_parameters topology snapshot_kinds * manager",
+    "control/csi": "context storage_class_parameters topology snapshot_kinds * manager",
     "control/scheduler": """
         affinity pod_info config devices * plugins queueing_hints extenders profile volume_binder device_binder
         node_fit_explanations scheduling_attempts scheduler
     """,
-    "install": """
+    "tools/install": """
         errors stream_copies lookup_server manifest_lookup render_programs helm_charts
         chart_dependencies stand_ins olm_bundles manifest_rendering
         certificate_issuing cert_manager repository_files samples dockerfile container_replacement
@@ -153,21 +157,22 @@ ORDER = {
         rootless_images process_or_image
     """,
     "node/runtime/engines/oci": "cni plugins *",
-    "rehearsal": "errors observation setup verdict runs events reports production_runs rehearsal",
+    "tools/rehearsal": "errors observation setup verdict runs events reports production_runs rehearsal",
     "store": """
         errors write_ids steps step_runner protobuf_encoding initial_cluster state raft etcd_data cluster_record
         predecessors successor_check join_rules joining consensus backups services in_process_store servers member
-        client embedded verify
+        client embedded
     """,
     "store/raft": """
         errors cluster_configuration config leader_silence election frames snapshots journal messages pysyncobj_loader
         pysyncobj_seam life peers replication_pacing replicator apply_scheduler unanswered_heartbeats core * node
     """,
-    "sweep": """
+    "tools/sweep": """
         observation setup undisturbed_runs specs checks disturbances runs verdict reports
         baseline_cache baseline_learning obstacles disturbance_runner * sweep known_findings decorator
     """,
-    "testing": "* recording cluster plugin",
+    "testing": "* cluster plugin",
+    "tools": "verify recording timeline ui why cluster_copy install harness sweep rehearsal",
 }
 GRPC_ADAPTERS = {
     "cluster/clients/store_members.py",
@@ -178,15 +183,15 @@ GRPC_ADAPTERS = {
 
 def layer_violations(place: str, tree: ast.Module) -> list[str]:
     """Imports in the module at `place` that break the layers."""
-    own, _, rest = place.partition("/")
+    own, _, rest = place.removeprefix("tools/").partition("/")
     own, part = own.removesuffix(".py"), rest.split("/")[0].removesuffix(".py")
     violations = []
     for name, line in imports(tree):
-        parts = name.split(".")
+        parts = name.replace("minik8s.tools.", "minik8s.").split(".")
         if parts[0] != "minik8s" or len(parts) < 2:
             continue
-        if (place, name) == ("testing/__init__.py", "minik8s.sweep.decorator"):
-            continue  # `minik8s.testing.sweep` is the decorator's public name. It is imported on first use.
+        if place == "testing/__init__.py" and parts[1] in ("sweep", "recording"):
+            continue  # It has the public names of these tools, and imports them on first use.
         if parts[1] != own and parts[1] not in ALLOWED.get(own, set()):
             violations.append(f"{place}:{line}: {own} must not import {parts[1]}; it may import {sorted(ALLOWED[own])}")
         independent = INDEPENDENT.get(own, set())
@@ -200,12 +205,12 @@ def test_packages_import_only_from_lower_layers():
 
 
 def test_disturbances_of_a_sweep_judge_nothing():
-    verdicts = ("minik8s.sweep.observation.differences", "minik8s.sweep.observation.difference_kinds")
+    verdicts = ("minik8s.tools.sweep.observation.differences", "minik8s.tools.sweep.observation.difference_kinds")
     found = [
         f"{place}:{line}: move what finds or selects a difference to an Expectation in sweep/checks"
         for place, tree in modules()
         for name, line in imports(tree)
-        if place.startswith("sweep/disturbances/") and name in verdicts
+        if place.startswith("tools/sweep/disturbances/") and name in verdicts
     ]
     assert found == []
 
@@ -345,18 +350,31 @@ def test_time_and_randomness_are_injected():
                 "kit/",
                 "cli/",
                 "cluster/",
-                "cluster_copy/",
+                "tools/cluster_copy/",
                 "kubectl/",
                 "testing/",
-                "sweep/",
-                "harness/",
-                "install/",
-                "rehearsal/",
+                "tools/recording/",
+                "tools/sweep/",
+                "tools/harness/",
+                "tools/install/",
+                "tools/rehearsal/",
             )
         )
     ]
     for place, tree in modules():
-        if place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/", "sweep/", "harness/", "install/")):
+        if place.startswith(
+            (
+                "kit/",
+                "cli/",
+                "cluster/",
+                "kubectl/",
+                "testing/",
+                "tools/recording/",
+                "tools/sweep/",
+                "tools/harness/",
+                "tools/install/",
+            )
+        ):
             continue
         if not re.search(r"\b(random|os)\.", (PACKAGE / place).read_text()):
             continue
@@ -561,7 +579,8 @@ def test_subprocesses_do_not_import_from_their_working_directory():
 
 
 def test_only_allowed_top_level_packages_exist_and_no_module_is_named_like_utils():
-    assert {path.parent.name for path in PACKAGE.glob("*/__init__.py")} == set(ALLOWED)
+    packages = [*PACKAGE.glob("*/__init__.py"), *PACKAGE.glob("tools/*/__init__.py")]
+    assert sorted(path.parent.name for path in packages) == sorted([*ALLOWED, "tools"])
     assert not [path for path in PACKAGE.rglob("*.py") if path.stem in {"utils", "common", "helpers", "misc", "base"}]
 
 
@@ -576,7 +595,9 @@ def test_public_class_names_are_unique_across_packages():
     packages: dict[str, set[str]] = {}
     for place, tree in modules():
         parts = place.split("/")
-        package = "/".join(parts[:2]) if parts[0] in {"control", "node"} else parts[0]
+        package = "/".join(parts[:2]) if parts[0] in {"control", "node", "tools"} else parts[0]
+        if package == "tools/verify":
+            package = "store"  # It models the store, with the same names.
         for node in tree.body:
             if isinstance(node, ast.ClassDef) and not node.name.startswith("_"):
                 packages.setdefault(node.name, set()).add(package)
@@ -595,15 +616,15 @@ def test_no_test_file_is_imported():
 @pytest.mark.parametrize(
     ("source", "is_refused"),
     [
-        ("from tests.ui.test_render import MARKUP", True),
+        ("from tests.tools.ui.test_render import MARKUP", True),
         ("from tests.test_tidy import *", True),
-        ("from tests.ui import documents, test_render as other", True),
-        ("import json, tests.ui.test_render", True),
+        ("from tests.tools.ui import documents, test_render as other", True),
+        ("import json, tests.tools.ui.test_render", True),
         ("from . import test_render", True),
         ("from ..ui.test_render import MARKUP", True),
         ("def late():\n    import test_render", True),
-        ("markup = importlib.import_module('tests.ui.test_render').MARKUP", True),
-        ("pytest_plugins = ['tests.ui.test_render']", True),
+        ("markup = importlib.import_module('tests.tools.ui.test_render').MARKUP", True),
+        ("pytest_plugins = ['tests.tools.ui.test_render']", True),
         ("from tests.testing import projects", False),
         ("from aiohttp.test_utils import TestServer", False),
     ],

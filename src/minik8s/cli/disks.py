@@ -37,7 +37,7 @@ class ClusterDiskDriver:
     async def run(self) -> None:
         """Runs until it is cancelled."""
         from minik8s.client.client import Client
-        from minik8s.control.storage.manager import StorageControllers
+        from minik8s.control.csi.manager import StorageControllers
         from minik8s.kit.data import ids
         from minik8s.node.disks.driver import DisksDriver
         from minik8s.node.disks.driver_socket import driver_socket_path

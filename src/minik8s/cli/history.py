@@ -30,10 +30,10 @@ from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.kubectl.output.tabwriter import align_columns
-from minik8s.timeline.build import TimelineSources
-from minik8s.timeline.collect import read_timeline_sources
-from minik8s.timeline.field_changes import field_changes
-from minik8s.timeline.object_versions import (
+from minik8s.tools.timeline.build import TimelineSources
+from minik8s.tools.timeline.collect import read_timeline_sources
+from minik8s.tools.timeline.field_changes import field_changes
+from minik8s.tools.timeline.object_versions import (
     VersionWithPredecessor,
     find_store_key,
     records_for_key,
@@ -41,8 +41,8 @@ from minik8s.timeline.object_versions import (
     versions_of,
     with_resource_version,
 )
-from minik8s.timeline.revision_times import parse_time_ms
-from minik8s.timeline.secret_collection import list_secrets, new_redactor, read_secrets
+from minik8s.tools.timeline.revision_times import parse_time_ms
+from minik8s.tools.timeline.secret_collection import list_secrets, new_redactor, read_secrets
 
 _HEADER = "REVISION\tTIME\tUSER\tPROGRAM\tREQUEST\tCHANGED"
 _UNPRINTABLE = re.compile(r"[^\x20-\x7e\xa0-\U0010ffff]")  # control characters, such as tabs and escapes

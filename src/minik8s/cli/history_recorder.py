@@ -10,7 +10,7 @@ import click
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.kit.process.log import configure, get_logger
-from minik8s.timeline.version_recording import archive_new_versions
+from minik8s.tools.timeline.version_recording import archive_new_versions
 
 log = get_logger(__name__)
 

@@ -20,16 +20,16 @@ import msgspec
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.processes import process_identity
 from minik8s.cluster.processes.supervisor_state import read_state
-from minik8s.install import apply_objects
-from minik8s.install.errors import InstallError
-from minik8s.install.installation_plan import InstallationPlan
-from minik8s.install.local_pod import host_network_fallback_reason
-from minik8s.install.operator_runner import log_path_of, run_operators
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.testing import exit_guard
 from minik8s.testing.cluster import existing
 from minik8s.testing.cluster_handle import KubectlError
-from minik8s.timeline.secret_collection import build_cluster_secret_redactor
+from minik8s.tools.install import apply_objects
+from minik8s.tools.install.errors import InstallError
+from minik8s.tools.install.installation_plan import InstallationPlan
+from minik8s.tools.install.local_pod import host_network_fallback_reason
+from minik8s.tools.install.operator_runner import log_path_of, run_operators
+from minik8s.tools.timeline.secret_collection import build_cluster_secret_redactor
 
 # The background process prints lines such as `progress: "JSON text"`, and then "ready" or an error message.
 _READY = "ready"

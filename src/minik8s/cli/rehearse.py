@@ -44,7 +44,7 @@ def _separate_source_from_event(context: click.Context) -> None:
 
     In `rehearse --context prod lose zone-a`, click takes `lose` for the source. Raises click.UsageError.
     """
-    from minik8s.rehearsal.setup.source_locations import is_remote_chart
+    from minik8s.tools.rehearsal.setup.source_locations import is_remote_chart
 
     params = context.params
     source = params["source"]
@@ -64,7 +64,7 @@ def _separate_source_from_event(context: click.Context) -> None:
 
 
 def _event_names() -> Collection[str]:
-    from minik8s.rehearsal.events.catalog import EVENTS
+    from minik8s.tools.rehearsal.events.catalog import EVENTS
 
     return EVENTS
 
@@ -254,11 +254,11 @@ def command(
     """
     from minik8s.cli.rehearse_flags import RehearsalFlags, parse_event
     from minik8s.cli.rehearse_output import RehearsalOutput, keep_secrets_out_of_file
-    from minik8s.cluster_copy.errors import CopyError
-    from minik8s.install.errors import InstallError
-    from minik8s.rehearsal.errors import RehearsalError
-    from minik8s.rehearsal.rehearsal import CLUSTER_FAILURES
     from minik8s.testing.cluster_handle import KubectlError
+    from minik8s.tools.cluster_copy.errors import CopyError
+    from minik8s.tools.install.errors import InstallError
+    from minik8s.tools.rehearsal.errors import RehearsalError
+    from minik8s.tools.rehearsal.rehearsal import CLUSTER_FAILURES
 
     with exit_with_message_on_error(
         RehearsalError, InstallError, CopyError, KubectlError, ValueError, *CLUSTER_FAILURES

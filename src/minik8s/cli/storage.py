@@ -40,7 +40,7 @@ def command(
     """
     transport = build_grpc_transport(**server)
     from minik8s.client.client import Client
-    from minik8s.control.storage.manager import StorageControllers
+    from minik8s.control.csi.manager import StorageControllers
 
     client = Client(transport, field_manager="storage")
     return StorageControllers(

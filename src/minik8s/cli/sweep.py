@@ -19,14 +19,14 @@ from minik8s.cli.sweep_config_file import SweepConfigFile
 from minik8s.cli.sweep_progress import current_progress, wrapped_errors
 from minik8s.cli.verdict_command import INTERRUPTED, check_verdict_flags, exit_code, verdict_flags
 from minik8s.cluster.directory.cluster import ClusterError
-from minik8s.install.manifest_repair import ANY_VALUE
-from minik8s.install.stream_copies import StreamCopies, is_stream
-from minik8s.sweep.observation.check import CHECKS_VERSION, DEFAULT_CHECKS_VERSION
+from minik8s.tools.install.manifest_repair import ANY_VALUE
+from minik8s.tools.install.stream_copies import StreamCopies, is_stream
+from minik8s.tools.sweep.observation.check import CHECKS_VERSION, DEFAULT_CHECKS_VERSION
 
 if TYPE_CHECKING:
     from minik8s.cli.sweep_programs import ProjectUnderTest
-    from minik8s.sweep.setup.scenario import Scenario
-    from minik8s.sweep.sweep import Sweep
+    from minik8s.tools.sweep.setup.scenario import Scenario
+    from minik8s.tools.sweep.sweep import Sweep
 
 _CLUSTERS = 8
 _CLUSTERS_MAX = 32
@@ -280,15 +280,15 @@ def command(
     from minik8s.cli import sweep_disturbance_flags, sweep_programs, sweep_project
     from minik8s.cli.sweep_output import SweepOutput
     from minik8s.cluster.startup.wait_until_ready import StartupError  # imported late, because it loads gRPC
-    from minik8s.harness.secret_redaction import secrets_in
-    from minik8s.install.errors import InstallError
-    from minik8s.sweep import known_findings
-    from minik8s.sweep.observation.differences import Exemptions
-    from minik8s.sweep.reports.pages import record_timeline
-    from minik8s.sweep.setup.scenario import Scenario
-    from minik8s.sweep.sweep import Sweep, SweepError, parse_selection
-    from minik8s.sweep.verdict.schedule import Shard
     from minik8s.testing.cluster_handle import KubectlError
+    from minik8s.tools.harness.secret_redaction import secrets_in
+    from minik8s.tools.install.errors import InstallError
+    from minik8s.tools.sweep import known_findings
+    from minik8s.tools.sweep.observation.differences import Exemptions
+    from minik8s.tools.sweep.reports.pages import record_timeline
+    from minik8s.tools.sweep.setup.scenario import Scenario
+    from minik8s.tools.sweep.sweep import Sweep, SweepError, parse_selection
+    from minik8s.tools.sweep.verdict.schedule import Shard
 
     progress = current_progress()
     with (
@@ -375,7 +375,7 @@ def _add_project(
 ) -> "Scenario":
     """Return the scenario with the steps and the programs of the project."""
     from minik8s.cli import sweep_disturbance_flags, sweep_programs
-    from minik8s.sweep.setup.scenario import idle_step, manifest_steps
+    from minik8s.tools.sweep.setup.scenario import idle_step, manifest_steps
 
     steps, deletion = manifest_steps(project.steps, scenario.namespace)
     scenario = replace(scenario, steps=steps or [("wait", idle_step)], deletion=deletion)
@@ -395,8 +395,8 @@ def _max_clusters(scenario: "Scenario", requested: int | None) -> int:
 
 def _note_limitations(sweep: "Sweep", scenario: "Scenario", project: "ProjectUnderTest") -> None:
     """Record in the result what the sweep has provided, repaired or left out to make the project run."""
-    from minik8s.harness.skipped_checks import SkippedCheck
-    from minik8s.install.stand_ins import describe_definition
+    from minik8s.tools.harness.skipped_checks import SkippedCheck
+    from minik8s.tools.install.stand_ins import describe_definition
 
     result = sweep.result
     result.provided = [describe_definition(definition) for definition in project.provided]

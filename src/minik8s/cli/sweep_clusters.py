@@ -5,9 +5,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.cli.sweep_progress import print_once
-from minik8s.install.errors import InstallError
-from minik8s.install.local_pod import host_network_fallback_reason
-from minik8s.sweep.setup.scenario import Scenario
+from minik8s.tools.install.errors import InstallError
+from minik8s.tools.install.local_pod import host_network_fallback_reason
+from minik8s.tools.sweep.setup.scenario import Scenario
 
 _CLUSTER_BYTES = 512 * 2**20
 """The share of the memory for one cluster with its programs. They usually need a third of it."""

@@ -7,12 +7,12 @@ from dataclasses import replace
 from itertools import takewhile
 from pathlib import Path
 
-from minik8s.install.manifest_lookup import api_group_of, is_built_in
-from minik8s.install.manifest_rendering import render
-from minik8s.install.samples import distinct_resources, find_samples
-from minik8s.sweep.disturbances.catalog import GROUPS, expand_disturbance_kinds
-from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT
-from minik8s.sweep.setup.scenario import Scenario, has_own_network
+from minik8s.tools.install.manifest_lookup import api_group_of, is_built_in
+from minik8s.tools.install.manifest_rendering import render
+from minik8s.tools.install.samples import distinct_resources, find_samples
+from minik8s.tools.sweep.disturbances.catalog import GROUPS, expand_disturbance_kinds
+from minik8s.tools.sweep.disturbances.faults_during_recovery import SECOND_FAULT
+from minik8s.tools.sweep.setup.scenario import Scenario, has_own_network
 
 
 def check_disturbance_flags(kinds: Sequence[str], only: Sequence[str], *, has_changes: bool, has_upgrade: bool) -> None:

@@ -12,23 +12,23 @@ import msgspec
 from minik8s.api.documents import Document
 from minik8s.cli.options.installation import InstallFlags, split_program_command_lines
 from minik8s.cli.sweep_progress import print_once
-from minik8s.install.chart_dependencies import downloaded_dependencies
-from minik8s.install.container_replacement import (
+from minik8s.tools.install.chart_dependencies import downloaded_dependencies
+from minik8s.tools.install.container_replacement import (
     WorkloadContainer,
     all_containers,
     containers_replaced_by,
     operator_containers,
 )
-from minik8s.install.errors import InstallError
-from minik8s.install.helm_charts import STAND_IN_VERSION, lacks_version
-from minik8s.install.local_pod import host_network_fallback_reason
-from minik8s.install.manifest_repair import (
+from minik8s.tools.install.errors import InstallError
+from minik8s.tools.install.helm_charts import STAND_IN_VERSION, lacks_version
+from minik8s.tools.install.local_pod import host_network_fallback_reason
+from minik8s.tools.install.manifest_repair import (
     describe_invented_variables,
     repair_manifests,
 )
-from minik8s.install.program_discovery import find_program
-from minik8s.install.stand_ins import ADMINISTRATOR_BINDING
-from minik8s.sweep.setup.scenario import Scenario
+from minik8s.tools.install.program_discovery import find_program
+from minik8s.tools.install.stand_ins import ADMINISTRATOR_BINDING
+from minik8s.tools.sweep.setup.scenario import Scenario
 
 _CONTAINERS_MAX = 3  # for how many containers a program is looked for
 

@@ -24,20 +24,20 @@ from minik8s.cli.sweep_trials import (
     write_manifest,
 )
 from minik8s.cluster.directory.cluster import ClusterError
-from minik8s.install import manifest_discovery
-from minik8s.install.container_replacement import WorkloadContainer, all_containers
-from minik8s.install.errors import InstallError
-from minik8s.install.helm_charts import api_versions_of
-from minik8s.install.inferred_definitions import infer_definitions
-from minik8s.install.manifest_discovery import FoundManifests
-from minik8s.install.manifest_lookup import allows, is_built_in, kinds_defined_by_crds
-from minik8s.install.manifest_rendering import render, render_installation
-from minik8s.install.olm_bundles import with_installed_objects
-from minik8s.install.program_discovery import find_program, is_operator_program
-from minik8s.install.project import generated_manifests_directory
-from minik8s.install.sample_candidates import SampleCandidate, sample_candidates
-from minik8s.install.stand_ins import operator_deployment
-from minik8s.sweep.setup.scenario import Scenario
+from minik8s.tools.install import manifest_discovery
+from minik8s.tools.install.container_replacement import WorkloadContainer, all_containers
+from minik8s.tools.install.errors import InstallError
+from minik8s.tools.install.helm_charts import api_versions_of
+from minik8s.tools.install.inferred_definitions import infer_definitions
+from minik8s.tools.install.manifest_discovery import FoundManifests
+from minik8s.tools.install.manifest_lookup import allows, is_built_in, kinds_defined_by_crds
+from minik8s.tools.install.manifest_rendering import render, render_installation
+from minik8s.tools.install.olm_bundles import with_installed_objects
+from minik8s.tools.install.program_discovery import find_program, is_operator_program
+from minik8s.tools.install.project import generated_manifests_directory
+from minik8s.tools.install.sample_candidates import SampleCandidate, sample_candidates
+from minik8s.tools.install.stand_ins import operator_deployment
+from minik8s.tools.sweep.setup.scenario import Scenario
 
 _WATCHED_NAMESPACE = re.compile("(?i)watch.{0,2}namespace|--namespace")  # WATCH_NAMESPACE, or --namespace=shop
 

@@ -13,26 +13,31 @@ from minik8s.api.documents import Document
 from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.cli.sweep_programs import ProjectUnderTest, add_project_programs, with_programs
 from minik8s.cli.sweep_progress import print_once
-from minik8s.install import manifest_discovery
-from minik8s.install.container_replacement import (
+from minik8s.kit.crypto.tls import write_private_file
+from minik8s.tools.install import manifest_discovery
+from minik8s.tools.install.container_replacement import (
     all_containers,
     operator_containers,
 )
-from minik8s.install.errors import InstallError
-from minik8s.install.inferred_definitions import infer_definitions
-from minik8s.install.makefile import run_variables
-from minik8s.install.manifest_rendering import render
-from minik8s.install.manifest_repair import (
+from minik8s.tools.install.errors import InstallError
+from minik8s.tools.install.inferred_definitions import infer_definitions
+from minik8s.tools.install.makefile import run_variables
+from minik8s.tools.install.manifest_rendering import render
+from minik8s.tools.install.manifest_repair import (
     invented_value,
     unset_variables,
 )
-from minik8s.install.project import generated_manifests_directory
-from minik8s.install.sample_candidates import SampleCandidate
-from minik8s.install.stand_ins import definitions_without_webhooks, operator_deployment
-from minik8s.kit.crypto.tls import write_private_file
-from minik8s.sweep.setup.operator_trial import OperatorStartError, Reaction
-from minik8s.sweep.setup.sample_trial import ChosenSample, NoDefinitionError, choose_sample, definitions_for_manifest
-from minik8s.sweep.setup.scenario import Scenario, has_own_network
+from minik8s.tools.install.project import generated_manifests_directory
+from minik8s.tools.install.sample_candidates import SampleCandidate
+from minik8s.tools.install.stand_ins import definitions_without_webhooks, operator_deployment
+from minik8s.tools.sweep.setup.operator_trial import OperatorStartError, Reaction
+from minik8s.tools.sweep.setup.sample_trial import (
+    ChosenSample,
+    NoDefinitionError,
+    choose_sample,
+    definitions_for_manifest,
+)
+from minik8s.tools.sweep.setup.scenario import Scenario, has_own_network
 
 _OTHER_MANIFESTS_MAX = 2
 _VARIABLES_MAX = 8

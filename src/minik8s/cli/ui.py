@@ -15,9 +15,9 @@ from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
-from minik8s.ui.recorder import WatchedCluster
-from minik8s.ui.server import serve
-from minik8s.ui.user_api import UserApiCredentials
+from minik8s.tools.ui.recorder import WatchedCluster
+from minik8s.tools.ui.server import serve
+from minik8s.tools.ui.user_api import UserApiCredentials
 
 _TOKEN_BYTES = 24
 

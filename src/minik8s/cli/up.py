@@ -56,7 +56,7 @@ from minik8s.kubectl.connection import kubeconfig
 
 if TYPE_CHECKING:
     from minik8s.cluster.force_new_cluster import ForceNewClusterResult
-    from minik8s.install.installation_plan import InstallationPlan
+    from minik8s.tools.install.installation_plan import InstallationPlan
 
 # A function with the parameters of `start_cluster`.
 _StartFunction = Callable[..., tuple[ClusterLauncher, "subprocess.Popen[bytes]"]]
@@ -409,7 +409,7 @@ def command(
         start: _StartFunction = start_cluster
         if is_new_copy:
             from minik8s.cli import up_copy
-            from minik8s.cluster_copy.starting import copy_settings
+            from minik8s.tools.cluster_copy.starting import copy_settings
 
             limits = parse_source_limits(source_limits)
             plan = up_copy.read_plan(dump, source_context, kubeconfig_file, directory, limits)

@@ -11,15 +11,15 @@ from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 from minik8s.cluster.launch import ClusterLauncher, start_cluster
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster_copy import loading, starting
-from minik8s.cluster_copy.copy_plan import CopyPlan
-from minik8s.cluster_copy.planning import plan_copy
-from minik8s.cluster_copy.sources.dumps import read_dump
-from minik8s.cluster_copy.sources.limits import SourceLimits
-from minik8s.cluster_copy.sources.live_cluster import read_live_cluster
-from minik8s.cluster_copy.summary import summary_lines
 from minik8s.kit.process.advice import advised_deletion
 from minik8s.kubectl.connection import kubeconfig
+from minik8s.tools.cluster_copy import loading, starting
+from minik8s.tools.cluster_copy.copy_plan import CopyPlan
+from minik8s.tools.cluster_copy.planning import plan_copy
+from minik8s.tools.cluster_copy.sources.dumps import read_dump
+from minik8s.tools.cluster_copy.sources.limits import SourceLimits
+from minik8s.tools.cluster_copy.sources.live_cluster import read_live_cluster
+from minik8s.tools.cluster_copy.summary import summary_lines
 
 _FLAGS_OF_OTHER_CLUSTERS = (
     "--stores", "--apiservers", "--schedulers", "--controllers", "--nodes", "--engine", "--simulation", "--ip-families",

@@ -12,7 +12,7 @@ from minik8s.cli.options.option_types import F, option_group
 from minik8s.cli.sweep_config_file import SweepConfigFile, read_sweep_file
 
 if TYPE_CHECKING:
-    from minik8s.harness.secret_redaction import SharedSecretRedactor
+    from minik8s.tools.harness.secret_redaction import SharedSecretRedactor
 
 INTERRUPTED = 130  # as shells report a program that was interrupted
 INCOMPLETE = 3  # 2 is for wrong flags

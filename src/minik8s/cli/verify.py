@@ -14,8 +14,8 @@ from minik8s.cli.store_client import with_store_target
 
 if TYPE_CHECKING:
     from minik8s.store.client.settings import StoreTarget
-    from minik8s.store.verify.report import VerificationReport
-    from minik8s.store.verify.run_report import RunReport
+    from minik8s.tools.verify.report import VerificationReport
+    from minik8s.tools.verify.run_report import RunReport
 
 _PRINTED_VIOLATIONS_MAX = 20
 _VERDICTS = {True: "yes", False: "NO", None: "undecided"}
@@ -71,8 +71,8 @@ def command(target: "StoreTarget", history: Path, as_json: bool, watch_timeout: 
     The exit code is 0 if there is no mistake, 1 if there is one, 2 if the file is not a history, and 3 if the history
     is empty or cannot be judged.
     """
-    from minik8s.store.verify.history import BadHistory
-    from minik8s.store.verify.run_format import is_run
+    from minik8s.tools.verify.history import BadHistory
+    from minik8s.tools.verify.run_format import is_run
 
     try:
         with click.open_file(str(history), "rb") as file:
@@ -110,8 +110,8 @@ def _lines_in_utf_8(file: IO[bytes]) -> Iterator[bytes]:
 def _judge_run(
     lines: Iterable[bytes], target: "StoreTarget", watch_timeout_s: float, timeout_s: float, *, is_live: bool
 ) -> "RunReport":
-    from minik8s.store.verify.run_format import RunStart, read_run
-    from minik8s.store.verify.run_report import judge_run
+    from minik8s.tools.verify.run_format import RunStart, read_run
+    from minik8s.tools.verify.run_report import judge_run
 
     records = read_run(lines)
     start = next(records)
@@ -119,14 +119,14 @@ def _judge_run(
     if start.has_account:
         return judge_run(itertools.chain([start], records), watch_timeout_s=watch_timeout_s)
 
-    from minik8s.testing.recording.foreign_run import with_account
+    from minik8s.tools.recording.foreign_run import with_account
 
     run = with_account(start, records, target, timeout_s, is_live=is_live)
     return judge_run(run, watch_timeout_s=watch_timeout_s)
 
 
 def _print_run_report(report: "RunReport", as_json: bool) -> int:
-    from minik8s.store.verify.run_text import cure_of, describe_run, faults_during, verdict_of
+    from minik8s.tools.verify.run_text import cure_of, describe_run, faults_during, verdict_of
 
     if as_json:
         counts = ("calls", "acked", "failed", "unknown", "watches", "events", "foreign")
@@ -150,8 +150,8 @@ def _print_run_report(report: "RunReport", as_json: bool) -> int:
 
 
 def _verify_complete_history(lines: Iterable[bytes], as_json: bool) -> int:
-    from minik8s.store.verify.history import read_history
-    from minik8s.store.verify.report import verify
+    from minik8s.tools.verify.history import read_history
+    from minik8s.tools.verify.report import verify
 
     report = verify(read_history(lines))
     if report.unjudged:

@@ -16,11 +16,11 @@ from minik8s.kit.process.advice import find_default_data_directory
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
-from minik8s.why.diagnosis import Diagnosis, TriedRequest
-from minik8s.why.diagnosis_runner import diagnose_denied_action, diagnose_object, diagnose_url
-from minik8s.why.observations import UNSUPPORTED_METHOD_STATUSES
-from minik8s.why.permissions import UserAction, account_groups
-from minik8s.why.url_requests import PublishedAddresses
+from minik8s.tools.why.diagnosis import Diagnosis, TriedRequest
+from minik8s.tools.why.diagnosis_runner import diagnose_denied_action, diagnose_object, diagnose_url
+from minik8s.tools.why.observations import UNSUPPORTED_METHOD_STATUSES
+from minik8s.tools.why.permissions import UserAction, account_groups
+from minik8s.tools.why.url_requests import PublishedAddresses
 
 _VERBS = frozenset(
     "get list watch create update patch delete deletecollection impersonate bind escalate approve sign use".split()  # noqa: SIM905

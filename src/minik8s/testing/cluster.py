@@ -33,7 +33,7 @@ from minik8s.testing.engine_notices import tell_of_unmounted_volumes, telling_of
 from minik8s.testing.fault_injection import FaultInjection
 
 if TYPE_CHECKING:
-    from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
+    from minik8s.tools.cluster_copy.copy_plan import CopyNote, CopyPlan
 
 _START_S = 120.0
 _COPY_START_S = 300.0
@@ -131,8 +131,10 @@ class Cluster(FaultInjection):
         with Cluster.copy_of("must-gather.tar.gz") as copy:
             copy.kubectl("drain", "worker-1", "--ignore-daemonsets")
         """
-        from minik8s.cluster_copy.planning import plan_copy  # It loads the API server, which other tests do not need.
-        from minik8s.cluster_copy.sources.dumps import read_dump
+        from minik8s.tools.cluster_copy.planning import (
+            plan_copy,  # It loads the API server, which other tests do not need.
+        )
+        from minik8s.tools.cluster_copy.sources.dumps import read_dump
 
         cluster = cls(extra_config=extra_config, logs_dir=logs_dir)
         cluster._plan = plan_copy(read_dump(Path(source))) if isinstance(source, str | Path) else source
@@ -197,13 +199,13 @@ class Cluster(FaultInjection):
         start = partial(start_cluster, follow_parent=is_temporary, keep_supervisor=is_temporary)
         if self._plan is None:
             return start(directory, settings, progress, _START_S)
-        from minik8s.cluster_copy import loading
+        from minik8s.tools.cluster_copy import loading
 
         return start(directory, settings, progress, _COPY_START_S, fill_store=partial(loading.fill_store, self._plan))
 
     def _wait_until_copy_is_at_rest(self) -> None:
         if self._plan:
-            from minik8s.cluster_copy.starting import wait_until_at_rest
+            from minik8s.tools.cluster_copy.starting import wait_until_at_rest
 
             self.differences = wait_until_at_rest(self._plan, self.record, self.directory)
 
@@ -224,7 +226,7 @@ class Cluster(FaultInjection):
         )
         if self._plan is None:
             return settings
-        from minik8s.cluster_copy.starting import copy_settings
+        from minik8s.tools.cluster_copy.starting import copy_settings
 
         return copy_settings(self._plan, settings)
 

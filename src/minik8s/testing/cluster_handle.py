@@ -90,7 +90,7 @@ class ClusterHandle:
 
         If a folder contains a kustomization, its resources are applied.
         """
-        from minik8s.install import apply_objects, manifest_rendering  # loads much that few tests need
+        from minik8s.tools.install import apply_objects, manifest_rendering  # loads much that few tests need
 
         text = ""
         if manifest_rendering.is_kustomization(Path(path)):
@@ -130,7 +130,7 @@ class ClusterHandle:
         `path` is a kustomization, a Helm chart or manifests. The other arguments are as the flags of `minik8s up`.
         At the end, the operator's admission webhooks are deleted, and its other objects stay.
         """
-        from minik8s.install import apply_objects, operator_runner, project  # loads much that few tests need
+        from minik8s.tools.install import apply_objects, operator_runner, project  # loads much that few tests need
 
         installation = project.load_installation(
             [Path(path)],
@@ -206,7 +206,7 @@ class ClusterHandle:
         The values of Secrets are hidden.
         """
         # It loads much that only failed tests need.
-        from minik8s.timeline.secret_collection import build_cluster_secret_redactor
+        from minik8s.tools.timeline.secret_collection import build_cluster_secret_redactor
 
         return build_cluster_secret_redactor(self.record, self.directory).redact_text(describe(self._api, namespace))
 

@@ -4,9 +4,9 @@ import re
 from pathlib import Path
 
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.timeline.collect import collect_timeline
-from minik8s.timeline.document import Timeline, encode
-from minik8s.ui.render import render_page
+from minik8s.tools.timeline.collect import collect_timeline
+from minik8s.tools.timeline.document import Timeline, encode
+from minik8s.tools.ui.render import render_page
 
 _NAME_CHARACTERS_MAX = 150
 

@@ -451,7 +451,7 @@ def _namespace(cluster: "FaultInjection", prefix: str) -> Iterator[str]:
 def _describe(config: pytest.Config, cluster: "FaultInjection", namespace: str) -> str:
     try:
         from minik8s.testing import request_process
-        from minik8s.timeline.secret_collection import digest_salt
+        from minik8s.tools.timeline.secret_collection import digest_salt
 
         if cluster is not config.stash.get(_CLUSTER, None):
             return cluster.describe(namespace)
@@ -472,7 +472,7 @@ def _hide_secrets(item: pytest.Item, report: pytest.TestReport, cluster: "FaultI
     if report.failed and _REDACTOR not in item.stash:
         try:
             from minik8s.testing import request_process
-            from minik8s.timeline.secret_collection import new_redactor
+            from minik8s.tools.timeline.secret_collection import new_redactor
 
             item.stash[_REDACTOR] = new_redactor()
             item.stash[_REDACTOR].remember_secret_values(request_process.call("read_secrets", cluster))
@@ -490,7 +490,7 @@ def _write_page(directory: str, item: pytest.Item, error: str, cluster: "FaultIn
     try:
         from minik8s.testing import request_process
         from minik8s.testing.html_report import file_name
-        from minik8s.timeline.secret_collection import digest_salt
+        from minik8s.tools.timeline.secret_collection import digest_salt
 
         file = Path(directory) / file_name(item.nodeid)
         page = (str(file.absolute()), item.nodeid, error, item.config.stash[_STARTED_S])

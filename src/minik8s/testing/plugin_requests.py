@@ -30,7 +30,7 @@ def _annotation_warnings(cluster: Cluster, directory: Path) -> dict[str, str]:
 
 
 def _read_secrets(cluster: Cluster, directory: Path) -> object:
-    from minik8s.timeline.secret_collection import read_secrets
+    from minik8s.tools.timeline.secret_collection import read_secrets
 
     return read_secrets(cluster, directory)
 
@@ -54,7 +54,7 @@ def _write_page(
 
 
 def _use_salt(salt: str) -> None:
-    from minik8s.timeline import secret_collection
+    from minik8s.tools.timeline import secret_collection
 
     secret_collection.digest_salt = bytes.fromhex(salt)
 

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.options.source_limits import parse_source_limits, source_limit
-from minik8s.cluster_copy.sources.limits import SourceLimits
+from minik8s.tools.cluster_copy.sources.limits import SourceLimits
 
 
 @click.command()

@@ -13,13 +13,13 @@ from typing import Any
 import pytest
 from aiohttp import web
 
-from minik8s.cluster_copy.errors import CopyError
-from minik8s.cluster_copy.sources.limits import SourceLimits
-from minik8s.cluster_copy.sources.source_connection import SourceConnection
 from minik8s.kit.crypto.tls import CertificateAuthority, Identity, server_context
 from minik8s.kubectl.connection.clientconfig import ApiServerAccess
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.rest import RestClient
+from minik8s.tools.cluster_copy.errors import CopyError
+from minik8s.tools.cluster_copy.sources.limits import SourceLimits
+from minik8s.tools.cluster_copy.sources.source_connection import SourceConnection
 from tests.helpers.factories import scenario
 from tests.kubectl.connection.credential_plugins import PLUGIN, credential
 

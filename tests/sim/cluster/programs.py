@@ -26,9 +26,9 @@ from minik8s.control.controllers import ALL
 from minik8s.control.controllers import manager as controllers
 from minik8s.control.controllers.shared.builtin_kinds import KINDS
 from minik8s.control.controllers.shared.context import Config as ControllersConfig
+from minik8s.control.csi.manager import StorageControllers
 from minik8s.control.scheduler.scheduler import Config as SchedulerConfig
 from minik8s.control.scheduler.scheduler import Scheduler
-from minik8s.control.storage.manager import StorageControllers
 from minik8s.kit.process.candidate_identity import CandidateIdentity
 from tests.control.apiserver.authn import tokens
 from tests.helpers.clocks import WallClock

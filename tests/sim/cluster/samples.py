@@ -17,7 +17,7 @@ from minik8s.api.kind import Kind
 from minik8s.api.scheduling_v1 import PRIORITYCLASSES
 from minik8s.api.storage_v1 import STORAGECLASSES
 from minik8s.client.unstructured import PartialObject
-from minik8s.control.storage.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTCONTENTS, VOLUMESNAPSHOTS
+from minik8s.control.csi.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTCONTENTS, VOLUMESNAPSHOTS
 from tests.sim.cluster.driver import DRIVER
 from tests.sim.cluster.history import CUSTOM_METRICS, EXTERNAL_METRICS
 from tests.sim.cluster.objects import DEVICES, HOLD, HOSTNAME, NEIGHBOUR, OUT_OF_SERVICE, REQUIRED, Document

@@ -27,10 +27,10 @@ from minik8s.control.apiserver.aggregation import availability, remote_reads
 from minik8s.control.apiserver.aggregation.aggregator import Aggregator
 from minik8s.control.apiserver.storage.store import _EtcdWatch
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient
+from minik8s.control.csi import manager as storage_manager
 from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
 from minik8s.control.scheduler.queue import SchedulingQueue
 from minik8s.control.scheduler.scheduling_attempts import SchedulingAttemptRunner
-from minik8s.control.storage import manager as storage_manager
 from minik8s.kit.data import ids
 from minik8s.kit.rpc import keepalive
 from minik8s.kit.rpc.server import RpcServer

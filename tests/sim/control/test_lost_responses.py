@@ -9,8 +9,8 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.kit.time.clock import LoopClock
-from minik8s.store.verify import history as h
-from minik8s.store.verify.report import verify
+from minik8s.tools.verify import history as h
+from minik8s.tools.verify.report import verify
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.chaos.api_history import of_store
 from tests.control.apiserver.harness import local_core, local_store, running

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from minik8s.store import errors
-from minik8s.store.verify.history import in_range
+from minik8s.tools.verify.history import in_range
 from tests.sim.store.messages import text
 
 READ, WRITE, READWRITE = range(3)

@@ -10,7 +10,7 @@ from minik8s.store import client as api
 from minik8s.store import errors
 from minik8s.store.client import connection
 from minik8s.store.state import sessions
-from minik8s.store.verify import history as h
+from minik8s.tools.verify import history as h
 from tests.sim.store.client_transport import WRITES, SentRequest
 from tests.sim.store.messages import text
 from tests.sim.store.store_model import Outcome

@@ -17,7 +17,7 @@ from minik8s.store import errors
 from minik8s.store.services.service_config import ServiceConfig
 from minik8s.store.state import sessions
 from minik8s.store.state.state_machine import ApplyResult, StoreStateMachine
-from minik8s.store.verify.replay import ReconstructedHistory
+from minik8s.tools.verify.replay import ReconstructedHistory
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.store import store_model
 from tests.sim.store.auth_model import ROOT

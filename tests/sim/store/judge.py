@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 from minik8s.store import errors
 from minik8s.store.state import sessions
 from minik8s.store.state.state_machine import StoreStateMachine
-from minik8s.store.verify import history as h
+from minik8s.tools.verify import history as h
 from tests.sim.store import member_state, store_model
 from tests.sim.store.auth_model import ROOT
 from tests.sim.store.committed_history import CHECKED_BEFORE_THE_LOG, CommittedHistory

@@ -9,7 +9,7 @@ from msgspec.structs import astuple
 from minik8s.store.errors import EtcdError
 from minik8s.store.state import sessions as state_sessions
 from minik8s.store.state.state_machine import StoreStateMachine
-from minik8s.store.verify import history as h
+from minik8s.tools.verify import history as h
 from tests.sim.store.auth_model import READ, WRITE
 from tests.sim.store.committed_history import CommittedHistory
 from tests.sim.store.messages import key_value_of, text

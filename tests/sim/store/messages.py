@@ -4,7 +4,7 @@ from typing import Any, NamedTuple
 
 from google.protobuf.message_factory import GetMessageClass
 
-from minik8s.store.verify import history as h
+from minik8s.tools.verify import history as h
 from minik8s.wire.etcd import election_pb2, lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from minik8s.wire.minik8s import sessions_pb2

@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.store import errors
-from minik8s.store.verify.history import KeyValue
+from minik8s.tools.verify.history import KeyValue
 from tests.sim.store.calls import Client
 from tests.sim.store.messages import COMPARED_FIELDS, text
 

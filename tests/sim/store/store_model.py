@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from minik8s.store import errors
-from minik8s.store.verify import history as h
-from minik8s.store.verify.etcd_model import ModelState, PastRange, execute_request
+from minik8s.tools.verify import history as h
+from minik8s.tools.verify.etcd_model import ModelState, PastRange, execute_request
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.store.auth_model import READ, READWRITE, ROOT, WRITE, Auth, Refused, require
 from tests.sim.store.messages import KEY_METHODS, answer_of, key_value_of, operation_of, text

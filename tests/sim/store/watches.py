@@ -4,8 +4,8 @@ import asyncio
 from collections import deque
 from typing import Any
 
-from minik8s.store.verify import history as h
-from minik8s.store.verify.watch_guarantees import WatchChecker
+from minik8s.tools.verify import history as h
+from minik8s.tools.verify.watch_guarantees import WatchChecker
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.store import store_model
 from tests.sim.store.auth_model import ROOT

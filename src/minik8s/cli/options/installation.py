@@ -11,7 +11,7 @@ import click
 from minik8s.cli.options.option_types import option_group
 
 if TYPE_CHECKING:
-    from minik8s.install.installation_plan import InstallationPlan
+    from minik8s.tools.install.installation_plan import InstallationPlan
 
 _OPTIONS = option_group(
     click.option(
@@ -62,8 +62,8 @@ class InstallFlags:
             if self.values or self.deployments or self.has_host_network:
                 raise click.UsageError("--values, --deployment and --host-network need --install")
             return None
-        from minik8s.install import project
-        from minik8s.install.errors import InstallError
+        from minik8s.tools.install import project
+        from minik8s.tools.install.errors import InstallError
 
         try:
             return project.load_installation(

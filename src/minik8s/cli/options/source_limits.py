@@ -5,7 +5,7 @@ from collections.abc import Mapping
 import click
 
 from minik8s.cli.options.option_types import POSITIVE_DURATION, SIZE
-from minik8s.cluster_copy.sources.limits import SourceLimits
+from minik8s.tools.cluster_copy.sources.limits import SourceLimits
 
 _COUNT = click.IntRange(min=1)
 # The name on the command line → the field of `SourceLimits`, and the type of its value.

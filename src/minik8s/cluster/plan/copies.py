@@ -1,4 +1,4 @@
-"""How the components of a cluster differ if it is the copy of another one (cluster_copy/DESIGN.md). Pure."""
+"""How the components of a cluster differ if it is the copy of another one (tools/cluster_copy/DESIGN.md). Pure."""
 
 OMITTED_COMMANDS = frozenset({"proxy", "dns", "ingress", "cloud", "metrics"})
 """These components would listen at, or connect to, the addresses and ports in objects."""

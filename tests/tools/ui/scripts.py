@@ -1,0 +1,29 @@
+"""Runs those modules of the page that need no DOM in Node.js, which is much cheaper than a browser."""
+
+import json
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import minik8s.tools.ui
+from tests.tools.ui.documents import Run
+
+
+def evaluate(run: Run, module: str, call: str, folder: Path, *, update: dict[str, Any] | None = None) -> Any:
+    """The result of a call of a module's function, which can use `timeline` and `endMs`. `update` is a live one."""
+    if not (node := shutil.which("node")):
+        pytest.skip("needs node")
+    shutil.copytree(Path(minik8s.tools.ui.__file__).parent / "assets", folder, dirs_exist_ok=True)
+    (folder / "package.json").write_text('{"type": "module"}')
+    (folder / "call.js").write_text(
+        f"""import * as tested from "./{module}.js";
+        import {{Timeline}} from "./timeline.js";
+        const timeline = new Timeline({json.dumps(run.finished())});
+        timeline.add({json.dumps(update or {})});
+        const {{endMs}} = timeline.document;
+        console.log(JSON.stringify(tested.{call}, (_, value) => value instanceof Map ? [...value] : value));"""
+    )
+    return json.loads(subprocess.check_output([node, folder / "call.js"]))

@@ -1,0 +1,80 @@
+"""The rule of `verify` holds for generated programs.
+
+python -m tests.tools.verify.generated.test_generated_runs 0 5000   prints the shares for these seeds
+"""
+
+import sys
+from collections import Counter
+
+import pytest
+
+from minik8s.tools.verify.run_format import read_run
+from minik8s.tools.verify.run_report import OWN_VALUES, RunReport, judge_run
+from minik8s.tools.verify.run_text import describe_run
+from tests.tools.verify.generated.runs import GeneratedRun, TrueMistake, generate
+
+_QUICK_RUNS = 80
+_ALL_RUNS = 5000
+
+
+def is_named(mistake: TrueMistake, report: RunReport) -> bool:
+    return any(f"({source})" in named.text for named in report.mistakes for source in mistake.sources)
+
+
+def breaches(run: GeneratedRun, report: RunReport, *, only_writer: bool) -> list[str]:
+    """Return what a report gets wrong about a run."""
+    wrong = [f"not judged: {reason}" for reason in report.unjudged if "none of the acknowledged puts" not in reason]
+    if any(mistake.culprit == "store" for mistake in report.mistakes):
+        wrong.append("the store is accused")
+    if report.mistakes and not run.mistakes:
+        is_excused = run.has_rivals and OWN_VALUES in report.assumptions
+        if not is_excused or run.style.values == "counters" or not all(named.is_assumed for named in report.mistakes):
+            wrong.append("a correct program is accused")
+    for mistake in run.mistakes:
+        if not mistake.has_trace or is_named(mistake, report):
+            continue
+        if only_writer:
+            wrong.append(f"not named: {mistake}")
+        elif mistake.has_changed_store and not report.notes:
+            wrong.append(f"no note: {mistake}")
+    return wrong
+
+
+def check(seeds: range) -> tuple[Counter[str], list[str]]:
+    """Judge each run without `only_writer`, and with it if that is true. Returns counts, and the breaches."""
+    counts: Counter[str] = Counter()
+    failures = []
+    for seed in seeds:
+        run = generate(seed)
+        for only_writer in [False] if run.has_others else [False, True]:
+            report = judge_run(read_run(run.lines(only_writer=only_writer)))
+            if wrong := breaches(run, report, only_writer=only_writer):
+                failures.append(f"seed {seed}, {run.style}, {only_writer=}: {wrong}\n{describe_run(report)}")
+            mode = "only writer" if only_writer else "default"
+            if not run.mistakes:
+                counts[f"{mode}: correct runs"] += 1
+                counts[f"{mode}: correct runs with a note"] += bool(report.notes)
+                counts[f"{mode}: correct runs that are accused"] += bool(report.mistakes)
+            for mistake in run.mistakes:
+                group = f"{mode}: mistakes {'with a' if mistake.has_trace else 'without a sure'} trace"
+                counts[group] += 1
+                counts[f"{group}, named"] += is_named(mistake, report)
+                counts[f"{group}, named at the very call"] += is_named(
+                    mistake._replace(sources=mistake.sources[:1]), report
+                )
+    return counts, failures
+
+
+@pytest.mark.parametrize(
+    "seeds", [range(_QUICK_RUNS), pytest.param(range(_QUICK_RUNS, _ALL_RUNS), marks=pytest.mark.long)], ids=str
+)
+def test_only_wrong_programs_are_accused_and_no_mistake_passes_in_silence(seeds):
+    counts, failures = check(seeds)
+    assert not failures, "\n\n".join(failures[:3])
+    assert counts["only writer: mistakes with a trace"] and counts["default: correct runs"]
+
+
+if __name__ == "__main__":
+    counts, failures = check(range(*map(int, sys.argv[1:])))
+    print(*failures, *(f"{count:6} {name}" for name, count in sorted(counts.items())), sep="\n")
+    sys.exit(f"{len(failures)} breaches" if failures else 0)

@@ -1,0 +1,50 @@
+"""The account claims to know only what was followed, and notices where the store contradicts itself."""
+
+import pytest
+
+from minik8s.tools.verify.history import Event, KeyValue
+from minik8s.tools.verify.run_format import FollowedSpan, StoreSnapshot
+from minik8s.tools.verify.store_account import StoreAccount
+
+FIRST = KeyValue("a", "1", 2, 2, 1, lease=7)
+SECOND = KeyValue("a", "2", 2, 5, 2)
+
+
+@pytest.mark.parametrize("key", ["a", "p/1"])
+@pytest.mark.parametrize(("first", "last", "is_covered"), [(3, 6, True), (2, 6, False), (3, 7, False)])
+def test_key_is_known_only_during_the_span_of_its_range(key, first, last, is_covered):
+    account = StoreAccount([], [], [FollowedSpan("a", "", 3, 6), FollowedSpan("p/", "p0", 3, 6)])
+    assert account.covers(key, "", first, last) == is_covered
+    assert not account.covers("other", "", first, last)
+
+
+@pytest.mark.parametrize(
+    ("key", "end", "is_empty"), [("", "", True), ("b", "b", True), ("b", "c", False), ("b", "\0", False)]
+)
+def test_only_an_empty_range_is_known_without_being_followed(key, end, is_empty):
+    assert StoreAccount([], [], []).covers(key, end, 1, 2) == is_empty
+
+
+@pytest.mark.parametrize(("followed_from", "is_contradicted"), [(5, True), (6, False)])
+def test_snapshot_without_its_event_contradicts_the_watch_unless_the_account_has_a_hole(followed_from, is_contradicted):
+    snapshots = [StoreSnapshot("a", "", 6, (SECOND,)), StoreSnapshot("a", "", 2, (FIRST,))]
+    account = StoreAccount(snapshots, [], [FollowedSpan("a", "", followed_from, 6)])
+    assert bool(account.contradictions) == is_contradicted
+    assert (account.get("a", 3), account.get("a", 6), account.events("a", "", 1, 6)) == (FIRST, SECOND, [])
+
+
+@pytest.mark.parametrize(("followed_from", "is_contradicted"), [(4, True), (5, False)])
+def test_version_that_was_skipped_contradicts_the_watch_unless_the_account_begins_there(followed_from, is_contradicted):
+    account = StoreAccount([], [Event("put", SECOND)], [FollowedSpan("a", "", followed_from, 6)])
+    assert bool(account.contradictions) == is_contradicted
+
+
+def test_event_of_two_overlapping_ranges_counts_once():
+    assert StoreAccount([], [Event("put", FIRST)] * 2, []).put_count("a", "1") == 1
+
+
+@pytest.mark.parametrize("has_put", [False, True])
+def test_end_of_a_lease_does_nothing_but_delete(has_put):
+    events = [Event("put", FIRST), Event("delete", KeyValue("a", mod_revision=3))]
+    events += [Event("put", KeyValue("b", "1", 3, 3, 1))] * has_put
+    assert StoreAccount([], events, []).can_be_end_of_lease(3) != has_put

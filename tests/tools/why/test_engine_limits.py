@@ -1,0 +1,138 @@
+"""`minik8s why` names the engine where a manifest would work in another cluster, and only there."""
+
+import pytest
+
+from tests.tools.why.cluster_states import CRASHED, RUNNING, Document, ask, document, event, node, pod, service
+
+PROGRAM = {"containerID": "minik8s://1"}
+IMAGE = PROGRAM | {"user": {"linux": {"uid": 0}}}
+REPLACED = "instead of the image web:1, container c runs a program of this machine"
+CHOWN = "chown: changing ownership of '/data': Invalid argument"
+
+
+def node_that_runs(what: str = "programs.images") -> Document:
+    machine = node()
+    machine["status"]["nodeInfo"] = {"containerRuntimeVersion": f"minik8s://0.6.0+{what}"}
+    return machine
+
+
+def cause(container: str, log: str, state: Document = PROGRAM, runs: str = "programs.images") -> str:
+    front = service("front")
+    unserved = event(front[0], "FailedToServe", "10.0.0.7:80/TCP: a port below 1024 needs root")
+    others = [*front, pod("front"), unserved, node_that_runs(runs)]
+    return ask([pod(container=container, state=CRASHED | state), *others], {"web/c": log}).cause
+
+
+@pytest.mark.parametrize(
+    ("command", "log", "limit"),
+    [
+        ("[sh, -c, exec redis-server]", "sh: 1: exec: redis-server: not found", "the files of the image"),
+        ("[chown, '7', /data]", CHOWN, "no user but yours"),
+        ("[nslookup, front]", "** server can't find front: NXDOMAIN", "the cluster's DNS"),
+        ("[wget, 'http://front']", "Connecting to front (front)|10.0.0.7|:80... failed: Connection refused.", "1024"),
+        ("[sh, -c, exit 1]", "something else", "If it needs the image"),
+    ],
+)
+def test_failure_of_a_program_that_replaced_its_image_is_explained(command: str, log: str, limit: str) -> None:
+    answer = cause(f"command: {command}", log)
+    assert REPLACED in answer and limit in answer and "--engine oci" in answer
+    assert "this machine" not in cause(f"command: {command}", log, IMAGE)
+    assert "this machine" not in cause(f"command: {command}", log, runs="nothing")
+    assert "this machine" not in cause(f"command: {command}, image: any", log)
+
+
+def test_mistake_in_the_manifest_is_not_blamed_on_the_engine() -> None:
+    answer = cause("command: [wget, 'http://front:81']", "wget: can't connect to remote host: Connection refused")
+    assert "has no port 81" in answer and REPLACED not in answer
+
+
+@pytest.mark.parametrize(("neighbour", "is_separate"), [(IMAGE, True), (PROGRAM, False)])
+def test_program_and_image_share_no_localhost(neighbour: Document, is_separate: bool) -> None:
+    web = pod(container="command: [wget, 'http://localhost']", state=CRASHED | PROGRAM)
+    web["spec"]["containers"].append({"name": "server", "image": "nginx"})
+    web["status"]["containerStatuses"].append({"name": "server"} | RUNNING | neighbour)
+    answer = ask([web, node_that_runs()], {"web/c": "wget: can't connect to remote host: Connection refused"})
+    assert ("shares no localhost with the image of container server" in answer.cause) is is_separate
+
+
+def test_ignored_user_of_a_ready_pod_is_a_hint() -> None:
+    web = pod(state=RUNNING | PROGRAM)
+    answer = ask([web, node_that_runs(), event(web, "SecurityContextNotEnforced", "these fields: fsGroup, runAsUser")])
+    assert answer.is_hint and f"{REPLACED}, which ignores fsGroup, runAsUser" in answer.cause
+
+
+@pytest.mark.parametrize(
+    "log",
+    [
+        CHOWN,
+        'nginx: [emerg] chown("/var/cache/nginx", 101) failed (22: Invalid argument)',
+        "setpriv: setresuid failed: Invalid argument",
+        'error: failed switching to "postgres": operation not permitted',
+        "su: can't set groups: Operation not permitted",
+    ],
+)
+def test_missing_users_are_named_if_the_node_has_reported_them(log: str) -> None:
+    web = pod(state=CRASHED | IMAGE)
+    reported = event(web, "OnlyRootUser", "Install the package uidmap")
+    assert "uidmap" in ask([web, reported], {"web/c": log}).cause
+    assert "uidmap" not in ask([web], {"web/c": log}).cause
+    assert "uidmap" not in ask([web, reported], {"web/c": "error: no database"}).cause
+
+
+@pytest.mark.parametrize(("runs", "is_ignored"), [("programs.images", True), ("images", False)])
+def test_network_policy_has_no_effect_with_the_default_engine(runs: str, is_ignored: bool) -> None:
+    policy = document("networking.k8s.io/v1/NetworkPolicy", "closed", "spec: {podSelector: {}, policyTypes: [Ingress]}")
+    assert ("enforces no NetworkPolicies" in ask([policy, pod(), node_that_runs(runs)]).cause) is is_ignored
+
+
+@pytest.mark.parametrize(
+    ("log", "is_blamed"),
+    [
+        ("Fatal error, can't open config file '/login/redis.conf': Permission denied", True),
+        ("can't open '/etc/shadow': Permission denied", False),
+        ("sh: /login/start: Permission denied", False),
+    ],
+)
+def test_ignored_fs_group_explains_a_file_of_a_volume_that_cannot_be_opened(log: str, is_blamed: bool) -> None:
+    mount = "volumeMounts: [{name: login, mountPath: /login}]"
+    web = pod(container=mount, spec="volumes: [{name: login, emptyDir: {}}]", state=CRASHED | IMAGE)
+    reported = event(web, "SecurityContextNotEnforced", "these fields: fsGroup")
+    assert ("does not apply fsGroup" in ask([web, reported], {"web/c": log}).cause) is is_blamed
+    assert "does not apply fsGroup" not in ask([web], {"web/c": log}).cause
+
+
+@pytest.mark.parametrize(
+    ("container", "spec", "field"),
+    [
+        ("ports: [{containerPort: 80, hostPort: 8080}]", "", "hostPort"),
+        ("", "shareProcessNamespace: true", "shareProcessNamespace"),
+    ],
+)
+def test_field_without_effect_on_an_image_is_a_hint(container: str, spec: str, field: str) -> None:
+    web = pod(container=container, spec=spec, state=RUNNING | IMAGE)
+    answer = ask([web, node_that_runs()])
+    assert answer.is_hint and f"ignores {field}" in answer.cause
+    assert ask([web, node_that_runs("images")]).is_healthy
+
+
+@pytest.mark.parametrize("reason", ["ErrImageNeverPull", "ErrImagePull"])
+def test_missing_image_can_be_loaded(reason: str) -> None:
+    machine = node_that_runs("images")
+    machine["status"]["images"] = [{"names": ["localhost/web:1"]}]
+    answer = ask([pod(container="command: [serve]", state={"state": {"waiting": {"reason": reason}}}), machine])
+    assert "minik8s image load web:1" in answer.advice
+    assert "Nodes have localhost/web:1" in answer.cause and "default engine" not in answer.cause
+
+
+@pytest.mark.parametrize(
+    ("host", "advice"),
+    [
+        ("host.docker.internal", "host.minik8s.internal:8080"),
+        ("host.minik8s.internal", "--open-port 8080"),
+        ("shop.localhost", "--publish 8080:80"),
+    ],
+)
+def test_pod_that_cannot_reach_the_machine_or_its_ingress_is_told_the_way(host: str, advice: str) -> None:
+    log = {"web/c": f"curl: (7) Failed to connect to {host} port 8080"}
+    assert advice in ask([pod(state=CRASHED), node_that_runs("images")], log).advice
+    assert advice not in ask([pod(state=CRASHED)], log).advice

@@ -1,0 +1,69 @@
+"""Images that are loaded into the nodes, and that the kubelet still pulls."""
+
+import pytest
+
+from tests.tools.why.cluster_states import Document, ask, command_of, node, pod, secret, workload
+
+FAILED = {"state": {"waiting": {"reason": "ErrImagePull", "message": "no route to the registry"}}}
+
+
+def own_node(*images: str) -> Document:
+    machine = node()
+    machine["status"] |= {"nodeInfo": {"containerRuntimeVersion": "minik8s://1+images"}, "images": [{"names": images}]}
+    return machine
+
+
+@pytest.mark.parametrize("listed", [(), ("docker.io/library/app:latest",)], ids=["not listed yet", "listed"])
+@pytest.mark.parametrize("image", ["app", "app:latest", "docker.io/library/app"])
+def test_policy_always_is_named_whether_or_not_the_node_lists_the_image(image: str, listed: tuple[str, ...]) -> None:
+    web = pod("web-new", f"image: '{image}', imagePullPolicy: Always", state=FAILED)
+    diagnosis = ask([*workload("Deployment", web), own_node(*listed)])
+    assert 'imagePullPolicy","value":"IfNotPresent"' in command_of(diagnosis)
+
+    in_rollout = ask([*workload("Deployment", web, old=[pod("web-old")]), own_node(*listed)])
+    assert "IfNotPresent" in (command_of(in_rollout) if listed else in_rollout.advice)
+
+
+def test_image_that_is_pulled_only_if_it_is_missing_needs_only_to_be_loaded() -> None:
+    diagnosis = ask([pod("web", "imagePullPolicy: IfNotPresent", state=FAILED), own_node()])
+    assert "minik8s image load web:1" in diagnosis.advice and not diagnosis.fix
+
+
+@pytest.mark.parametrize(
+    ("image", "listed", "is_there"),
+    [
+        ("app", "docker.io/library/app:latest", True),
+        ("docker.io/library/app", "docker.io/library/app:latest", True),
+        ("registry.test:5000/app", "registry.test:5000/app:latest", True),
+        ("app:1", "docker.io/library/app:1", True),
+        ("app:1", "docker.io/library/other:1", False),
+    ],
+)
+def test_node_is_said_to_have_the_image_only_if_it_lists_it(image: str, listed: str, is_there: bool) -> None:
+    machine = node()
+    machine["status"]["images"] = [{"names": [listed]}]
+    answer = ask([pod("web", f"image: '{image}', imagePullPolicy: Always", state=FAILED), machine])
+    assert ("A node has this image" in answer.cause) == is_there
+    assert "minik8s" not in answer.advice and (is_there or "Check that the image" in answer.advice)
+
+
+@pytest.mark.parametrize(("policy", "names_policy"), [("Always", True), ("IfNotPresent", False)])
+def test_rollout_to_an_unknown_image_can_be_undone(policy: str, names_policy: bool) -> None:
+    new = pod("web-new", f"image: 'shop:9', imagePullPolicy: {policy}", state=FAILED)
+    old = pod("web-old")
+    *documents, old_replicaset, _ = workload("Deployment", new, old=[old])
+    old_replicaset["status"] = {"readyReplicas": 1}
+    for machine, is_ours in ((own_node(), True), (node(), False)):
+        answer = ask([*documents, old_replicaset, old, machine])
+        assert "rollout undo" in command_of(answer) and ("IfNotPresent" in answer.advice) == (names_policy and is_ours)
+
+
+@pytest.mark.parametrize(
+    ("message", "spec", "is_named"),
+    [("access denied", "", True), ("no route", "", False), ("access denied", "imagePullSecrets: [{name: s}]", False)],
+)
+def test_missing_pull_secrets_are_named_only_if_the_registry_denies(message: str, spec: str, is_named: bool) -> None:
+    state = {"state": {"waiting": {"reason": "ErrImagePull", "message": message}}}
+    login = secret("s", "kubernetes.io/dockerconfigjson", **{".dockerconfigjson": '{"auths": {"docker.io": {}}}'})
+    answer = ask([pod(spec=spec, state=state), *[login] * bool(spec)])
+    assert ("has no imagePullSecrets" in answer.cause) == is_named
