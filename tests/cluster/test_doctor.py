@@ -108,10 +108,8 @@ def test_doctor_advises_installing_passt_and_enabling_the_tun_device_if_missing(
     assert find_userspace_network(MachineFacts(user="anna")) == "pasta"
 
 
-def test_process_engine_needs_no_runc_and_only_recommends_nftables() -> None:
-    found = find_missing_requirements(MachineFacts(missing=["runc", "nft"]))["process"]
-    assert [each.remedy for each in found] == ["sudo apt-get install nftables"]
-    assert not found[0].is_needed
+def test_process_engine_needs_neither_runc_nor_ip_nor_nft() -> None:
+    assert find_missing_requirements(MachineFacts(missing=["runc", "ip", "nft"]))["process"] == []
 
 
 def test_real_machine_can_be_inspected() -> None:

@@ -49,8 +49,6 @@ def _missing_for_process(machine: MachineFacts) -> list[MissingRequirement]:
     for requirement in _missing_namespaces(machine):
         effect = f"pods see this machine's files and processes: {requirement.what}"
         missing.append(MissingRequirement(effect, requirement.remedy, is_needed=False))
-    if programs := [program for program in ("ip", "nft") if program in machine.missing]:
-        missing.append(_missing_programs_entry(machine, "containers from images do not run", programs, is_needed=False))
     return missing + _missing_users(machine)
 
 

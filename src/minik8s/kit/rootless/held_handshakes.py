@@ -1,8 +1,8 @@
 """Holds back the first packet (SYN) of each TCP connection that leaves a pod, until its destination has answered.
 
-Otherwise the pod's relay would accept every connection, and all ports would look open. RULES drop each SYN after a
-packet socket has copied it. The runtime connects to the destination, and sends the SYN again with a mark that says
-whether the kernel accepts or refuses it.
+Otherwise the pod's relay would accept every connection, and all ports would look open. pod_rules.py drops each SYN
+after a packet socket has copied it. The runtime connects to the destination, and sends the SYN again with a mark that
+says whether the kernel accepts or refuses it.
 """
 
 import ctypes
@@ -14,34 +14,16 @@ from typing import NamedTuple
 Address = tuple[str, int]
 
 # The marks of packets.
-_HELD = 0x6D380001
+HELD = 0x6D380001
 ACCEPTED = 0x6D380002
 REFUSED = 0x6D380003
-
-TABLE = "ip minik8s_handshakes"
-RULES = """
-table %(table)s {
-chain hold {
-type filter hook output priority -300
-ip daddr { 127.0.0.0/16, %(address)s } accept
-meta mark %(accepted)d accept
-meta mark %(refused)d notrack accept
-tcp flags & (syn | ack) == syn meta mark set %(held)d notrack
-}
-chain answer {
-type filter hook input priority 0
-meta mark %(held)d drop
-meta mark %(refused)d meta l4proto tcp reject with tcp reset
-}
-}
-"""
 
 PACKET_BYTES_MAX = 65535
 _ETH_P_IP = 0x0800
 _SO_ATTACH_FILTER = 26
 _ONLY_HELD_PACKETS = (  # in classic BPF
     (0x20, 0, 0, 0xFFFFF014),  # Load the packet's mark.
-    (0x15, 0, 1, _HELD),  # Skip one instruction if it is another one.
+    (0x15, 0, 1, HELD),  # Skip one instruction if it is another one.
     (0x06, 0, 0, PACKET_BYTES_MAX),  # Keep the packet.
     (0x06, 0, 0, 0),  # Ignore it.
 )
@@ -56,11 +38,6 @@ class HeldSyn(NamedTuple):
     source_port: int
     destination: Address
     packet: bytes
-
-
-def render_rules(address: str) -> str:
-    """Returns the rules for the pod with this address, for nft."""
-    return RULES % {"table": TABLE, "address": address, "held": _HELD, "accepted": ACCEPTED, "refused": REFUSED}
 
 
 def open_receiver() -> socket.socket:

@@ -6,9 +6,7 @@ PORT. Its socket broker gives the runtime sockets in this network, and RELAY giv
 """
 
 import os
-import shutil
 import socket
-import subprocess
 import sys
 import threading
 from contextlib import ExitStack, suppress
@@ -16,30 +14,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.kit.linux import kernel, tcp_listeners
-from minik8s.kit.linux.package_advice import installation_advice, is_apt_installed
 from minik8s.kit.net.long_socket_paths import short_path
-from minik8s.kit.rootless import held_handshakes, id_mappings, socket_broker
+from minik8s.kit.rootless import held_handshakes, pod_rules, socket_broker
 
 GATE = "gate"  # the file name of the broker's socket in HOME
 RELAY = "relay"  # that of the socket for `request_relay_sockets`
 _RELAY_TIMEOUT_S = 60.0
-
-# The pod's own loopback addresses are 127.0.0.0/16. Services, other pods and everything else are outside of it.
-_RULES = """
-table ip minik8s {{
-chain out {{
-type nat hook output priority -100
-ip daddr {{ 127.0.0.0/16, {address} }} accept
-meta l4proto tcp redirect to :{port}
-udp dport 53 redirect to :{port}
-}}
-chain honest {{
-type filter hook output priority 0
-ip daddr {{ 127.0.0.0/16, {address} }} accept
-icmp type echo-request reject
-}}
-}}
-"""
+_KERNEL_MODULES = "nf_tables, nft_chain_nat, nft_ct, nft_redir and nft_reject_ipv4"
 
 
 class RelaySockets(NamedTuple):
@@ -72,11 +53,6 @@ def request_relay_sockets(home: Path) -> RelaySockets:
 
 def main(home: Path, address: str, port: str) -> None:
     """Sets up the network and serves sockets until it is killed. Raises OSError."""
-    id_mappings.add_sbin_to_path()
-    for program, package in (("ip", "iproute2"), ("nft", "nftables")):
-        if not shutil.which(program):
-            sys.exit(f"there is no {program}: {installation_advice(package, has_apt=is_apt_installed())}")
-
     _set_up_network(address, port)
     relays = socket_broker.open_broker_socket(home / RELAY)
     threading.Thread(target=_serve_relays, args=(relays, address), daemon=True).start()
@@ -92,23 +68,20 @@ def _set_up_network(address: str, port: str) -> None:
         with suppress(OSError):
             Path("/proc/sys/net/ipv4", name).write_text(value)
 
-    commands = "link set lo up\nroute add local default dev lo\n"
-    commands += f"route replace local {address} dev lo\n"  # A client of this address then also comes from it.
-    subprocess.run(["ip", "-batch", "-"], input=commands, text=True, check=True)
-    _run_nft(_RULES.format(address=address, port=port))
+    try:
+        pod_rules.redirect_to_relay(address, int(port))
+    except OSError as error:
+        sys.exit(f"the kernel refuses the pod's rules for nftables ({error}): it needs the modules {_KERNEL_MODULES}")
 
 
 def _serve_relays(listener: socket.socket, address: str) -> None:
-    """Holds handshakes for one runtime after the other.
-
-    The rules are deleted when a runtime disconnects, because the next one may be of release 0.5 or before.
-    """
+    """Holds handshakes for one runtime after the other."""
     while True:
         channel, _ = listener.accept()
         with suppress(OSError), channel:
             try:
                 _hold_handshakes(channel, address)
-            except (OSError, subprocess.CalledProcessError) as error:
+            except OSError as error:
                 channel.send(str(error).encode())
 
 
@@ -120,15 +93,11 @@ def _hold_handshakes(channel: socket.socket, address: str) -> None:
         held_handshakes.open_sender(held_handshakes.ACCEPTED) as accepted,
         held_handshakes.open_sender(held_handshakes.REFUSED) as refused,
     ):
-        _run_nft(held_handshakes.render_rules(address))
+        pod_rules.hold_handshakes(address)
         with suppress(OSError):
             socket.send_fds(channel, [b"\n"], [diag.fileno(), held.fileno(), accepted.fileno(), refused.fileno()])
             channel.recv(1)
-        _run_nft(f"delete table {held_handshakes.TABLE}\n")
-
-
-def _run_nft(commands: str) -> None:
-    subprocess.run(["nft", "-f", "-"], input=commands, text=True, check=True)
+        pod_rules.stop_holding_handshakes()
 
 
 if __name__ == "__main__":

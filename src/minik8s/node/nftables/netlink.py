@@ -4,6 +4,8 @@ import os
 import socket
 import struct
 
+from minik8s.kit.linux.netlink import attribute
+
 _NETFILTER = 12  # the protocol of the socket
 _NFTABLES = 10  # its subsystem
 _GET_CHAIN = 4
@@ -29,7 +31,7 @@ def read_generation() -> int | None:
 def has_chain(table: str, chain: str) -> bool:
     """Returns whether a table for IPv4 has a chain. Raises OSError."""
     try:
-        _request(_GET_CHAIN, socket.AF_INET, _attribute(_CHAIN_TABLE, table) + _attribute(_CHAIN_NAME, chain))
+        _request(_GET_CHAIN, socket.AF_INET, attribute(_CHAIN_TABLE, table) + attribute(_CHAIN_NAME, chain))
     except FileNotFoundError:
         return False
     return True
@@ -46,8 +48,3 @@ def _request(message: int, family: int, attributes: bytes = b"") -> bytes:
         code = -struct.unpack_from("=i", response, _HEADER.size)[0]
         raise OSError(code, os.strerror(code))
     return response[_HEADER.size + _SUBSYSTEM_HEADER.size :]
-
-
-def _attribute(type_: int, text: str) -> bytes:
-    value = text.encode() + b"\0"
-    return _ATTRIBUTE.pack(_ATTRIBUTE.size + len(value), type_) + value + bytes(-len(value) % 4)

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import os
-import shutil
 import socket
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -23,7 +22,7 @@ from tests.node.proxy.programs import backend
 
 pytestmark = [
     pytest.mark.long,
-    pytest.mark.skipif(os.getuid() != 0 or not shutil.which("nft"), reason="needs root and nft"),
+    pytest.mark.skipif(os.getuid() != 0, reason="needs root"),
 ]
 
 POD = PodNetworkSettings("127.78.2.2")
@@ -90,6 +89,35 @@ def test_concurrent_clients_reach_their_own_servers_or_are_refused(tmp_path):
             assert {type(answer) for answer in answers[2::3]} == {ConnectionRefusedError}
             assert answers[0::3] == [b"a %d" % port for port in range(2000, 2050)]
             assert answers[1::3] == [b"b %d" % port for port in range(2000, 2050)]
+
+    asyncio.run(scenario())
+
+
+def test_pod_gets_its_network_without_any_program(tmp_path, monkeypatch):
+    for program in ("ip", "nft"):
+        (tmp_path / program).symlink_to("/bin/false")
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+    async def scenario():
+        async with pod_network(tmp_path), backend(b"a") as a:
+            assert await ask(tmp_path, a) == b"a hello"
+
+    asyncio.run(scenario())
+
+
+def test_datagram_that_would_leave_the_pod_is_rejected_and_one_within_it_arrives(tmp_path):
+    async def scenario():
+        async with pod_network(tmp_path):
+            gate = SocketBroker(tmp_path / pod.GATE)
+            with (
+                gate.listen(socket.SOCK_DGRAM, ("0.0.0.0", 8125)) as server,
+                gate.create_socket(socket.SOCK_DGRAM) as client,
+            ):
+                with pytest.raises(PermissionError):
+                    client.sendto(b"to another pod", ("127.78.2.3", 8125))
+                for ip in ("127.0.0.1", POD.ip):
+                    client.sendto(b"to a sidecar", (ip, 8125))
+                    assert server.recv(100) == b"to a sidecar"
 
     asyncio.run(scenario())
 
