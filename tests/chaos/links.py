@@ -9,8 +9,8 @@ import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable
 
-from minik8s.cluster.faults.socket_owners import find_socket_inode, has_socket
 from tests.chaos.cluster import Cluster
+from tests.chaos.socket_owners import find_socket_inode, has_socket
 from tests.helpers.ports import free_port
 
 _CHUNK_BYTES = 64 << 10

@@ -47,13 +47,6 @@ def test_unknown_name_gets_the_components_and_the_command_for_pods(tmp_path: Pat
     assert "store-0, supervisor" in shown.output and "minik8s kubectl logs web" in shown.output
 
 
-def test_log_of_the_relay_is_printed_or_its_absence_is_noted(logs: Path, tmp_path: Path) -> None:
-    shown = CliRunner().invoke(main, ["logs", "links", f"--data-dir={tmp_path}"])
-    assert shown.exit_code == 0 and "has no relay" in shown.output
-    (logs / "links.log").write_text("relaying\n")
-    assert CliRunner().invoke(main, ["logs", "links", f"--data-dir={tmp_path}"]).output == "relaying\n"
-
-
 @pytest.mark.long
 def test_log_is_followed_until_the_cluster_is_deleted(logs: Path, tmp_path: Path) -> None:
     line = [Path(sys.executable).with_name("minik8s"), "logs", "-f", f"--data-dir={tmp_path}"]

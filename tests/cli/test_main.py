@@ -8,7 +8,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from minik8s.cli.main import COMMANDS, OLD_COMMANDS, main
+from minik8s.cli.main import COMMANDS, main
 from minik8s.cli.options.flag_groups import CommandWithFlagGroups
 
 
@@ -86,19 +86,6 @@ def test_the_help_of_an_option_has_one_default() -> None:
         if (text := (option.get_help_record(click.Context(main)) or ("", ""))[1]).count("default: ") > 1
     ]
     assert doubled == [], "do not write a default that click shows"
-
-
-@pytest.mark.parametrize(("old", "name"), OLD_COMMANDS.items())
-def test_commands_of_earlier_releases_work_and_are_not_listed(old: str, name: str) -> None:
-    assert main.get_command(click.Context(main), old) is main.get_command(click.Context(main), name)
-    assert f"  {old} " not in CliRunner().invoke(main, ["--help"]).output
-
-
-def test_old_flag_name_still_works_but_is_hidden_from_help() -> None:
-    up = main.get_command(click.Context(main), "up")
-    assert up
-    assert "--links" not in CliRunner().invoke(up, ["--help"]).output
-    assert up.make_context("up", ["--links"]).params["links"] is True
 
 
 @pytest.mark.parametrize(

@@ -2,14 +2,12 @@
 
 from pathlib import Path
 
-import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.token import command
 
 
-@pytest.mark.parametrize("is_before", [True, False], ids=["before the subcommand", "after it"])
-def test_cluster_name_flag_works_before_or_after_the_subcommand(tmp_path: Path, is_before: bool) -> None:
+def test_subcommand_takes_the_flags_that_select_a_cluster(tmp_path: Path) -> None:
     flags = ["--name", "ghost", "--data-dir", str(tmp_path)]
-    shown = CliRunner().invoke(command, [*flags, "list"] if is_before else ["list", *flags])
+    shown = CliRunner().invoke(command, ["list", *flags])
     assert f"cluster ghost does not exist in {tmp_path}" in shown.output

@@ -18,7 +18,7 @@ from minik8s.cluster.directory.known_members import members_file
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.processes.component_locks import is_locked, no_restart_lock_path
 from minik8s.cluster.processes.process_identity import find_process
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, own_release
 from minik8s.cluster.replicas import StoreReplicas
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.teardown import stop_cluster
@@ -38,7 +38,11 @@ def cluster() -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(prefix="m8s-") as directory:  # a short path: unix sockets live below it
         made = Cluster(Path(directory))
         try:
-            print(made.up("--engine", "fake", "--nodes", "0", "--stores", "1", "--apiservers", "1", "--links").stdout)
+            print(
+                made.up(
+                    "--engine", "fake", "--nodes", "0", "--stores", "1", "--apiservers", "1", "--fault-injection"
+                ).stdout
+            )
             yield made
         finally:
             print(made.logs())
@@ -102,13 +106,13 @@ def test_next_command_finishes_an_interrupted_membership_change(cluster: Cluster
     identity = ClusterCertificates(made, cluster.directory / "pki").store_client_identity()
     store = StoreMembership(made.store_urls, identity)
     reserved, name = reserve_new_store_member(made, cluster.directory)
-    store.add_learner(name, reserved.linked_url(f"{name}/peer"))
+    store.add_learner(name, reserved.store_url(f"{name}/peer"))
     cluster.up()
     assert [member.name for member in store.list_members()] == ["store-0"]
 
     # Both have the learner, but the supervisor has not started it.
     reserved, name = reserve_new_store_member(load_cluster(cluster.directory), cluster.directory)
-    store.add_learner(name, reserved.linked_url(f"{name}/peer"))
+    store.add_learner(name, reserved.store_url(f"{name}/peer"))
     save_cluster(msgspec.structs.replace(reserved, members=["store-0", name]), cluster.directory)
     cluster.up("--stores", "2")
     grown = load_cluster(cluster.directory)
@@ -129,11 +133,10 @@ def test_next_command_finishes_an_interrupted_membership_change(cluster: Cluster
 
 
 def test_adding_a_store_member_is_refused_under_a_supervisor_of_an_older_release(tmp_path: Path) -> None:
-    """Its supervisor would end by the signal, and all with it."""
     made = resolve_settings(tmp_path / "a", wanted(stores=1))
     state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[])
     (tmp_path / "a" / STATE_FILE).write_bytes(msgspec.json.encode(state))
-    with pytest.raises(ClusterError, match="cannot change its stores"):
+    with pytest.raises(ClusterError, match="too old"):
         StoreReplicas(made, tmp_path / "a", StartupProgress(), wait_s=1).add()
     assert load_cluster(tmp_path / "a") == made
 
@@ -150,7 +153,7 @@ def test_repair_on_the_first_machine_asks_the_members_that_joined_later(
     (directory / "run").mkdir()
     later = rpc_pb2.Member(name="store-b-0", peerURLs=["https://192.0.2.2:2"], clientURLs=["https://192.0.2.2:1"])
     asyncio.run(MembersFile(members_file(made, directory)).save([later]))
-    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[], follows_plans=True)
+    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[], release=own_release())
     (directory / STATE_FILE).write_bytes(msgspec.json.encode(state))
     monkeypatch.setattr(replicas, "StoreMembership", refuse)
     with pytest.raises(ClusterError, match=r"asked .*https://192\.0\.2\.2:1"):

@@ -9,11 +9,14 @@ import pytest
 
 from minik8s.cluster import supervisor_plan
 from minik8s.cluster.directory import node_record as joined_record
-from minik8s.cluster.directory.cluster import save_cluster
+from minik8s.cluster.directory.cluster import ClusterError, save_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.machines import node_components
-from minik8s.cluster.processes.process_identity import Process
-from minik8s.cluster.processes.supervisor_state import SupervisorState, own_release
+from minik8s.cluster.processes.process_identity import Process, find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, own_release
+from minik8s.cluster.startup.progress import StartupProgress
+from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.cluster.upgrade import upgrade_cluster
 from tests.cluster.factories import joined, wanted
 
 
@@ -38,13 +41,12 @@ def test_machine_that_is_control_plane_and_node_runs_shared_components_only_once
 @pytest.mark.parametrize(
     ("release", "python", "pid", "is_refused"),
     [
-        ("0.1.0", "other/python", os.getpid(), True),
-        ("", "other/python", os.getpid(), True),
+        ("0.10.0", "other/python", os.getpid(), True),
         (own_release(), "other/python", os.getpid(), False),
-        ("0.1.0", "own/python", os.getpid(), False),
-        ("0.1.0", "other/python", 0, False),
+        ("0.10.0", "own/python", os.getpid(), False),
+        ("0.10.0", "other/python", 0, False),
     ],
-    ids=["other environment", "release unknown", "same release", "upgraded in place", "has ended"],
+    ids=["other environment", "same release", "upgraded in place", "has ended"],
 )
 def test_plan_is_refused_for_a_supervisor_that_would_start_another_release(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, release: str, python: str, pid: int, is_refused: bool
@@ -55,4 +57,24 @@ def test_plan_is_refused_for_a_supervisor_that_would_start_another_release(
     monkeypatch.setattr(sys, "executable", str(running if python == "own/python" else tmp_path / python))
     state = SupervisorState(supervisor=Process(pid, ""), tasks=[], release=release)
     error = supervisor_plan.other_environment_error(state, tmp_path)
-    assert (f"runs minik8s {release or '0.5.0'}" in error) == bool(error) == is_refused
+    assert (f"runs minik8s {release}" in error) == bool(error) == is_refused
+
+
+@pytest.mark.parametrize(
+    ("release", "component", "reason"),
+    [
+        ("0.9.0", "dns", "runs minik8s 0.9.0"),
+        ("", "dns", "a release that is too old"),
+        ("0.10.0", "links", "runs the relay"),
+    ],
+)
+def test_upgrade_of_a_cluster_that_is_too_old_is_refused_and_advises_a_restart(
+    tmp_path: Path, release: str, component: str, reason: str
+) -> None:
+    made = resolve_settings(tmp_path / "a", wanted())
+    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[TaskState(name=component)], release=release)
+    (tmp_path / "a" / STATE_FILE).write_bytes(msgspec.json.encode(state))
+    with pytest.raises(ClusterError, match=f"{reason}.*minik8s down.*minik8s up "):
+        upgrade_cluster(tmp_path / "a", StartupProgress(), wait_s=1)
+    with pytest.raises(StartupError, match=reason):
+        supervisor_plan.apply_plan(made, tmp_path / "a")

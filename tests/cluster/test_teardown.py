@@ -57,7 +57,7 @@ def test_rules_of_a_machine_are_removed_without_sbin_in_path_unless_another_node
     assert subprocess.check_output(line, text=True) == "table ip kube-proxy\ntable ip mine\n"
 
 
-@pytest.mark.parametrize("name", ["store-0.down", "store-0.cut", "faults/a.json", "api-faults/a.json"])
+@pytest.mark.parametrize("name", ["store-0.down", "faults/a.json", "api-faults/a.json"])
 def test_stop_ends_a_fault_whose_program_still_holds_it(tmp_path, name):
     path = tmp_path / "run" / name
     path.parent.mkdir(parents=True)

@@ -38,8 +38,7 @@ def user(request: pytest.FixtureRequest) -> Iterator[Rootless]:
     directory = Path(tempfile.mkdtemp(prefix="m8s-"))
     cluster = Rootless(directory, has_ids=request.param == "many ids")
     try:
-        # Test clusters have --fault-injection, of which --links is the earlier name.
-        cluster.up(*_SMALL, *(["--links"] if request.param == "many ids" else []))
+        cluster.up(*_SMALL, *(["--fault-injection"] if request.param == "many ids" else []))
         abilities.prepare(cluster)
         yield cluster
     finally:

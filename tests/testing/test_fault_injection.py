@@ -21,7 +21,7 @@ class Silent(FaultInjection):
 
 def test_describe_still_works_for_an_unresponsive_cluster(tmp_path: Path) -> None:
     cluster = Silent()
-    cluster.attach(resolve_settings(tmp_path / "a", wanted(links=True)), tmp_path / "a", "")
+    cluster.attach(resolve_settings(tmp_path / "a", wanted(has_fault_injection=True)), tmp_path / "a", "")
     assert cluster.describe("default").splitlines()[-1] == "the list is not written"
 
 
@@ -36,7 +36,7 @@ from minik8s.testing.fault_injection import FaultInjection
 @pytest.mark.parametrize("resource", ["pods", "secrets"])
 def test_it(tmp_path, resource):
     cluster = FaultInjection()
-    cluster.attach(resolve_settings(tmp_path / "a", RequestedSettings(name="a", links=True)), tmp_path / "a", "")
+    cluster.attach(resolve_settings(tmp_path / "a", RequestedSettings(name="a", has_fault_injection=True)), tmp_path / "a", "")
     folder = api_faults_directory(tmp_path / "a")
     folder.parent.mkdir(exist_ok=True)
     with cluster.api_fault("error", resources=resource):

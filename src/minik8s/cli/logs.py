@@ -14,7 +14,6 @@ from minik8s.cluster.processes.logs import ComponentLogReader, logged_components
 from minik8s.cluster.processes.supervisor_state import log_path
 
 _POLL_INTERVAL_S = 0.1
-_RELAY = "links"  # Only clusters that 0.7.0 or earlier has created run it, but scripts ask every cluster for its log.
 
 
 def _complete_component(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[str]:
@@ -50,9 +49,6 @@ def command(component: str, follow: bool, tail: int, name: str | None, data_dir:
     """
     with exit_with_message_on_error(ClusterError, OSError):
         directory = select_cluster_directory(name, data_dir)
-        if component == _RELAY and _RELAY not in logged_components(directory):
-            click.echo(f"cluster {directory.name} has no relay `{_RELAY}`, because its faults need none", err=True)
-            return
         path = _find_log(directory, component)
         reader = ComponentLogReader(path)
         lines = reader.read_all().splitlines(keepends=True)

@@ -76,12 +76,9 @@ GROUPS = {
         "egress": "Forward outgoing connections of a rootless cluster.",
         "storage": "Run the controllers for a CSI driver.",
         "disks": "Run a CSI driver whose volumes are files of this machine.",
-        "fault-relay": "Relay connections that `minik8s fault cut` can cut.",
     },
 }
 COMMANDS = {name: description for commands in GROUPS.values() for name, description in commands.items()}
-OLD_COMMANDS = {"links": "fault-relay", "remove": "remove-machine"}
-"""Command names of earlier releases. They still work, and `--help` does not list them."""
 _CLUSTER_COMMANDS = ("up", "down", "status", "env", "upgrade", "ui")
 """Commands without arguments, whose --name selects a cluster."""
 
@@ -93,7 +90,6 @@ class _LazyGroup(click.Group):
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
-        name = OLD_COMMANDS.get(name, name)
         if name not in COMMANDS:
             return None
         module = "minik8s.kubectl.click_command" if name == "kubectl" else f"minik8s.cli.{name.replace('-', '_')}"
@@ -105,7 +101,7 @@ class _LazyGroup(click.Group):
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         name = args[0]
-        is_unknown = name not in COMMANDS and name not in OLD_COMMANDS and not name.startswith("-")
+        is_unknown = name not in COMMANDS and not name.startswith("-")
         if is_unknown and not ctx.resilient_parsing:
             from minik8s.cli.command_suggestions import suggest_commands
 

@@ -19,9 +19,6 @@ from minik8s.cluster.machines.control_plane_bundle import build_control_plane_bu
 _NODE_TTL_S = 24 * 3600.0
 _CONTROL_PLANE_TTL_S = 2 * 3600.0
 
-Finder = Callable[[], tuple[Cluster, ClusterCertificates]]
-"""Returns a cluster and its certificates. Only programs that import this type from earlier releases use it."""
-
 
 @click.group(
     epilog="""\b
@@ -29,17 +26,8 @@ Example:
   minik8s up --engine oci --advertise-address 192.0.2.1
   minik8s token create --print-join-command"""
 )
-@cluster_flags
-@click.pass_context
-def command(ctx: click.Context, name: str | None, data_dir: Path | None) -> None:
+def command() -> None:
     """Create, list and delete bootstrap tokens, with which machines join a cluster."""
-    ctx.obj = name, data_dir  # for `_with_cluster_flags`
-
-
-# The subcommands have these flags, too. The group still accepts them, hidden, because earlier releases had them here.
-for _option in command.params:
-    if isinstance(_option, click.Option):
-        _option.hidden = True
 
 
 def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
@@ -47,8 +35,7 @@ def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
 
     @functools.wraps(function)  # wraps keeps the flags that the function already has.
     def with_cluster(name: str | None, data_dir: Path | None, **arguments: Any) -> None:
-        group_name, group_data_dir = click.get_current_context().obj
-        cluster, certificates = _find_joinable_cluster(name or group_name, data_dir or group_data_dir)
+        cluster, certificates = _find_joinable_cluster(name, data_dir)
         function(cluster=cluster, certificates=certificates, **arguments)
 
     return cluster_flags(with_cluster)

@@ -23,7 +23,7 @@ from minik8s.cli.options.extra_config import extra_config, resolve_extra_config
 from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.flag_groups import CommandWithFlagGroups
 from minik8s.cli.options.installation import InstallFlags, install_flags, split_program_command_lines
-from minik8s.cli.options.option_types import PORT_OR_0, SIZE, RenamedOption, exit_with_message_on_error
+from minik8s.cli.options.option_types import PORT_OR_0, SIZE, exit_with_message_on_error
 from minik8s.cli.options.published_ports import open_port_flag, publish_flag
 from minik8s.cli.options.source_limits import parse_source_limits, source_limit
 from minik8s.cli.up_engine import ENGINE_CHOICES, find_best_engine, requested_engine
@@ -252,10 +252,6 @@ _SUMMARIES = {
 @extra_config
 @click.option(
     "--fault-injection",
-    "--links",
-    "links",
-    cls=RenamedOption,
-    old_names=["--links"],
     is_flag=True,
     help="Let `minik8s fault` fail API requests and damage store members, and `minik8s clock` move the time. It also "
     "enables `minik8s requests`, as --history-limit does. Other faults need no flag. You can add it to a stopped "
@@ -328,7 +324,7 @@ def command(
     data_dir: Path | None,
     store: ExternalStore | None,
     extra_config: dict[str, str] | None,
-    links: bool,
+    fault_injection: bool,
     gateway_api: bool,
     history_limit: int | None,
     force_new_cluster: bool,
@@ -372,7 +368,7 @@ def command(
         certificate_names=_split_names(apiserver_names),
         published_ports=published_ports,
         open_ports=open_ports,
-        links=links,
+        has_fault_injection=fault_injection,
         history_bytes=history_limit,
         advertise_address=advertise_address,
         control_plane_endpoint=control_plane_endpoint,

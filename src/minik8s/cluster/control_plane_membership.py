@@ -106,7 +106,7 @@ def _start_as_new_member(
     store_urls = [member.client for member in bundle.stores.values()]
     store = StoreMembership(store_urls, _store_client_identity(cluster, directory))
     (member_name,) = cluster.store_names
-    peer_url = cluster.linked_url(f"{member_name}/peer")
+    peer_url = cluster.store_url(f"{member_name}/peer")
     _prepare_for_new_member(store, join_request.machine, join_request.ip)
     store.add_learner(member_name, peer_url)
     progress.print_line(f"{join_request.machine} ({join_request.ip}) receives the data of the cluster at {api_url}")
@@ -240,7 +240,7 @@ def remove_lost_machine(cluster: Cluster, directory: Path, machine: str, *, forc
     store = StoreMembership([*cluster.store_urls, *remote_urls], identity)
     try:
         members = store.list_members()
-        local_peer_urls = {cluster.linked_url(f"{name}/peer") for name in cluster.store_names}
+        local_peer_urls = {cluster.store_url(f"{name}/peer") for name in cluster.store_names}
         other_members = [member for member in members if local_peer_urls.isdisjoint(member.peerURLs)]
         matches = [member for member in other_members if machine in (_member_machine_name(member), _member_ip(member))]
         if not matches and machine != cluster.advertise_address and _has_api_servers(api, cluster, machine):

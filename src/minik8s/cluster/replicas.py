@@ -34,7 +34,7 @@ from minik8s.cluster.directory.requested_settings import reserve_new_store_membe
 from minik8s.cluster.member_repair import MemberRepair
 from minik8s.cluster.processes import store_data_loss_guard
 from minik8s.cluster.processes.component_locks import hold_shared_lock, lock_data_directory, no_restart_lock_path
-from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.cluster.processes.supervisor_state import read_state, restart_needed_error
 from minik8s.cluster.startup.own_membership import describe_removal
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
@@ -157,11 +157,8 @@ class StoreReplicas:
                 f"cluster {cluster.name} is a fork, whose store cannot change: "
                 f"{advised_command(self._directory, 'down')}, then up again"
             )
-        if not state.follows_plans:
-            raise ClusterError(
-                f"cluster {cluster.name} runs an earlier release, which cannot change its stores: "
-                f"{advised_command(self._directory, 'upgrade')} first"
-            )
+        if error := restart_needed_error(state, self._directory):
+            raise ClusterError(error)
         if state.successor:
             raise ClusterError(
                 f"an upgrade of cluster {cluster.name} was interrupted: continue it with "
@@ -317,7 +314,7 @@ class StoreReplicas:
         return StoreMembership(urls, ClusterCertificates(cluster, self._directory / "pki").store_client_identity())
 
     def _peer_url(self, name: str) -> str:
-        return self.cluster.linked_url(f"{name}/peer")
+        return self.cluster.store_url(f"{name}/peer")
 
     def _save_cluster_record(self, *, members: list[str] | None = None, changing: str | None = None) -> None:
         """Save the record with other values. None keeps a value, and `changing=""` says that no change is under way."""

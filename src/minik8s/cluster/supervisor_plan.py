@@ -25,7 +25,6 @@ from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
 
 _APPLY_TIMEOUT_S = 30.0
-_FAULTS_FLAG = "--injected-faults"
 
 
 def build_supervisor_plan(
@@ -86,8 +85,6 @@ def apply_plan(cluster: Cluster, directory: Path) -> None:
     new_plan = build_supervisor_plan(cluster, directory, before.supervisor.pid)
     if before.release != supervisor_state.own_release():
         new_plan = msgspec.structs.replace(new_plan, tasks=[_run_by_installed_release(task) for task in new_plan.tasks])
-    if not any(_FAULTS_FLAG in task.command for task in before.tasks):
-        new_plan = msgspec.structs.replace(new_plan, tasks=[_without_faults_flag(task) for task in new_plan.tasks])
     supervisor_state.send_new_plan(directory, new_plan)
     names = {name for task in new_plan.tasks for name in task.component_names}
 
@@ -120,14 +117,15 @@ def other_environment_error(state: SupervisorState, directory: Path) -> str:
     A supervisor starts components with its own Python. Only if that is also the Python of this process is it known to
     find this release, whose flags the plan has. Call this before the record changes.
     """
+    if error := supervisor_state.restart_needed_error(state, directory):
+        return error
     if state.release == supervisor_state.own_release():
         return ""
     python = _python_of(state.supervisor)
     if python is None or _is_own_python(python):
         return ""
-    release = state.release or "0.5.0 or earlier"
     return (
-        f"cluster {directory.name} runs minik8s {release} from the environment of {python}, "
+        f"cluster {directory.name} runs minik8s {state.release} from the environment of {python}, "
         f"and this is {supervisor_state.own_release()}: use that environment, or move the cluster to this one with "
         f"{advised_command(directory, 'upgrade')}"
     )
@@ -156,14 +154,6 @@ def _run_by_installed_release(task: SupervisedTask) -> SupervisedTask:
     if task.stage == STAGE_STORE:
         return task
     return msgspec.structs.replace(task, uses_new_interpreter=True, uses_fork_server=False)
-
-
-def _without_faults_flag(task: SupervisedTask) -> SupervisedTask:
-    """Return the task for a cluster that was started without that flag, which its release may not know."""
-    if _FAULTS_FLAG not in task.args:
-        return task
-    index = task.args.index(_FAULTS_FLAG)
-    return msgspec.structs.replace(task, args=task.args[:index] + task.args[index + 2 :])  # The flag has one value.
 
 
 def _is_restarted_and_ready(component: str, old: Process | None, cluster: Cluster, directory: Path) -> bool:

@@ -75,6 +75,8 @@ def upgrade_cluster(directory: Path, progress: StartupProgress, wait_s: float) -
             f"cluster {directory.name} is a fork, whose components cannot be replaced one by one: "
             f"{advised_command(directory, 'down')}, then up again"
         )
+    if error := supervisor_state.restart_needed_error(state, directory):
+        raise ClusterError(error)
     if foreground_pid := _foreground_up_command_pid(state.supervisor):
         raise ClusterError(
             f"the cluster ends with process {foreground_pid}, which started it: stop that process, then start it again"

@@ -220,7 +220,7 @@ class Cluster(FaultInjection):
             simulation=self._simulation,
             kubernetes_version=self._kubernetes_version,
             kubeconfig=str(directory / "kubeconfig"),
-            links=True,
+            has_fault_injection=True,
             is_compact=self._compact,
             open_ports=self._open_ports,
         )

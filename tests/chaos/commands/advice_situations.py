@@ -140,10 +140,9 @@ def _pause_member(home: Home, shop: Path) -> None:
             task.process.kill(signal.SIGSTOP)
 
 
-def _as_first_release(home: Home, shop: Path) -> None:
-    """Its supervisor follows no plans, and its components know no injected faults."""
-    state = (shop / STATE_FILE).read_text().replace("--injected-faults", "--other")
-    (shop / STATE_FILE).write_text(re.sub(r'(?i)("follows_?plans": ?)true', r"\1false", state))
+def _as_old_release(home: Home, shop: Path) -> None:
+    state = (shop / STATE_FILE).read_text()
+    (shop / STATE_FILE).write_text(re.sub(r'("release": ?)"[^"]*"', r'\1"0.9.0"', state))
 
 
 def _as_started_long_ago(home: Home, shop: Path) -> None:
@@ -309,13 +308,13 @@ SITUATIONS = {
     "paused member": Situation(("status",), before=("up", _pause_member), way="resume what[^\n]*", says="resume what"),
     "later installation": Situation(("status",), "status", ("up", _as_started_long_ago), says="installed after"),
     "members of an earlier release": Situation(
-        ("store member add",), "store member add", ("up", _as_first_release), says="earlier release"
+        ("store member add",), "store member add", ("up", _as_old_release), says="too old"
     ),
     "faults of an earlier release": Situation(
         ("fault slow-disk store-0 --by 1ms --for 1s",),
         "fault slow-disk store-0 --by 1ms --for 1s",
-        ("up", _as_first_release),
-        says="earlier release",
+        ("up", _as_old_release),
+        says="too old",
     ),
     "slow end": Situation(
         ("down",),

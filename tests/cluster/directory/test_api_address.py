@@ -19,7 +19,6 @@ def test_chosen_port_is_kept_until_it_is_given_up(tmp_path: Path, apiservers: in
     cluster = resolve_settings(directory, wanted(apiservers=apiservers, api_port=port))
     assert cluster.api_url == f"https://127.0.0.1:{port}"
     assert f"127.0.0.1:{port}" in plan_of(cluster, directory)["loadbalancer"]
-    assert cluster.format == 1
     assert resolve_settings(directory, wanted()) == cluster
     assert resolve_settings(directory, wanted(api_port=0)).api_port == 0
 

@@ -12,26 +12,24 @@ from tests.cluster.factories import running, wanted
 
 def test_stopped_cluster_gets_the_flag_keeps_it_and_keeps_its_addresses(tmp_path: Path) -> None:
     plain = resolve_settings(tmp_path / "a", wanted())
-    resolve_settings(tmp_path / "a", wanted(links=True))
+    resolve_settings(tmp_path / "a", wanted(has_fault_injection=True))
     later = resolve_settings(tmp_path / "a", wanted())
-    assert later.links
-    assert later.format == 5
-    assert later.linked_url("store-0/peer") == plain.linked_url("store-0/peer")
+    assert later.has_fault_injection
+    assert later.store_url("store-0/peer") == plain.store_url("store-0/peer")
 
 
 def test_failed_start_takes_back_the_flag_and_its_format(tmp_path: Path) -> None:
     plain = resolve_settings(tmp_path / "a", wanted())
-    resolve_settings(tmp_path / "a", wanted(links=True))
+    resolve_settings(tmp_path / "a", wanted(has_fault_injection=True))
     assert restore_settings(plain, tmp_path / "a")
     restored = load_cluster(tmp_path / "a")
-    assert not restored.links
-    assert restored.format == 1
+    assert not restored.has_fault_injection
 
 
 def test_running_cluster_must_stop_first(tmp_path: Path) -> None:
     resolve_settings(tmp_path / "a", wanted())
     with running(tmp_path / "a"), pytest.raises(ClusterError, match="take effect when it starts"):
-        resolve_settings(tmp_path / "a", wanted(links=True))
+        resolve_settings(tmp_path / "a", wanted(has_fault_injection=True))
 
 
 @pytest.mark.parametrize(
@@ -44,11 +42,14 @@ def test_running_cluster_must_stop_first(tmp_path: Path) -> None:
 def test_flag_is_refused_if_other_machines_may_share_the_store(tmp_path: Path, fields: dict, reason: str) -> None:
     save_cluster(replace(resolve_settings(tmp_path / "a", wanted()), **fields), tmp_path / "a")
     with pytest.raises(ClusterError, match=reason):
-        resolve_settings(tmp_path / "a", wanted(links=True))
+        resolve_settings(tmp_path / "a", wanted(has_fault_injection=True))
 
 
 @pytest.mark.usefixtures("planned_as_root")
 def test_no_machine_joins_the_control_plane_after_the_flag_was_added(tmp_path: Path) -> None:
     plain = resolve_settings(tmp_path / "a", wanted(engine="oci", advertise_address="192.0.2.1", stores=1))
     assert plain.control_plane_join_fault() == ""
-    assert "--fault-injection" in resolve_settings(tmp_path / "a", wanted(links=True)).control_plane_join_fault()
+    assert (
+        "--fault-injection"
+        in resolve_settings(tmp_path / "a", wanted(has_fault_injection=True)).control_plane_join_fault()
+    )

@@ -1,8 +1,8 @@
-"""What follows from the record of a cluster: its format, its history, and who serves each published port."""
+"""What follows from the record of a cluster: its history, and who serves each published port."""
 
 import pytest
 
-from minik8s.cluster.directory.record import KindNodeRecord, PublishedPort
+from minik8s.cluster.directory.record import PublishedPort
 from tests.cluster.factories import recorded
 
 INGRESS = PublishedPort("127.0.0.1", 8080, 80)
@@ -13,24 +13,11 @@ MAPPED_UDP = PublishedPort("127.0.0.1", 8084, 443, node="node-0", protocol="UDP"
 
 
 @pytest.mark.parametrize(
-    ("fields", "number"),
-    [
-        ({}, 1),
-        ({"links": True, "ports": {"links/health": 1}}, 1),
-        ({"links": True}, 5),
-        ({"kind_nodes": [KindNodeRecord(name="ci-worker")]}, 6),
-    ],
-)
-def test_record_is_refused_only_by_the_releases_that_would_misread_it(fields, number):
-    assert recorded(**fields).oldest_format == number
-
-
-@pytest.mark.parametrize(
     ("fields", "has_history", "logs_requests"),
     [
         ({}, False, False),
-        ({"links": True}, True, True),
-        ({"links": True, "history_bytes": 0}, False, True),
+        ({"has_fault_injection": True}, True, True),
+        ({"has_fault_injection": True, "history_bytes": 0}, False, True),
         ({"history_bytes": 1}, True, True),
     ],
 )

@@ -15,7 +15,7 @@ import pytest
 
 from minik8s.cluster.directory import addresses, cluster
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore
+from minik8s.cluster.directory.cluster import FORMAT, Cluster, ClusterError, ExternalStore
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
@@ -153,7 +153,6 @@ def test_pod_cidr_fits_many_simulated_nodes_and_overlaps_no_other_cluster(tmp_pa
             assert not pods.overlaps(ip_network(other.pod_cidr))
             assert not ip_network(made.service_cidr).overlaps(ip_network(other.service_cidr))
         assert cluster.load_cluster(directory) == made
-        assert made.format == 2  # An earlier release would give its nodes the wrong addresses.
 
 
 def test_the_ipv6_network_of_pods_limits_the_number_of_nodes(tmp_path: Path) -> None:
@@ -162,7 +161,7 @@ def test_the_ipv6_network_of_pods_limits_the_number_of_nodes(tmp_path: Path) -> 
 
 
 def test_existing_cluster_cannot_grow_beyond_the_node_limit_of_its_pod_cidr(tmp_path: Path) -> None:
-    assert resolve_settings(tmp_path / "a", wanted(nodes=250, engine="fake")).format == 1
+    resolve_settings(tmp_path / "a", wanted(nodes=250, engine="fake"))
     with pytest.raises(ClusterError, match=r"cluster a has pod networks for 250 nodes, not 251: .* minik8s down"):
         resolve_settings(tmp_path / "a", wanted(nodes=251))
     with pytest.raises(ClusterError, match="--nodes 251: from 0 to 250, or to 10000 with --engine fake"):
@@ -263,8 +262,8 @@ def test_new_store_members_never_reuse_an_initial_name(tmp_path: Path) -> None:
 def test_cluster_json_of_a_newer_format_is_rejected_and_left_unchanged(tmp_path: Path) -> None:
     resolve_settings(tmp_path / "a", wanted())
     file = tmp_path / "a/cluster.json"
-    file.write_text(later := file.read_text().replace('"format": 1', '"format": 7'))
-    with pytest.raises(ClusterError, match=r"a/cluster\.json has format 7, and this minik8s reads up to 6: install"):
+    file.write_text(later := file.read_text().replace(f'"format": {FORMAT}', '"format": 99'))
+    with pytest.raises(ClusterError, match=rf"a/cluster\.json has format 99, and .* up to {FORMAT}: install"):
         resolve_settings(tmp_path / "a", wanted(nodes=5))
     assert file.read_text() == later
 

@@ -29,7 +29,7 @@ def test_clock_skip_advances_kubelets_before_the_controller_process() -> None:
 @pytest.mark.parametrize(("by_s", "step_s"), [(-1, 0), (1, -1)])
 def test_clock_skip_rejects_negative_durations(tmp_path: Path, by_s: float, step_s: float) -> None:
     with pytest.raises(FaultError, match="time can only move forward"):
-        advance_clock(resolve_settings(tmp_path / "a", wanted(links=True)), tmp_path, by_s, step_s)
+        advance_clock(resolve_settings(tmp_path / "a", wanted(has_fault_injection=True)), tmp_path, by_s, step_s)
 
 
 @pytest.fixture
@@ -38,7 +38,7 @@ def cluster(tmp_path: Path) -> Cluster:
     supervisor = find_process(os.getpid())
     assert supervisor
     (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(SupervisorState(supervisor=supervisor, tasks=[])))
-    return resolve_settings(tmp_path / "a", wanted(links=True))
+    return resolve_settings(tmp_path / "a", wanted(has_fault_injection=True))
 
 
 def test_clock_skip_fails_without_a_ready_api_server(

@@ -11,11 +11,17 @@ from minik8s.cluster.faults.fault_delivery import require_listening_components
 from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.processes.component_locks import injected_faults_directory
 from minik8s.cluster.processes.process_identity import find_process
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, create_state_directories
+from minik8s.cluster.processes.supervisor_state import (
+    STATE_FILE,
+    SupervisorState,
+    TaskState,
+    create_state_directories,
+    own_release,
+)
 from minik8s.kit.process.network_fault_files import InjectedFault, open_notification_pipe
 
 
-def test_half_upgraded_cluster_refuses_a_fault_that_a_running_member_would_ignore(tmp_path: Path) -> None:
+def test_fault_that_a_running_member_would_ignore_is_refused(tmp_path: Path) -> None:
     cluster = Cluster(name="a", stores=3, apiservers=1, nodes=0, network=2, ports={})
     process = find_process(os.getpid())
     tasks = [
@@ -25,8 +31,10 @@ def test_half_upgraded_cluster_refuses_a_fault_that_a_running_member_would_ignor
         TaskState(name="scheduler-1", process=process, command=["minik8s", "standby"]),
     ]
     create_state_directories(tmp_path)
-    (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(SupervisorState(supervisor=process, tasks=tasks)))
+    (tmp_path / STATE_FILE).write_bytes(
+        msgspec.json.encode(SupervisorState(supervisor=process, tasks=tasks, release=own_release()))
+    )
     fault = InjectedFault(kind="cut", targets=frozenset(task.name for task in tasks))
     pipe = open_notification_pipe(injected_faults_directory(tmp_path), "store-0")
-    with os.fdopen(pipe), pytest.raises(FaultError, match=r"^store-1 would ignore this fault.*minik8s upgrade"):
+    with os.fdopen(pipe), pytest.raises(FaultError, match=r"^store-1 would ignore this fault.*minik8s status"):
         require_listening_components(cluster, tmp_path, fault, wait_s=0)

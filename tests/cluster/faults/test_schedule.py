@@ -24,7 +24,7 @@ def test_a_fault_ends_before_the_next_begins() -> None:
 
 
 def test_random_schedule_partitions_only_the_store_leader_and_api_servers() -> None:
-    cut = {step.target for step in plan(1, links=True) if step.verb == "cut"}
+    cut = {step.target for step in plan(1, has_fault_injection=True) if step.verb == "cut"}
     assert cut == {"leader", "apiserver-0", "apiserver-1"}
     assert not [step for step in plan(1) if step.verb == "cut"]
 
@@ -40,7 +40,7 @@ def test_schedule_slows_no_disk_of_an_external_store() -> None:
 
 
 def test_released_seeds_keep_their_schedules() -> None:
-    assert [str(step).split(" s  ")[1] for step in plan(7, links=True)[:3]] == [
+    assert [str(step).split(" s  ")[1] for step in plan(7, has_fault_injection=True)[:3]] == [
         "kill leader for 2.8 s",
         "pause leader for 0.7 s",
         "kill leader for 0.7 s",
@@ -48,7 +48,7 @@ def test_released_seeds_keep_their_schedules() -> None:
 
 
 def test_schedule_with_all_kinds_has_every_kind_direction_and_target() -> None:
-    steps = plan(1, links=True, all_kinds=True)
+    steps = plan(1, has_fault_injection=True, all_kinds=True)
     assert {step.verb for step in steps} == {"kill", "pause", "restart", "cut", "delay", "slow-disk"}
     cuts = [step for step in steps if step.verb == "cut"]
     assert {step.direction for step in cuts} == {"both", "outgoing", "incoming"}
@@ -57,5 +57,5 @@ def test_schedule_with_all_kinds_has_every_kind_direction_and_target() -> None:
 
 
 def test_single_simulated_nodes_are_only_cut_off() -> None:
-    steps = plan(1, links=True, all_kinds=True, engine="fake")
+    steps = plan(1, has_fault_injection=True, all_kinds=True, engine="fake")
     assert {step.verb for step in steps if step.target.startswith("node-")} == {"cut"}

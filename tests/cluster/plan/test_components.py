@@ -9,9 +9,8 @@ import pytest
 import yaml
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import ClusterError, ExternalStore, save_cluster
+from minik8s.cluster.directory.cluster import ClusterError, ExternalStore
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
-from minik8s.cluster.faults.targets import target_components
 from minik8s.cluster.plan import components, servers
 from minik8s.cluster.plan.tasks import COMMANDS, task_subcommand
 from minik8s.control.apiserver.audit import policy
@@ -246,9 +245,9 @@ def test_store_heartbeat_interval_is_derived_from_the_election_timeout(
     ("settings", "limit", "is_logged"),
     [
         ({}, 0, False),
-        ({"links": True}, 64 * 2**20, True),
+        ({"has_fault_injection": True}, 64 * 2**20, True),
         ({"history_bytes": 7}, 7, True),
-        ({"links": True, "history_bytes": 0}, 0, True),
+        ({"has_fault_injection": True, "history_bytes": 0}, 0, True),
     ],
 )
 def test_object_history_is_kept_only_with_fault_injection_or_a_history_size(
@@ -292,28 +291,15 @@ def test_periodic_work_and_starts_of_nodes_are_shared_among_their_processes(tmp_
 def test_realistic_simulation_is_remembered_cannot_change_and_runs_without_nodes(tmp_path: Path) -> None:
     resolve_settings(tmp_path / "a", wanted(engine="fake", simulation="realistic", nodes=0))
     made = resolve_settings(tmp_path / "a", wanted())
-    assert (made.format, value(plan_of(made, tmp_path / "a")["nodes"], "--simulation")) == (3, "realistic")
+    assert value(plan_of(made, tmp_path / "a")["nodes"], "--simulation") == "realistic"
     with pytest.raises(ClusterError, match="has the simulation realistic, not instant"):
         resolve_settings(tmp_path / "a", wanted(simulation="instant"))
     with pytest.raises(ClusterError, match="--simulation realistic needs --engine fake"):
         resolve_settings(tmp_path / "b", wanted(simulation="realistic"))
 
 
-@pytest.mark.parametrize("links", [False, True])
-def test_new_cluster_applies_faults_in_its_components_and_has_no_relay(tmp_path: Path, *, links: bool) -> None:
-    plan = plan_of(resolve_settings(tmp_path, wanted(links=links)), tmp_path)
+@pytest.mark.parametrize("has_flag", [False, True])
+def test_new_cluster_applies_faults_in_its_components(tmp_path: Path, *, has_flag: bool) -> None:
+    plan = plan_of(resolve_settings(tmp_path, wanted(has_fault_injection=has_flag)), tmp_path)
     assert [name for name in plan if "--injected-faults" not in plan[name]] == ["runtime-node-0", "runtime-node-1"]
     assert value(plan["store-0"], "--listen-peer-urls") == value(plan["store-0"], "--initial-advertise-peer-urls")
-
-
-def test_cluster_whose_members_advertise_the_relay_keeps_it(tmp_path: Path) -> None:
-    made = resolve_settings(tmp_path, wanted(links=True, stores=1))
-    relay_ports = {"links/health": 1, "store-0/peer-link": 2, "store-0/client-link": 3}
-    save_cluster(msgspec.structs.replace(made, format=1, ports=made.ports | relay_ports), tmp_path)
-    opened = resolve_settings(tmp_path, wanted())
-    plan = plan_of(opened, tmp_path)
-    assert opened.format == 1
-    assert target_components("links", list(plan)) == ["links"]
-    assert value(plan["store-0"], "--initial-advertise-peer-urls") == "https://127.0.0.1:2"
-    grown, member = reserve_new_store_member(opened, tmp_path)
-    assert f"{member}/peer-link" in grown.ports

@@ -125,7 +125,7 @@ def test_ipv6_can_be_disabled_or_missing(tmp_path: Path, content: str | None, ex
 
 def test_a_cluster_keeps_its_ip_families(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", RequestedSettings(name="a", engine="fake", ip_families="ipv4,ipv6"))
-    assert (made.has_ipv6, made.format) == (True, 2)
+    assert made.has_ipv6
     assert resolve_settings(tmp_path / "a", RequestedSettings(name="a")) == made
     with pytest.raises(
         ClusterError, match=r"cluster a has the IP families ipv4,ipv6, not ipv4: .* minik8s down --name a"

@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from minik8s.cluster.processes.component_locks import hold_shared_lock, lasting_faults_directory, partition_lock_path
+from minik8s.cluster.processes.component_locks import hold_shared_lock, lasting_faults_directory, no_restart_lock_path
 from minik8s.cluster.processes.lasting_faults import end_lasting_faults, hold_fault, read_lasting_faults
 from minik8s.cluster.processes.process_identity import Process, find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SUCCESSOR_FILE, SupervisorState
@@ -42,13 +42,13 @@ def test_faults_are_listed_while_they_last_but_not_after_their_program_was_kille
 
 
 def test_stop_ends_the_faults_although_the_cluster_runs_again(directory: Path) -> None:
-    cut, unused = (partition_lock_path(directory, name) for name in ("dns", "proxy"))
+    held, unused = (no_restart_lock_path(directory, name) for name in ("dns", "proxy"))
     unused.touch()
-    with hold_shared_lock(cut), hold_fault(directory, "cut off dns") as has_cluster_stopped:
+    with hold_shared_lock(held), hold_fault(directory, "killed dns") as has_cluster_stopped:
         assert not has_cluster_stopped()
         end_lasting_faults(directory)
         assert has_cluster_stopped() and descriptions(directory) == []
-        assert (cut.exists(), unused.exists()) == (False, True)
+        assert (held.exists(), unused.exists()) == (False, True)
 
 
 def test_fault_that_cannot_be_listed_lasts_through_an_upgrade_until_the_supervisor_ends(directory: Path) -> None:

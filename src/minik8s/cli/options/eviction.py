@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.option_types import SECONDS, option_group
+from minik8s.cli.options.option_types import DURATION, option_group
 
 if TYPE_CHECKING:
     from minik8s.node.kubelet.images.image_gc import ImageGcPolicy
@@ -69,7 +69,7 @@ _FLAGS = option_group(
     ),
     click.option(
         "--eviction-pressure-transition-period",
-        type=SECONDS,
+        type=DURATION,
         default="5m",
         show_default=True,
         help="How long the node still reports a pressure condition, such as MemoryPressure, after the pressure has "

@@ -1,7 +1,7 @@
 """Building blocks for command line flags: groups of options, value types, and conversion of exceptions to messages."""
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from http.client import HTTPException
 from ipaddress import ip_address
@@ -31,22 +31,6 @@ def option_group(*options: Callable[[F], F]) -> Callable[[F], F]:
     return add
 
 
-class RenamedOption(click.Option):
-    """An option that also accepts its names from earlier releases, which `--help` does not list."""
-
-    def __init__(self, *args: Any, old_names: Sequence[str], **settings: Any) -> None:
-        super().__init__(*args, **settings)
-        self._old_names = old_names
-
-    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
-        names = self.opts
-        self.opts = [name for name in names if name not in self._old_names]
-        try:
-            return super().get_help_record(ctx)
-        finally:
-            self.opts = names
-
-
 class DurationType(click.ParamType):
     """A duration in Go's format (`500ms`, `15s`, `1m30s`), which is converted to seconds."""
 
@@ -73,19 +57,6 @@ DURATION = DurationType()
 POSITIVE_DURATION = DurationType(may_be_zero=False)
 """For intervals and time limits: without a pause, a component would do nothing else; without time, every request would
 fail."""
-
-
-class SecondsType(DurationType):
-    """A duration, or a number of seconds, which earlier releases required."""
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """Returns the duration in seconds."""
-        if isinstance(value, str) and re.fullmatch(r"\d+(\.\d+)?", value):
-            return float(value)
-        return super().convert(value, param, ctx)
-
-
-SECONDS = SecondsType()
 
 
 class SizeType(click.ParamType):

@@ -9,6 +9,7 @@ import msgspec
 from minik8s.cluster.backups.archive import ArchiveError, ArchiveReader
 from minik8s.cluster.backups.iterable_file import IterableFile
 from minik8s.cluster.directory.cluster import RECORD, Cluster
+from minik8s.cluster.directory.record_migration import migrate_record
 
 # The names of the parts. KEYS is a prefix, which the name of a file follows.
 ABOUT = "about.json"
@@ -43,7 +44,7 @@ def read_backup_contents(source: BinaryIO, passphrase: str = "") -> BackupConten
     """Read the start of a backup. Raises ArchiveError, as does reading the parts."""
     parts = ArchiveReader(source, passphrase).read_entries()
     about = _decode_archive_entry(parts, ABOUT, BackupMetadata)
-    cluster = _decode_archive_entry(parts, RECORD, Cluster)
+    cluster = migrate_record(_decode_archive_entry(parts, RECORD, Cluster))
     keys: dict[str, bytes] = {}
     for name, part in parts:
         if not name.startswith(KEYS):

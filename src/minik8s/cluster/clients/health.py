@@ -18,7 +18,7 @@ def health_port(cluster: Cluster, component: str) -> int | None:
 
 
 def health_port_flag(command: list[str]) -> int:
-    """Return the --health-port of a command; 0 if it has none, as when an earlier release has started it."""
+    """Return the --health-port of a command; 0 if it has none."""
     values = re.findall(r"--health-port[= ](\d+)", " ".join(command))  # "--health-port=80" or "--health-port 80"
     return int(values[-1]) if values else 0  # The last one counts.
 

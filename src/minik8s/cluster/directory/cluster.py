@@ -40,6 +40,7 @@ from minik8s.cluster.directory.record_files import (  # noqa: F401
     list_cluster_names,
     read_versioned_record,
 )
+from minik8s.cluster.directory.record_migration import migrate_record
 from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.kit.net.own_address import EVERY_ADDRESS, MACHINE_HOST
 from minik8s.kit.process.advice import advised_command
@@ -81,11 +82,11 @@ class Cluster(AddressPlan, frozen=True):
         """The client URLs of the store's members on this machine, or of an external store."""
         if self.store:
             return self.store.endpoints
-        return [f"https://{self.store_ip}:{self.ports[f'{name}/client']}" for name in self.store_names]
+        return [self.store_url(f"{name}/client") for name in self.store_names]
 
-    def linked_url(self, listener: str) -> str:
-        """Return the URL at which other components reach a store: through the fault relay, if the cluster has one."""
-        return f"https://{self.store_ip}:{self.ports[f'{listener}-link' if self.has_relay else listener]}"
+    def store_url(self, listener: str) -> str:
+        """Return the URL of a store member's listener, such as `store-0/peer`."""
+        return f"https://{self.store_ip}:{self.ports[listener]}"
 
     @property
     def api_servers(self) -> str:
@@ -102,8 +103,6 @@ class Cluster(AddressPlan, frozen=True):
         names: list[str] = []
         for member in dict.fromkeys([*self.initial_store_members, *self.store_names]):
             names += self.of_store(member)
-        if self.has_relay:
-            names.append("links/health")
         for apiserver in self.apiserver_names:
             names += [f"{apiserver}/rest", f"{apiserver}/grpc"]
 
@@ -121,10 +120,7 @@ class Cluster(AddressPlan, frozen=True):
 
     def of_store(self, name: str) -> list[str]:
         """Return the names of the ports of a store member."""
-        kinds = ["client", "peer", "health"]
-        if self.has_relay:
-            kinds += ["client-link", "peer-link"]
-        return [f"{name}/{kind}" for kind in kinds]
+        return [f"{name}/{kind}" for kind in ("client", "peer", "health")]
 
     @property
     def effective_ports(self) -> dict[str, int]:
@@ -205,7 +201,8 @@ class Cluster(AddressPlan, frozen=True):
 def load_cluster(directory: Path) -> Cluster | None:
     """Read the record in a cluster's directory. Returns None if there is none. Raises ClusterError if it is damaged or
     from a later release."""
-    return read_versioned_record(directory / RECORD, Cluster)
+    cluster = read_versioned_record(directory / RECORD, Cluster)
+    return migrate_record(cluster) if cluster else None
 
 
 def save_cluster(cluster: Cluster, directory: Path) -> None:

@@ -70,7 +70,7 @@ class ClusterRecord(msgspec.Struct, frozen=True, kw_only=True):
     `ports` maps listeners (`store-0/client`) to ports; `network` is N in addresses.py.
     """
 
-    format: int = 1  # `oldest_format`, as of the last change of the settings
+    format: int = 1  # the newest of the release that has last changed the settings
     name: str
     kind_name: str = ""  # its name in the executable `kind`, if that has created it
     kind_nodes: list[KindNodeRecord] = []
@@ -101,7 +101,8 @@ class ClusterRecord(msgspec.Struct, frozen=True, kw_only=True):
     """
     has_cloud: bool = True  # whether the cluster has cloud controllers, which initialize its nodes
     is_compact: bool = False  # whether components share a process, except nodes, stores and API servers
-    links: bool = False  # --fault-injection: whether it has API faults, a log of requests, a history and a clock
+    has_fault_injection: bool = msgspec.field(default=False, name="links")
+    """Whether the cluster has API faults, a log of requests, a history and a clock."""
     kubernetes_version: str = ""  # the release whose removed API versions are served as well; "": none
     history_bytes: int | None = None  # disk space for old versions of objects; None: the default
     pod_lifecycle: str = "full"  # of simulated pods; or "short"
@@ -125,28 +126,6 @@ class ClusterRecord(msgspec.Struct, frozen=True, kw_only=True):
     def has_external_store(self) -> bool:
         """Whether the cluster uses the user's etcd, and so has no store of its own."""
         return self.store is not None
-
-    @property
-    def has_fault_injection(self) -> bool:
-        """Whether the cluster has `--fault-injection`. Its field in the released format is named `links`."""
-        return self.links
-
-    @property
-    def oldest_format(self) -> int:
-        """The oldest format of the record that can describe the cluster. Releases that lack this format refuse it."""
-        if self.kind_nodes:
-            return 6  # Earlier releases would register other Nodes, and give pods the machine's files.
-        if self.has_fault_injection and not self.has_relay:
-            return 5  # Earlier releases would look for the members at the ports of a relay.
-        if self.kind_name:
-            return 5  # Earlier releases would use another context, and with it another token for the store.
-        if self.is_copy:
-            return 4
-        if self.is_realistic:
-            return 3
-        if self.pod_networks > 1 or self.has_ipv6:
-            return 2
-        return 1
 
     @property
     def context(self) -> str:
@@ -173,12 +152,6 @@ class ClusterRecord(msgspec.Struct, frozen=True, kw_only=True):
     def has_load_balancer(self) -> bool:
         """Whether clients reach the API through a load balancer. With it, the servers keep their own addresses."""
         return self.apiservers > 1 or bool(self.advertise_address or self.api_port)
-
-    @property
-    def has_relay(self) -> bool:
-        """Whether the cluster runs the fault relay. Releases up to 0.7.0 have created such clusters, whose members
-        keep the relay's addresses in their data."""
-        return "links/health" in self.ports
 
     @property
     def makes_volumes_apart(self) -> bool:

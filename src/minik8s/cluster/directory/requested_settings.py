@@ -23,6 +23,7 @@ from minik8s.cluster.directory.addresses import (
     preferred_or_free_port,
 )
 from minik8s.cluster.directory.cluster import (
+    FORMAT,
     KUBELET_PORT,
     KUBELETS,
     NODES_PER_PROCESS,
@@ -57,8 +58,8 @@ _OTHER_COMMAND_S = 60.0  # how long to wait for another command that changes the
 # The fields of an existing cluster's record that flags can change.
 _CHANGEABLE_FIELDS = (
     "apiservers", "nodes", "schedulers", "controllers", "store", "kubeconfig", "extra_config",
-    "control_plane_endpoint", "kubernetes_version", "history_bytes", "pod_lifecycle", "links", "format",
-    "api_port", "certificate_names", "published_ports", "open_ports",
+    "control_plane_endpoint", "kubernetes_version", "history_bytes", "pod_lifecycle", "has_fault_injection",
+    "format", "api_port", "certificate_names", "published_ports", "open_ports",
 )  # fmt: skip
 _USUAL_PORTS = {"ingress": 80, "ingress/https": 443, "advertised": 6443}  # the usual ports for browsers and kubeadm
 # These listeners may get another port at a start, because clients find it in the Ingresses. Joined machines would not
@@ -86,7 +87,7 @@ class RequestedSettings(msgspec.Struct, frozen=True, kw_only=True):
     simulation: str | None = None  # one of SIMULATIONS
     ip_families: str | None = None  # one of IP_FAMILIES
     no_cloud: bool = False
-    links: bool = False
+    has_fault_injection: bool = False
     kubernetes_version: str | None = None
     history_bytes: int | None = None
     is_compact: bool = False
@@ -152,7 +153,9 @@ def _record_with_settings(
     except NoFreeAddressError as error:
         raise ClusterError(str(error)) from error
     cluster = _with_changeable_settings(cluster, settings)
-    return msgspec.structs.replace(cluster, format=cluster.oldest_format)
+    if previous and is_running(directory):
+        return cluster  # Its components may be of the last release, and read the record.
+    return msgspec.structs.replace(cluster, format=FORMAT)
 
 
 def restore_settings(previous: Cluster, directory: Path) -> bool:
@@ -183,7 +186,7 @@ def check_settings(directory: Path, settings: RequestedSettings) -> None:
             releases.parse_minor_version(settings.kubernetes_version)
         except ValueError as error:
             raise ClusterError(f"--kubernetes-version: {error}") from None
-    if settings.links and settings.store:
+    if settings.has_fault_injection and settings.store:
         raise ClusterError("--fault-injection needs a store of the cluster's own: leave out --store-endpoints")
     if settings.store and settings.stores is not None:
         raise ClusterError("--stores sets the members of the cluster's own store: leave out it or --store-endpoints")
@@ -361,7 +364,7 @@ def _with_changeable_settings(cluster: Cluster, settings: RequestedSettings) -> 
         kubeconfig=settings.kubeconfig or cluster.kubeconfig,
         control_plane_endpoint=_requested_or(settings.control_plane_endpoint, cluster.control_plane_endpoint),
         history_bytes=_requested_or(settings.history_bytes, cluster.history_bytes),
-        links=cluster.links or settings.links,
+        has_fault_injection=cluster.has_fault_injection or settings.has_fault_injection,
         pod_lifecycle=settings.pod_lifecycle or cluster.pod_lifecycle,
         kubernetes_version=_requested_or(settings.kubernetes_version, cluster.kubernetes_version),
     )
@@ -407,11 +410,13 @@ def _new_cluster_record(settings: RequestedSettings, size: dict[str, int], netwo
         is_copy=settings.copied_nodes is not None,
         is_rootless=settings.engine == "oci" and os.getuid() != 0,
         has_cloud=not settings.no_cloud,
-        links=settings.links,
+        has_fault_injection=settings.has_fault_injection,
         is_compact=settings.is_compact,
         advertise_address=settings.advertise_address or "",
         # With fault injection, no other machine can have a member.
-        store_ip=settings.advertise_address if settings.advertise_address and not settings.links else "127.0.0.1",
+        store_ip=settings.advertise_address
+        if settings.advertise_address and not settings.has_fault_injection
+        else "127.0.0.1",
     )
 
 
@@ -444,7 +449,7 @@ def _check_immutable_settings(previous: Cluster | None, settings: RequestedSetti
         raise ClusterError(
             f"cluster {settings.name} has the IP families {ip_families}, not {settings.ip_families}: {advice}"
         )
-    if settings.links and (refusal := why_flag_is_refused(previous, directory)):
+    if settings.has_fault_injection and (refusal := why_flag_is_refused(previous, directory)):
         raise ClusterError(f"cluster {settings.name}: {refusal}")
     if settings.no_cloud and previous.has_cloud:
         raise ClusterError(f"cluster {settings.name} was created with cloud controllers: {advice}")

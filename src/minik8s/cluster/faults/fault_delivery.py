@@ -8,7 +8,7 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.faults.outage import SETTLE_S, FaultError, wait_until
 from minik8s.cluster.processes.component_locks import applies_injected_faults, injected_faults_directory
 from minik8s.cluster.processes.process_identity import is_paused
-from minik8s.cluster.processes.supervisor_state import TaskState, read_state
+from minik8s.cluster.processes.supervisor_state import TaskState, read_state, restart_needed_error
 from minik8s.kit.data import ids
 from minik8s.kit.process.advice import advised_command
 from minik8s.kit.process.network_fault_files import (
@@ -26,14 +26,14 @@ def require_listening_components(
     cluster: Cluster, directory: Path, fault: InjectedFault, *, wait_s: float = SETTLE_S
 ) -> None:
     """Raise FaultError if a component would ignore the fault. Those that are starting get `wait_s` to listen."""
-    upgrade = advised_command(directory, "upgrade")
-    if not any("--injected-faults" in task.command for task in _read_tasks(directory)):
-        raise FaultError(f"cluster {cluster.name} runs an earlier release, which lacks this fault: {upgrade}")
+    state = read_state(directory)
+    if state and (error := restart_needed_error(state, directory)):
+        raise FaultError(error)
 
     appliers = _applying_components(cluster, fault)
     poll_until(lambda: not _find_deaf_components(directory, appliers), timeout_s=wait_s, interval_s=_POLL_INTERVAL_S)
     if deaf := _find_deaf_components(directory, appliers):
-        raise FaultError(f"{', '.join(deaf)} would ignore this fault, and may run an earlier release: {upgrade}")
+        raise FaultError(f"{', '.join(deaf)} would ignore this fault: see {advised_command(directory, 'status')}")
 
 
 @contextmanager

@@ -42,7 +42,6 @@ from minik8s.cluster.faults.targets import (  # noqa: F401
 from minik8s.cluster.processes.component_locks import (
     hold_shared_lock,
     no_restart_lock_path,
-    partition_lock_path,
 )
 from minik8s.cluster.processes.lasting_faults import hold_fault
 from minik8s.cluster.processes.process_identity import is_paused
@@ -84,7 +83,7 @@ class ClusterFaultInjector:
     def kill(self, target: str) -> Outage:
         """Kill a component (SIGKILL). The supervisor restarts it at once. Returns when writes succeed again, and
         its Lease, if it held one, has a new holder."""
-        if self._is_links_without_relay(target):
+        if target == LINKS:
             with self.killed(target) as outage:
                 return outage
         with ExitStack() as stack, self._targets.take_turn(target):
@@ -100,7 +99,7 @@ class ClusterFaultInjector:
     def restart(self, target: str) -> list[str]:
         """Restart components one after the other (SIGTERM), each when the previous one is healthy. Returns their
         names."""
-        if self._is_links_without_relay(target):
+        if target == LINKS:
             with self._interrupt_links("reset", doing="restarting", done="restarted"):
                 return [LINKS]
         names = self._targets.resolve(target).names
@@ -118,7 +117,7 @@ class ClusterFaultInjector:
 
         A role, such as `leader`, means all paused components of its kind, because a paused leader has a successor.
         """
-        if self._is_links_without_relay(target):
+        if target == LINKS:
             if any(LINKS in fault.targets for fault in self._states.injected_faults()):
                 raise FaultError(f"the fault of another program holds {LINKS}: {END_OTHER_FAULT}")
             return [LINKS]
@@ -145,7 +144,7 @@ class ClusterFaultInjector:
     @contextmanager
     def killed(self, target: str) -> Iterator[Outage]:
         """Kill a component, and keep it stopped until the context ends. Then wait until it is healthy."""
-        if self._is_links_without_relay(target):
+        if target == LINKS:
             with self._interrupt_links("reset", doing="killing", done="killed") as outage:
                 yield outage
             return
@@ -161,7 +160,7 @@ class ClusterFaultInjector:
     @contextmanager
     def keep_paused(self, target: str) -> Iterator[Outage]:
         """Freeze a component until the context ends: connections stay open, but it does not respond."""
-        if self._is_links_without_relay(target):
+        if target == LINKS:
             with self._interrupt_links("cut", doing="pausing", done="paused") as outage:
                 yield outage
             return
@@ -188,10 +187,7 @@ class ClusterFaultInjector:
             raise FaultError("pods can only be cut off from everything, with their node, and with the engine oci")
         victims, fault = self._targets.describe_connection_fault("cut", target, peers, direction)
         is_from_store = not peers and direction == "both" and default_peers(self._cluster, victims.names) != ALL
-        # The fault relay cuts connections to the store too, so this also works in a cluster of an earlier release.
-        is_relayed = is_from_store and self._cluster.has_relay
-        if not is_relayed:
-            require_listening_components(self._cluster, self.directory, fault)
+        require_listening_components(self._cluster, self.directory, fault)
         if pods:
             victims = msgspec.structs.replace(victims, title=f"{victims.title}, with its pods")
         with self._recovery.measure_and_await("cut off", victims, kind=fault.kind) as outage, ExitStack() as stack:
@@ -199,8 +195,6 @@ class ClusterFaultInjector:
             members = victims.names if is_from_store and self._measures_outages else []
             write_to_cut_members = stack.enter_context(self._probe.connect_to_members(members))
             stack.enter_context(apply_in_components(self._cluster, self.directory, fault))
-            if is_relayed:
-                stack.enter_context(self._hold_component_locks(victims, partition_lock_path))
             if pods:
                 stack.enter_context(self._drop_packets_of_node(target, direction))
             self._announcer.begin(outage, "cutting off", victims)
@@ -316,13 +310,9 @@ class ClusterFaultInjector:
                 return self.keep_disk_slow(step.target, step.delay_s)
         return self.killed(step.target) if step.verb == "kill" else self.keep_paused(step.target)
 
-    def _is_links_without_relay(self, target: str) -> bool:
-        """Whether the target is the store's connections, and there is no relay process that a signal could stop."""
-        return target == LINKS and not self._cluster.has_relay
-
     @contextmanager
     def _interrupt_links(self, kind: str, *, doing: str, done: str) -> Iterator[Outage]:
-        """Do to the store's connections what the end (`reset`) or the pause (`cut`) of a relay would do to them."""
+        """Break (`reset`) or silence (`cut`) all connections to and within the store."""
         victims, fault = self._targets.describe_connection_fault(kind, LINKS, peers="", direction="both")
         require_listening_components(self._cluster, self.directory, fault)
         with (

@@ -76,7 +76,7 @@ class RecoveryWaiter:
 
     def wait_until_healthy(self, victims: AffectedComponents, *, is_new: bool) -> None:
         """Wait until the /readyz of each component succeeds; with `is_new`, in new processes."""
-        if victims.names == [LINKS] and not victims.are_components:
+        if victims.names == [LINKS]:
             self._require_running_cluster()
             victims = self._apiservers_without_faults()
 

@@ -37,8 +37,8 @@ def wait_for_leading_instance(probe: OutageProbe, kind: str, stopped: Callable[[
     wait_until(has_leader, f"a running instance of {kind} to hold the Lease {LEASE_NAMES[kind]}")
     if not holder.instance:
         raise FaultError(
-            f"the Lease {LEASE_NAMES[kind]} is held by {holder}, which is another program, runs on another machine, "
-            f"or runs an earlier release: name an instance, such as {kind}"
+            f"the Lease {LEASE_NAMES[kind]} is held by {holder}, which is another program or runs on another "
+            f"machine: name an instance, such as {kind}"
         )
     return holder
 

@@ -8,7 +8,7 @@ from minik8s.cluster.faults.outage import FaultError
 
 LEADER = "leader"
 FOLLOWER = "follower"
-LINKS = "links"  # all connections to and within the store; also the component of a cluster with the fault relay
+LINKS = "links"  # all connections to and within the store
 KINDS_OF_LEADERS = {f"{kind}-leader": kind for kind in LEASE_NAMES}
 
 

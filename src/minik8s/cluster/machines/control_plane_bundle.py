@@ -77,7 +77,7 @@ def decrypt_bundle(data: Mapping[str, str], key: str) -> ControlPlaneBundle:
 def build_control_plane_bundle(cluster: Cluster, pki: Path) -> ControlPlaneBundle:
     """Return the data of this cluster for machines that join its control plane. Raises OSError."""
     local_members = {
-        name: RemoteStoreMember(peer=cluster.linked_url(f"{name}/peer"), client=cluster.linked_url(f"{name}/client"))
+        name: RemoteStoreMember(peer=cluster.store_url(f"{name}/peer"), client=cluster.store_url(f"{name}/client"))
         for name in cluster.store_names
     }
     endpoint = cluster.advertised_url.removeprefix("https://") if cluster.control_plane_endpoint else ""

@@ -162,8 +162,6 @@ class _TaskBuilder:
             yield network_components.egress_task(self._shared)
         if cluster.machine:
             yield network_components.routes_task(self._shared)  # Some API servers are only reachable over these routes.
-        if cluster.has_relay:
-            yield self._fault_relay_task()
         for name in cluster.store_names:
             yield servers.store_member_task(self._shared, name, keeps_fork_server=keeps_fork_server)
         yield from (servers.apiserver_task(self._shared, name) for name in cluster.apiserver_names)
@@ -196,7 +194,7 @@ class _TaskBuilder:
             yield network_components.host_proxy_task(self._shared)
         if cluster.advertise_address and not cluster.machine:
             yield network_components.routes_task(self._shared)
-        if cluster.has_proxy_for_nodes and "proxy/health" in cluster.ports:  # An older record gets it from `up`.
+        if cluster.has_proxy_for_nodes:
             yield network_components.host_proxy_task(self._shared)
         yield network_components.dns_task(self._shared)
         yield network_components.ingress_task(self._shared)
@@ -204,12 +202,6 @@ class _TaskBuilder:
     def _standby_tasks(self, kind: str, build: Callable[[str], SupervisedTask]) -> Iterator[SupervisedTask]:
         first, *standbys = self._cluster.elected(kind)
         return (as_standby_task(build(name), self._shared.listener_port(f"{first}/health")) for name in standbys)
-
-    def _fault_relay_task(self) -> SupervisedTask:
-        arguments = [str(self._directory), "--health-port", str(self._shared.listener_port("links/health"))]
-        return SupervisedTask(
-            name="links", module="minik8s.cli.fault_relay", args=arguments, stage=STAGE_STORE, knows_pids=True
-        )
 
     def _planned_node(self, name: str) -> nodes.PlannedNode:
         cluster = self._cluster

@@ -30,7 +30,7 @@ def store_member_task(site: SharedFlagBuilder, name: str, *, keeps_fork_server: 
         "name": name,
         "data-dir": site.directory / name,
         "listen-client-urls": client_url,
-        "advertise-client-urls": site.cluster.linked_url(f"{name}/client"),
+        "advertise-client-urls": site.cluster.store_url(f"{name}/client"),
         "listen-peer-urls": f"https://{ip}:{site.listener_port(f'{name}/peer')}",
         "initial-advertise-peer-urls": peers[name],
         "initial-cluster": ",".join(f"{peer}={url}" for peer, url in peers.items()),
@@ -55,8 +55,8 @@ def store_member_task(site: SharedFlagBuilder, name: str, *, keeps_fork_server: 
 def _initial_peer_urls(cluster: Cluster, *, is_first_member: bool) -> dict[str, str]:
     """Return the members that a member knows at its start, with their peer URLs."""
     if is_first_member:  # It always starts with the first members. The log contains all later changes.
-        return {name: cluster.linked_url(f"{name}/peer") for name in cluster.initial_store_members}
-    local_urls = {name: cluster.linked_url(f"{name}/peer") for name in cluster.store_names}
+        return {name: cluster.store_url(f"{name}/peer") for name in cluster.initial_store_members}
+    local_urls = {name: cluster.store_url(f"{name}/peer") for name in cluster.store_names}
     return local_urls | {name: member.peer for name, member in cluster.others.items()}
 
 
@@ -102,7 +102,7 @@ def apiserver_task(site: SharedFlagBuilder, name: str) -> SupervisedTask:
 def _store_client_flags(site: SharedFlagBuilder) -> Flags:
     """Return the flags with which an API server reaches the cluster's own store, or an external one."""
     cluster = site.cluster
-    member_urls = [cluster.linked_url(f"{store}/client") for store in cluster.store_names]
+    member_urls = [cluster.store_url(f"{store}/client") for store in cluster.store_names]
     member_urls += [member.client for member in cluster.others.values()]
     flags: Flags = {"etcd-servers": ",".join(member_urls or cluster.store_urls)}
     if member_urls:

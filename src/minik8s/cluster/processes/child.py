@@ -131,7 +131,7 @@ def _set_up_process(
 
     if network is not None:
         enter_network_namespace(network)
-    if surroundings and not task.knows_pids:
+    if surroundings:
         surroundings.enter()
 
     for fd in inherited_fds:

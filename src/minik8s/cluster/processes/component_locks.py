@@ -20,18 +20,12 @@ __all__ = [
     "leader_identity_path",
     "lock_data_directory",
     "no_restart_lock_path",
-    "partition_lock_path",
 ]
 
 
 def no_restart_lock_path(directory: Path, component: str) -> Path:
     """While this file is locked, the supervisor of the cluster in `directory` does not restart the component."""
     return directory / "run" / f"{component}.down"
-
-
-def partition_lock_path(directory: Path, component: str) -> Path:
-    """While this file is locked, the fault relay transfers nothing to or from the component."""
-    return directory / "run" / f"{component}.cut"
 
 
 def health_mark_path(directory: Path, task: str) -> Path:
@@ -60,9 +54,8 @@ def lasting_faults_directory(directory: Path) -> Path:
 
 
 def applies_injected_faults(component: str) -> bool:
-    """Whether a component reads that directory. Runtimes and `egress` have no TCP connections to other components,
-    and those through the fault relay are held back where they are opened."""
-    return component.partition("-")[0] not in ("runtime", "egress", "links")
+    """Whether a component reads that directory. Runtimes and `egress` have no TCP connections to other components."""
+    return component.partition("-")[0] not in ("runtime", "egress")
 
 
 def clock_offset_directory(directory: Path) -> Path:

@@ -18,7 +18,6 @@ from minik8s.cluster.processes.component_locks import (
     is_locked,
     lasting_faults_directory,
     no_restart_lock_path,
-    partition_lock_path,
 )
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.data import ids
@@ -78,10 +77,9 @@ def read_lasting_faults(directory: Path) -> list[LastingFault]:
 
 
 def end_lasting_faults(directory: Path) -> None:
-    """End the faults of a cluster that has stopped, also those of programs of earlier releases."""
+    """End the faults of a cluster that has stopped."""
     patterns = (
         no_restart_lock_path(directory, "*"),
-        partition_lock_path(directory, "*"),
         injected_faults_directory(directory) / "*.json",
         api_faults_directory(directory) / "*.json",
         lasting_faults_directory(directory) / "*.json",

@@ -429,9 +429,7 @@ class Supervisor:
         supervisor = find_process(os.getpid())
         assert supervisor is not None
         tasks = [state for slot in self._slots for state in slot.task_states()]
-        state = SupervisorState(
-            supervisor=supervisor, tasks=tasks, follows_plans=True, release=own_release(), hostname=os.uname().nodename
-        )
+        state = SupervisorState(supervisor=supervisor, tasks=tasks, release=own_release(), hostname=os.uname().nodename)
         # Replace the file, so that readers never see a part of it. It is not synced, as it is useless after a reboot.
         try:
             durable_files.replace_file(self._state_file, msgspec.json.encode(state), is_synced=False)

@@ -18,7 +18,9 @@ from minik8s.cluster.processes.namespaces import NetworkNamespace
 from minik8s.cluster.processes.process_identity import Process
 from minik8s.cluster.processes.start import start_supervisor
 from minik8s.kit.linux import durable_files
+from minik8s.kit.process.advice import advised_command
 
+_OLDEST_RUNNING_RELEASE = (0, 10)
 STATE_FILE = "state.json"
 SUCCESSOR_FILE = "run/successor.json"  # the state of the new supervisor during an upgrade
 PLAN_FILE = "run/plan.json"  # a new plan for a running supervisor
@@ -35,7 +37,6 @@ class SupervisedTask(msgspec.Struct, frozen=True, kw_only=True):
     stage: int = 0  # higher stages are stopped first
     stops_containers: bool = False  # It waits for their grace periods when it stops.
     network: str = ""  # the namespace it runs in; "": the supervisor's
-    knows_pids: bool = False  # runs outside of the pid namespace, so that it knows the pids in the state file
     parts: list[str] = []  # the components in this process, if there are several
     every_s: float = 0.0  # of a periodic task; 0: that of the plan
     uses_fork_server: bool = False  # its modules are imported at the same time as those of other tasks
@@ -104,7 +105,6 @@ class SupervisorState(msgspec.Struct, frozen=True, kw_only=True):
 
     supervisor: Process
     tasks: list[TaskState]
-    follows_plans: bool = False  # False for the first release, which `send_new_plan` would end
     release: str = ""  # the version of minik8s that it has imported; "" up to 0.5.0
     hostname: str = ""  # of the machine that runs it, for messages; "" up to 0.9.0
     successor: Process | None = None  # in an upgrade: the new supervisor (supervisor_handover.py)
@@ -114,6 +114,19 @@ class SupervisorState(msgspec.Struct, frozen=True, kw_only=True):
     def is_fork(self) -> bool:
         """Whether the cluster was forked from a snapshot: one process runs all components, without a supervisor."""
         return any(task.process == self.supervisor for task in self.tasks)
+
+
+def restart_needed_error(state: SupervisorState, directory: Path) -> str:
+    """Return the error if the components of this release cannot run beside those of a cluster; otherwise ""."""
+    release = tuple(int(number) for number in state.release.split(".")[:2] if number)
+    if release < _OLDEST_RUNNING_RELEASE:
+        reason = f"runs {f'minik8s {state.release}' if release else 'a release'} that is too old for {own_release()}"
+    elif any(task.name == "links" for task in state.tasks):
+        reason = f"runs the relay `links`, which minik8s {own_release()} does not have"
+    else:
+        return ""
+    down, up = advised_command(directory, "down"), advised_command(directory, "up")
+    return f"cluster {directory.name} {reason}: run {down}, then {up}, which keep its data"
 
 
 @functools.cache

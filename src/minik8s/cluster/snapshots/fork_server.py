@@ -25,7 +25,13 @@ from minik8s.cluster.processes.component_locks import clock_offset_directory
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.store_data_loss_guard import mark_member_as_forked
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, create_state_directories
+from minik8s.cluster.processes.supervisor_state import (
+    STATE_FILE,
+    SupervisorState,
+    TaskState,
+    create_state_directories,
+    own_release,
+)
 from minik8s.cluster.snapshots.fork_requests import SOCKET, ForkRequest, ForkResponse, read_request
 from minik8s.cluster.snapshots.plan import PARTS
 from minik8s.cluster.snapshots.snapshot import NODES, copy_tree
@@ -138,6 +144,7 @@ def _write_cluster_state_files(loop: ForkableLoop, old: Path, new: Path) -> None
     state = SupervisorState(
         supervisor=process,
         tasks=[TaskState(name=name, process=process) for name in ("store-0", *parts)],
+        release=own_release(),
         hostname=os.uname().nodename,
     )
     # As a supervisor, this process has the lock until it ends, by which other machines see that the cluster runs.

@@ -10,7 +10,14 @@ import msgspec
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.directory.certificate_renewal import renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import NODES_PER_PROCESS, Cluster, ClusterError, new_store_token, save_cluster
+from minik8s.cluster.directory.cluster import (
+    FORMAT,
+    NODES_PER_PROCESS,
+    Cluster,
+    ClusterError,
+    new_store_token,
+    save_cluster,
+)
 from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.processes.component_locks import clock_offset_directory
 from minik8s.cluster.snapshots.fork_requests import SOCKET
@@ -79,14 +86,13 @@ def _record_of_forks(cluster: Cluster, name: str) -> Cluster:
         open_ports=[],
         kubeconfig="",
         is_compact=True,
-        links=True,
+        has_fault_injection=True,
         token=new_store_token(),
         uid="",
     )
     # The ports are only names: each fork listens on free ones, and its components reach them by these.
     ports = {listener: number for number, listener in enumerate(forked.listeners(), start=1)}
-    forked = msgspec.structs.replace(forked, ports=ports)
-    return msgspec.structs.replace(forked, format=forked.oldest_format)
+    return msgspec.structs.replace(forked, ports=ports, format=FORMAT)
 
 
 def start_snapshot_process(

@@ -22,7 +22,7 @@ def removal_error(cluster: Cluster, directory: Path) -> str:
     members = agreed_members(cluster, directory, [member.client for member in cluster.others.values()])
     if members is None:
         return ""
-    local_peer_urls = {cluster.linked_url(f"{name}/peer") for name in cluster.store_names}
+    local_peer_urls = {cluster.store_url(f"{name}/peer") for name in cluster.store_names}
     is_member = any(local_peer_urls.intersection(member.peerURLs) for member in members)
     return "" if is_member else describe_removal(cluster, directory)
 

@@ -44,7 +44,7 @@ def copy_settings(plan: CopyPlan, settings: RequestedSettings) -> RequestedSetti
         simulation="realistic",
         pod_lifecycle=settings.pod_lifecycle or "short",
         no_cloud=True,
-        links=True,
+        has_fault_injection=True,
         is_compact=True,
     )
 

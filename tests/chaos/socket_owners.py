@@ -1,4 +1,4 @@
-"""Finds the process at the other end of a TCP connection on loopback, for the fault relay."""
+"""Finds the process at the other end of a TCP connection on loopback."""
 
 import os
 import socket
