@@ -191,12 +191,3 @@ async def test_server_that_shuts_down_keeps_its_running_calls():
         a.reports.put_nowait(NOT_SERVING)
         await asyncio.sleep(5)
         assert (left(), a.closes) == (["a"], 0)
-
-
-@in_virtual_time
-async def test_server_of_an_earlier_release_is_not_left_for_lacking_the_check():
-    async with two_servers() as (a, _, left):
-        a.refusal = StatusCode.UNIMPLEMENTED
-        a.reports.put_nowait(NOT_SERVING)
-        await asyncio.sleep(5)
-        assert (left(), a.closes) == ([], 0)

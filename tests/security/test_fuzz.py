@@ -271,7 +271,7 @@ def test_arbitrary_delete_options_cause_no_server_error(ask: Asking, body: bytes
 @EXAMPLES
 def test_arbitrary_paths_cause_no_server_error(path: str, method: str):
     try:
-        routes.parse(method, f"/{path}", {"watch": "1"} if len(path) % 2 else {})
+        routes.request_info(method, f"/{path}", {"watch": "1"} if len(path) % 2 else {})
     except StatusError as error:
         assert error.code < 500
 

@@ -36,11 +36,12 @@ from minik8s.testing.fault_injection import FaultInjection
 @pytest.mark.parametrize("resource", ["pods", "secrets"])
 def test_it(tmp_path, resource):
     cluster = FaultInjection()
-    cluster.attach(resolve_settings(tmp_path / "a", RequestedSettings(name="a", has_fault_injection=True)), tmp_path / "a", "")
+    record = resolve_settings(tmp_path / "a", RequestedSettings(name="a", has_fault_injection=True))
+    cluster.attach(record, tmp_path / "a", "")
     folder = api_faults_directory(tmp_path / "a")
     folder.parent.mkdir(exist_ok=True)
     with cluster.api_fault("error", resources=resource):
-        ActiveFaultsDirectory(folder).match_and_record_faults(Request("list", "", "v1", "pods"), "ann")
+        faults_that_hit(ActiveFaultsDirectory(folder), Request("list", "", "v1", "pods"), "ann")
 """
 
 

@@ -18,7 +18,6 @@ from minik8s.kit.data.settings_yaml import parse_document
 from minik8s.kit.data.text_encoding import as_utf8
 from minik8s.kubectl.connection.yaml_text import load_yaml
 
-NAME = "minik8s-sweep.yaml"
 _ACCEPTED = "accepted"
 _COMMAND_LINE_ONLY = (
     "config",

@@ -6,7 +6,7 @@ whole object, as fields that the model does not know would be lost.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic
 
 import msgspec
 
@@ -14,8 +14,6 @@ from minik8s.api.encoding.decoding import model_decoder
 from minik8s.api.kind import Kind, T
 from minik8s.api.request import JSON, MERGE_PATCH, Request, Response
 from minik8s.client.transport import Transport, WatchStream
-
-S = TypeVar("S", bound=msgspec.Struct)
 
 _encode = msgspec.json.Encoder().encode
 

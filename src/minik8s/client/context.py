@@ -79,9 +79,6 @@ class Reconciler(Protocol):
         change, or None."""
 
 
-Controller = Reconciler  # The public name.
-
-
 def _raise_not_running(*_: Any, **__: Any) -> Any:
     raise RuntimeError("the manager is not running")
 

@@ -16,9 +16,7 @@ logged as an error and counted in `faults`, but the other keys are still process
 import asyncio
 from asyncio import TaskGroup
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any, TypeVar
-
-import msgspec
+from typing import Any
 
 from minik8s.api.errors import NAMESPACE_TERMINATING, StatusError
 from minik8s.api.kind import Kind, T
@@ -28,14 +26,10 @@ from minik8s.client.failure_log import FailureLog
 from minik8s.client.informer import Informer
 from minik8s.client.places import Place
 from minik8s.client.workqueue import WorkQueue
-from minik8s.kit.process.log import get_logger
-
-log = get_logger(__name__)
 
 Informers = Mapping[str, Informer[Any]]
 """Informers by the plural of their kind."""
 
-S = TypeVar("S", bound=msgspec.Struct)
 
 # These responses prove that nothing was written. After every other failure, the outcome is unknown.
 _REFUSALS = range(400, 500)

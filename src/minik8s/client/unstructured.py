@@ -43,15 +43,6 @@ async def list_metadata(client: Client, kind: Kind[Any], *, namespace: str = "")
         raise errors.internal(f"the response is not a list of {kind.plural}: {error}") from error
 
 
-# minik8s does not use this. It stays for programs that import it.
-async def delete_collection(client: Client, kind: Kind[Any], *, namespace: str) -> None:
-    """Start the deletion of all objects of a kind in a namespace."""
-    options = {"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": "Background"}
-    body = msgspec.json.encode(options)
-    request = Request("deletecollection", kind.group, kind.version, kind.plural, namespace, body=body)
-    await client.transport.call(request)
-
-
 async def finalize(client: Client, kind: Kind[Any], name: str, *, uid: str, finalizer: str) -> int:
     """Remove `finalizer` from spec.finalizers, which only namespaces have. Returns the revision.
 

@@ -11,6 +11,7 @@ from minik8s.api.fault_injection.fault_files import ActiveFaultsDirectory, activ
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.api.request import Request
+from tests.api.fault_injection.hits import faults_that_hit
 
 UPDATE = Request("update", "", "v1", "pods", "ns", "web", "status", user_agent="kopf")
 
@@ -18,16 +19,16 @@ UPDATE = Request("update", "", "v1", "pods", "ns", "web", "status", user_agent="
 def test_fault_hits_are_counted_across_api_servers(tmp_path: Path) -> None:
     one, other = ActiveFaultsDirectory(tmp_path / "f"), ActiveFaultsDirectory(tmp_path / "f")
     fault = Fault("error", times=2)
-    assert one.match_and_record_faults(UPDATE, "bob") == []
+    assert faults_that_hit(one, UPDATE, "bob") == []
     with activate_fault(fault, tmp_path / "f", "a") as entry:
-        assert [folder.match_and_record_faults(UPDATE, "bob") for folder in (one, other, one, other)] == [
+        assert [faults_that_hit(folder, UPDATE, "bob") for folder in (one, other, one, other)] == [
             [fault],
             [fault],
             [],
             [],
         ]
         assert len(entry.read_affected_requests()) == 2
-    assert one.match_and_record_faults(UPDATE, "bob") == []
+    assert faults_that_hit(one, UPDATE, "bob") == []
     assert [str(hit) for hit in entry.read_affected_requests()] == 2 * ["update pods/status ns/web by bob (kopf)"]
     assert list((tmp_path / "f").iterdir()) == []
 
@@ -40,7 +41,7 @@ def test_injected_fault_ends_when_the_injecting_process_is_killed(tmp_path: Path
     )
     subprocess.run([sys.executable, "-c", code, str(tmp_path)], check=False)
     assert "a.json" in [path.name for path in tmp_path.iterdir()]
-    assert ActiveFaultsDirectory(tmp_path).match_and_record_faults(UPDATE, "bob") == []
+    assert faults_that_hit(ActiveFaultsDirectory(tmp_path), UPDATE, "bob") == []
     with activate_fault(Fault("error"), tmp_path, "b"):
         assert {path.stem for path in tmp_path.iterdir()} == {"b"}
 
@@ -55,5 +56,5 @@ def test_fault_with_invalid_field_values_raises_and_writes_no_file(tmp_path: Pat
 def test_ended_fault_affects_no_request(tmp_path: Path) -> None:
     with activate_fault(Fault("error"), tmp_path, "a") as entry:
         entry.close()
-        assert ActiveFaultsDirectory(tmp_path).match_and_record_faults(UPDATE, "bob") == []
+        assert faults_that_hit(ActiveFaultsDirectory(tmp_path), UPDATE, "bob") == []
     assert not list(tmp_path.iterdir())

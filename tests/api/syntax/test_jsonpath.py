@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.api.syntax.jsonpath import JsonpathLookupError, JsonpathSyntaxError, find, render
+from minik8s.api.syntax.jsonpath import JsonpathLookupError, JsonpathSyntaxError, find, format_value
 
 LIST = {
     "kind": "List",
@@ -21,6 +21,10 @@ LIST = {
         {"name": "b", "ready": False, "ports": [], "labels": {}, "size": 5, "opt": 1},
     ],
 }
+
+
+def render(template: str, document: object) -> str:
+    return "".join(" ".join(map(format_value, values)) for values in find(template, document))
 
 
 @pytest.mark.parametrize(

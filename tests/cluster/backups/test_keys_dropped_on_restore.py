@@ -30,17 +30,9 @@ def test_addresses_of_old_api_servers_are_dropped(key, is_out):
     assert is_left_out(f"/registry/{key}", keys_dropped_on_restore.machine_address_keys()) == is_out
 
 
-def test_restore_drops_the_named_nodes_or_all_except_the_named_nodes():
+def test_restore_drops_all_except_the_named_nodes():
     names = ["a", "node-0", "node-1", "node-10", "node-2", "z"]
     keys = [f"/registry/minions/{name}" for name in names]
-    assert [is_left_out(key, keys_dropped_on_restore.node_keys(["a", "node-1"])) for key in keys] == [
-        True,
-        False,
-        True,
-        False,
-        False,
-        False,
-    ]
     kept = [is_left_out(key, keys_dropped_on_restore.node_keys_except(["node-1", "node-0"])) for key in keys]
     assert kept == [True, False, False, True, True, True]
     assert is_left_out("/registry/minions/a", keys_dropped_on_restore.node_keys_except([]))

@@ -7,6 +7,7 @@ from minik8s.control.scheduler.plugins import podtopologyspread
 from minik8s.control.scheduler.pod_info import pod_info
 from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import decide_on, node, pod
+from tests.control.scheduler.spread_counts import weighted_pod_counts
 from tests.helpers.calls import counted_calls
 
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
@@ -31,7 +32,7 @@ def results(snapshot, nodes):
     for info in WAITING:
         allows = podtopologyspread.prepare_filter(info, snapshot)
         yield allows and [allows(info, each) for each in nodes]
-        yield podtopologyspread.weighted_pod_counts(info, snapshot, nodes)
+        yield weighted_pod_counts(info, snapshot, nodes)
 
 
 def test_cached_topology_domain_counts_equal_a_fresh_snapshot_after_random_changes():

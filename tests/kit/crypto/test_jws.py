@@ -73,8 +73,8 @@ def test_keys_are_read_from_pkcs8_openssl_and_public_key_pem_files(tmp_path):
         for key in KEYS.values():
             private.write_bytes(key.private_bytes(PEM, form, PLAIN))
             public.write_bytes(key.public_key().public_bytes(PEM, serialization.PublicFormat.SubjectPublicKeyInfo))
-            ids = {jws.read_signing_key(private).public.id, jws.read_verification_key(private).id}
-            assert ids == {jws.read_verification_key(public).id}
+            ids = {jws.read_signing_key(private).public.id, jws.read_verification_keys(private)[0].id}
+            assert ids == {jws.read_verification_keys(public)[0].id}
     private.write_bytes(jws.generate_private_key())
     assert jws.read_signing_key(private).public.algorithms == ("ES256",)
 
@@ -102,7 +102,7 @@ UNUSABLE = {
 def test_unusable_keys_are_reported(tmp_path, data):
     file = tmp_path / "key"
     file.write_bytes(data)
-    for read in (jws.read_signing_key, jws.read_verification_key):
+    for read in (jws.read_signing_key, jws.read_verification_keys):
         with pytest.raises(BadKey):
             read(file)
 

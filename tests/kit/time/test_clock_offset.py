@@ -11,7 +11,7 @@ def test_processes_report_their_clock_offset(tmp_path: Path) -> None:
     moved: list[float] = []
     clock_offset.apply_stored_offset(folder, moved.append)
     clock_offset.write_offset(folder, 60.0)
-    assert clock_offset.offsets_by_pid(folder) == {os.getpid(): 0.0}
+    assert clock_offset.offset_of(folder, os.getpid()) == 0.0
     clock_offset.apply_stored_offset(folder, moved.append)
-    assert clock_offset.offsets_by_pid(folder) == {os.getpid(): 60.0}
+    assert clock_offset.offset_of(folder, os.getpid()) == 60.0
     assert moved == [0.0, 60.0]

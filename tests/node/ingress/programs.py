@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import json
 import ssl
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 
 import msgspec
 from aiohttp import WSMsgType, web
@@ -15,13 +15,23 @@ from minik8s.api.networking_v1 import Ingress
 from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.ingresses.proxy import ReverseProxy
 from minik8s.node.ingress.ingresses.routing_table import build_routing_table
+from minik8s.node.ingress.reverse_proxy import server
 from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
-from minik8s.node.ingress.reverse_proxy.server import serve_on_ports
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.helpers.ports import free_port
 from tests.node.ingress.factories import ingress, service_document, slice_document
 
 IP = "127.79.0.1"
+
+
+@contextlib.asynccontextmanager
+async def serve_on_ports(
+    serve: server.Serve, ip: str, ports: Mapping[int, ssl.SSLContext | None]
+) -> AsyncIterator[None]:
+    """Serves requests to `ports` with `serve`, over TLS if the port has a context. Raises StartError."""
+    with server.listen_on_ports(ip, ports) as sockets:
+        async with server.serve_on_sockets(serve, dict(zip(sockets, ports.values(), strict=True))):
+            yield
 
 
 @contextlib.asynccontextmanager

@@ -35,14 +35,6 @@ def test_changed_rules_equal_those_rendered_anew(seed):
         assert rules == render_rules(services.values(), slices.values(), HOST)
 
 
-def test_update_returns_the_rules_of_all_services():
-    first, second = service("a", clusterIP="127.3.0.1"), service("b", clusterIP="127.3.0.2")
-    renderer = RuleRenderer()
-    renderer.render([first], [], HOST)
-    rules = renderer.update({f"{second.metadata.namespace}/b": (second, [])}, HOST)
-    assert rules == render_rules([first, second], [], HOST)
-
-
 @scenario
 async def test_work_for_an_endpoint_does_not_grow_with_other_services(monkeypatch):
     scripts: asyncio.Queue[str] = asyncio.Queue()

@@ -99,11 +99,6 @@ class ActiveFaultsDirectory:
         self._entries = entries
         return [entry for entry in self._entries.values() if is_locked(entry.path)]
 
-    def match_and_record_faults(self, request: Request, user: str, impersonator: str = "") -> list[Fault]:
-        """Returns the faults that hit this request."""
-        active = self.read_active_faults()
-        return [entry.fault for entry in active if entry.record_and_decide_injection(request, user, impersonator)]
-
     def _fault_file_names(self) -> list[str]:
         try:
             return sorted(path.name for path in self._path.iterdir() if path.suffix == _SUFFIX)

@@ -15,7 +15,7 @@ from minik8s.api.encoding.go_format import encode_go_json, format_go_value
 from minik8s.api.syntax.jsonpath_forms import JsonpathSyntaxError, StepBuilder, scan_forms
 from minik8s.api.syntax.jsonpath_steps import ALL, JsonpathLookupError, Steps, TooManyValues, fail, follow
 
-__all__ = ["JsonpathLookupError", "JsonpathSyntaxError", "TemplateAction", "find", "format_value", "parse", "render"]
+__all__ = ["JsonpathLookupError", "JsonpathSyntaxError", "TemplateAction", "find", "format_value", "parse"]
 
 
 class TemplateAction(msgspec.Struct, frozen=True):
@@ -77,11 +77,6 @@ def find(template: str, document: Any, most: int = ALL, *, allows_missing_keys: 
             if iterations > most * len(actions):  # Nested loops multiply, as steps do.
                 raise TooManyValues(f"more than {most} values")
     return results
-
-
-def render(template: str, document: Any) -> str:
-    """Renders the template for a document. Raises JsonpathSyntaxError and JsonpathLookupError."""
-    return "".join(" ".join(map(format_value, values)) for values in find(template, document))
 
 
 def format_value(value: Any) -> str:

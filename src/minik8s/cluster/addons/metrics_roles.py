@@ -15,7 +15,6 @@ from minik8s.cluster.directory.certificates import METRICS_USER
 PATH = resource_path("metrics.k8s.io/v1beta1")
 NAMESPACE = "kube-system"
 NAME = "metrics-server"
-APISERVICES = apiregistration_v1.APISERVICES.path()
 APISERVICE = "v1beta1.metrics.k8s.io"
 _RBAC = "rbac.authorization.k8s.io"
 _SERVER_ROLE = "system:minik8s:metrics-server"

@@ -3,7 +3,7 @@
 A selector is (key, range end) as in etcd. The keys are those under which the API server stores objects.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
 from minik8s.cluster.addons.join_objects import TERMS_NAME
 from minik8s.cluster.machines.tokens import CHARTERS
@@ -24,12 +24,6 @@ def machine_address_keys() -> list[Selector]:
         (b"/registry/configmaps/kube-public/cluster-info", b""),
         (b"/registry/configmaps/kube-system/" + TERMS_NAME.encode(), b""),
     ]
-
-
-# minik8s does not use this. It stays for programs that import it.
-def node_keys(names: Iterable[str]) -> list[Selector]:
-    """The Node objects with these names."""
-    return [(_NODES + name.encode(), b"") for name in names]
 
 
 def node_keys_except(kept: Collection[str]) -> list[Selector]:

@@ -46,7 +46,6 @@ from minik8s.wire.minik8s import api_pb2 as wire
 from minik8s.wire.reflection import METHODS as REFLECTION_METHODS
 
 SERVICE = "minik8s.v1.Kubernetes"
-STATUS_METADATA = grpc_errors.STATUS_METADATA
 _STOP_GRACE_S = 0.2
 _SHARED_EVENTS_MAX = 256
 _SHARED_BYTES_MAX = 16 * 1024

@@ -232,12 +232,6 @@ def read_signing_key(file: Path) -> SigningKey:
         raise BadKey(f"{file}: {error}") from None
 
 
-# minik8s does not use this. It stays for programs that import it.
-def read_verification_key(file: Path) -> VerificationKey:
-    """Loads the first key from a file for `read_verification_keys`. Raises OSError, BadKey."""
-    return read_verification_keys(file)[0]
-
-
 def read_verification_keys(file: Path) -> tuple[VerificationKey, ...]:
     """Loads the public keys from a PEM file with public keys, private keys or certificates. Raises OSError, BadKey."""
     try:

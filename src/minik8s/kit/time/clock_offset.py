@@ -7,7 +7,7 @@ is due.
 
 import os
 import signal
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 
 from minik8s.kit.linux import durable_files
@@ -53,13 +53,6 @@ def take_next_timer(folder: Path, pid: int) -> float | None:
 def offset_of(folder: Path, pid: int) -> float | None:
     """Returns the offset that a process uses; None if it does not follow the cluster's time."""
     return _read_number(folder / str(pid))
-
-
-# minik8s does not use this. It stays for programs that import it.
-def offsets_by_pid(folder: Path) -> Mapping[int, float]:
-    """Returns the offset that each process uses, by PID. Includes processes that have ended."""
-    offsets = {int(path.name): _read_number(path) for path in folder.glob("[1-9]*") if path.name.isdigit()}
-    return {pid: offset for pid, offset in offsets.items() if offset is not None}
 
 
 def _read_number(file: Path) -> float | None:

@@ -77,7 +77,7 @@ class DisksDriver:
     async def run(self) -> None:
         """Serves until cancelled. Volumes stay mounted."""
         await asyncio.to_thread(delete_leftover_temp_files, self.root)
-        await asyncio.to_thread(thaw_abandoned_disks, self.root, are_marked=False)
+        await asyncio.to_thread(thaw_abandoned_disks, self.root)
         topology = {MACHINE: self.machine}
         shared = {
             "csi.v1.Identity": IdentityService(),

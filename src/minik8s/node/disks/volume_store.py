@@ -181,12 +181,9 @@ def delete_leftover_temp_files(root: Path) -> None:
                 log.warning("a temporary file of a disk stays", error=str(leftover))
 
 
-def thaw_abandoned_disks(root: Path, *, are_marked: bool = True) -> None:
-    """Thaws the disks that a killed copy has left frozen.
-
-    Without `are_marked`, it thaws every disk: release 0.4.0 and earlier ones did not mark the frozen ones.
-    """
-    for file in root.glob(f"volumes/[!.]*/{disk_copies.FROZEN_MARK if are_marked else _DISK}"):
+def thaw_abandoned_disks(root: Path) -> None:
+    """Thaws the disks that a killed copy has left frozen."""
+    for file in root.glob(f"volumes/[!.]*/{disk_copies.FROZEN_MARK}"):
         try:
             with disk_locks.locked(file.parent, file.parent.name, wait_s=0):
                 if file.exists():

@@ -149,13 +149,6 @@ class RuleRenderer:
             frontends += rules.keys()
         return self._resolve_claims(frontends)
 
-    def update(
-        self, changed: Mapping[str, tuple[Service | None, Iterable[EndpointSlice]]], host: ProxyNodeSets
-    ) -> Rules:
-        """Calls `render_changes`, but returns the whole table, which programs of earlier releases expect."""
-        self.render_changes(changed, host)
-        return {frontend: _winning_rule(claims) for frontend, claims in self._claims.items()}
-
     def _add_service(self, key: _ServiceKey, rendered: _RenderedService) -> None:
         self._rendered[key] = rendered
         for frontend, rule in rendered.rules.items():

@@ -101,7 +101,7 @@ def extra(*keys):
 )
 def test_invalid_configuration_is_rejected_with_upstream_messages(place, value, words):
     with pytest.raises(ValueError) as caught:
-        jwt_config.issuers_from_document(with_value(place, value))
+        jwt_config.issuers_from_config(jwt_config.parse_configuration(with_value(place, value)))
     assert words in str(caught.value)
 
 
@@ -110,7 +110,7 @@ def test_duplicate_issuer_is_rejected():
     document["jwt"][0]["issuer"]["discoveryURL"] = "https://y"
     document["jwt"] *= 2
     with pytest.raises(ValueError, match=r"jwt\[1\].issuer.url: Duplicate .* jwt\[1\].issuer.discoveryURL: Duplicate"):
-        jwt_config.issuers_from_document(document)
+        jwt_config.issuers_from_config(jwt_config.parse_configuration(document))
 
 
 def test_service_account_issuer_is_rejected():
@@ -132,12 +132,12 @@ def test_service_account_issuer_is_rejected():
     ],
 )
 def test_configuration_that_upstream_accepts_is_accepted(place, value):
-    jwt_config.issuers_from_document(with_value(place, value))
+    jwt_config.issuers_from_config(jwt_config.parse_configuration(with_value(place, value)))
 
 
 def test_email_username_expression_is_accepted_with_an_email_verified_rule(tmp_path):
     document = with_value(USERNAME, {"expression": "claims.email"})
     document["jwt"][0]["issuer"]["certificateAuthority"] = CertificateAuthority(tmp_path, "ca").cert_file.read_text()
     document["jwt"][0]["claimValidationRules"] = [{"expression": "claims.?email_verified.orValue(true) == true"}]
-    (config,) = jwt_config.issuers_from_document(document)
+    (config,) = jwt_config.issuers_from_config(jwt_config.parse_configuration(document))
     assert config.username({"email": "ann@example.org"}) == "ann@example.org"

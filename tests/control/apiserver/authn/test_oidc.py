@@ -257,7 +257,7 @@ async def test_hanging_issuer_gets_one_shared_request_and_authentication_times_o
 async def test_structured_configuration_maps_claims_by_expressions(issuer):
     document = msgspec.json.decode(msgspec.json.encode(STRUCTURED))
     document["jwt"][0]["issuer"] |= {"url": issuer.url, "certificateAuthority": issuer.ca_pem}
-    (config,) = jwt_config.issuers_from_document(document)
+    (config,) = jwt_config.issuers_from_config(jwt_config.parse_configuration(document))
     reader = issuer.reader(config)
     claims = {"hd": "acme.org", "roles": ["dev", "none"], "oid": "7", "tenant": "t", "jti": None}
     user = await issuer.user(issuer.token(**claims), reader)
@@ -299,7 +299,7 @@ async def test_token_may_begin_to_be_valid_at_most_a_minute_ahead(issuer):
 def test_mapping_to_groups_returns_strings_or_null():
     mappings = {"username": {"expression": "claims.sub"}, "groups": {"expression": "claims.groups"}}
     issuer = {"issuer": {"url": "https://issuer.example", "audiences": ["us"]}, "claimMappings": mappings}
-    (config,) = jwt_config.issuers_from_document(STRUCTURED | {"jwt": [issuer]})
+    (config,) = jwt_config.issuers_from_config(jwt_config.parse_configuration(STRUCTURED | {"jwt": [issuer]}))
     assert [config.groups({"groups": value}) for value in ("a", ["a", ""], "", None)] == [("a",), ("a",), (), ()]
     for value in (5, {"a": "b"}, False, ["a", 5]):
         with pytest.raises(InvalidCredentials, match="does not return strings"):
@@ -309,6 +309,6 @@ def test_mapping_to_groups_returns_strings_or_null():
 def test_expression_must_not_yield_an_empty_username():
     mappings = {"username": {"expression": "claims.sub"}}
     issuer = {"issuer": {"url": "https://issuer.example", "audiences": ["us"]}, "claimMappings": mappings}
-    (config,) = jwt_config.issuers_from_document(STRUCTURED | {"jwt": [issuer]})
+    (config,) = jwt_config.issuers_from_config(jwt_config.parse_configuration(STRUCTURED | {"jwt": [issuer]}))
     with pytest.raises(InvalidCredentials, match="empty username"):
         config.username({"sub": ""})

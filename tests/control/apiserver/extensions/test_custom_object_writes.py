@@ -5,9 +5,10 @@ import pytest
 from minik8s.api.request import APPLY_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.control.apiserver.extensions.custom_validation import CustomObjectValidator
 from minik8s.control.apiserver.extensions.defaulting import apply_defaults
-from minik8s.control.apiserver.schemas.default_validation import check_defaults
+from minik8s.control.apiserver.schemas.default_validation import default_errors
 from minik8s.control.apiserver.schemas.pruning import prune
 from minik8s.control.apiserver.schemas.structural import build_schema_tree
+from minik8s.control.apiserver.schemas.subschemas import list_subschemas
 from tests.control.apiserver.extensions.samples import GADGETS, call, define, definition, gadget, refused, version
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 
@@ -52,7 +53,7 @@ def test_unknown_metadata_in_the_default_of_an_embedded_object_is_accepted_and_d
     around = object_with(inner=EMBEDDED) | {"default": {"inner": default}}
     of_metadata = EMBEDDED | object_with(metadata={"type": "object", "default": default["metadata"]})
     node = build_schema_tree(object_with(whole=EMBEDDED | {"default": default}, around=around, part=of_metadata))
-    assert check_defaults(node, "schema") == []
+    assert list(default_errors(list_subschemas(node.schema, "schema"))) == []
     document = {"part": {"apiVersion": "a/v1", "kind": "A"}}
     apply_defaults(document, node)
     assert document == {"whole": embedded, "around": {"inner": embedded}, "part": embedded}

@@ -59,7 +59,7 @@ ANSWERS = [  # method, path → the code of the refusal, or 200
 
 
 def answer(method: str, path: str) -> int:
-    request = routes.parse(method, path, {})
+    request = routes.request_info(method, path, {}).request
     assert request is not None
     try:
         endpoints_and_verbs.check_verb_supported(FOUND[request.group, request.version, request.resource], request)

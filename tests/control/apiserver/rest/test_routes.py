@@ -38,7 +38,7 @@ PATHS = [  # method, path, query → verb, group, version, resource, namespace, 
 
 @pytest.mark.parametrize(("method", "path", "query", "expected"), PATHS, ids=lambda value: str(value))
 def test_path_is_parsed_into_a_request(method, path, query, expected):
-    request = routes.parse(method, path, query)
+    request = routes.request_info(method, path, query).request
     assert request is not None
     assert (
         request.verb,
@@ -53,7 +53,7 @@ def test_path_is_parsed_into_a_request(method, path, query, expected):
 
 @pytest.mark.parametrize("path", ["/", "/api", "/api/v1", "/apis", "/apis/apps", "/apis/apps/v1", "/version", "/x/y/z"])
 def test_discovery_and_unknown_paths_are_not_parsed_as_resource_requests(path):
-    assert routes.parse("GET", path, {}) is None
+    assert routes.request_info("GET", path, {}).request is None
 
 
 @pytest.mark.parametrize(

@@ -65,10 +65,6 @@ async def test_limit_range_without_limits_admits_pods():
         await client.create("pods", pod_document("web"))
 
 
-def test_store_has_an_empty_list_for_the_servers_of_earlier_releases() -> None:
-    assert json.loads(encode(ROLE | {"rules": None}, "write"))["rules"] == []
-
-
 @pytest.mark.parametrize("ending", [b"", STALE_MARK])
 def test_role_that_was_stored_without_rules_is_read_with_one_null(ending: bytes) -> None:
     metadata = {"name": "a", "annotations": {"rules": '{"rules":[]}'}, "resourceVersion": "7"}

@@ -28,12 +28,3 @@ def test_store_revision_is_inserted_only_into_metadata_resource_version():
     assert body["metadata"]["resourceVersion"] == "12345"
     del body["metadata"]["resourceVersion"]
     assert body == tricky
-
-
-@pytest.mark.parametrize(("api_version", "in_store"), [("discovery.k8s.io/v1", []), ("a.b/v1", None)])
-def test_only_the_null_lists_of_an_endpoint_slice_are_stored_as_empty_ones(api_version, in_store):
-    sent = {"endpoints": None, "ports": None, "apiVersion": api_version, "kind": "EndpointSlice"}
-    sent["metadata"] = {"resourceVersion": "7"}
-    value = encode(sent, "7")
-    assert json.loads(value) == sent | {"endpoints": in_store, "ports": in_store}
-    assert json.loads(insert_resource_version(value, 7)) == sent

@@ -34,10 +34,9 @@ async def test_slice_of_a_service_without_pods_has_null_lists():
         assert again.metadata.resourceVersion == patched.metadata.resourceVersion
 
 
-def test_store_has_empty_lists_for_api_servers_of_the_previous_release():
+def test_stored_empty_lists_are_read_as_null():
     metadata = {"resourceVersion": "7", "annotations": {"text": '{"ports":[],"endpoints":null}'}}
     served = {"kind": "EndpointSlice", "apiVersion": "discovery.k8s.io/v1", "metadata": metadata}
     served |= {"endpoints": None, "ports": None}
-    value = stored_object.encode(served, "7")
-    assert json.loads(value) == served | {"endpoints": [], "ports": []}
+    value = stored_object.encode(served | {"endpoints": [], "ports": []}, "7")
     assert json.loads(stored_object.insert_resource_version(value, 7)) == served

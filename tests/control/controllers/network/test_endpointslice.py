@@ -4,12 +4,13 @@ import pytest
 
 from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Container, ContainerPort, PodIP
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
-from minik8s.control.controllers.network.endpoints import EndpointsController, subsets_of
+from minik8s.control.controllers.network.endpoints import EndpointsController
 from minik8s.control.controllers.network.endpointslice import EndpointSliceController
 from minik8s.control.controllers.network.endpointslice_mirroring import EndpointSliceMirroringController
 from minik8s.control.controllers.network.pod_endpoints import endpoint_of, ports_of
 from minik8s.control.controllers.network.slice_plan import ENDPOINTS_MAX, plan_slices
 from tests.control.controllers.factories import as_slice, at, node, pod, service
+from tests.control.controllers.network.whole_subsets import subsets_of
 from tests.control.controllers.running import admin_api, controllers
 from tests.control.controllers.single_steps import SteppedCluster
 from tests.helpers.waiting import until

@@ -15,12 +15,13 @@ from minik8s.control.scheduler.plugins import interpodaffinity, podtopologysprea
 from minik8s.control.scheduler.pod_info import pod_info
 from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import decide_on, filters_for, profile
+from tests.control.scheduler.spread_counts import weighted_pod_counts
 from tests.control.scheduler.upstream.cases import CASES
 
 VERDICTS = json.loads(Path(__file__).with_name("verdicts.json").read_text())
 MEASURES = {
     interpodaffinity.NAME: interpodaffinity.preferred_term_weights,
-    podtopologyspread.NAME: podtopologyspread.weighted_pod_counts,
+    podtopologyspread.NAME: weighted_pod_counts,
 }
 
 

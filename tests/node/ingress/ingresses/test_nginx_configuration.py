@@ -20,7 +20,7 @@ from minik8s.node.ingress.ingresses.proxy import ReverseProxy
 from minik8s.node.ingress.ingresses.routing_table import RoutingTable, build_routing_table
 from minik8s.node.ingress.reverse_proxy.certificates import HostCertificates
 from minik8s.node.ingress.reverse_proxy.nginx.process import NginxProcess
-from minik8s.node.ingress.reverse_proxy.server import listen_on_ports, serve_on_ports
+from minik8s.node.ingress.reverse_proxy.server import listen_on_ports
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.helpers.ports import free_port
 from tests.helpers.scenario import scenario
@@ -29,7 +29,7 @@ from tests.node.ingress import peers
 from tests.node.ingress.factories import NGINX as PREFIX
 from tests.node.ingress.factories import backend, backends, ingress, services_with
 from tests.node.ingress.nginx_program import NGINX, with_nginx
-from tests.node.ingress.programs import IP, program
+from tests.node.ingress.programs import IP, program, serve_on_ports
 
 RULE_HOSTS = ["", "h", "web.example", "*.example", "*.b.example", "default"]
 PATHS = ["/", "/", "/a", "/a/", "/a/b", "/A", "/a.b", '/a b"\\;{$', "/é"]

@@ -33,8 +33,10 @@ def external(name, **spec):
 def found(service, port=80):
     other = msgspec.convert(service_document("other"), Service)
     slices = msgspec.convert(slice_document("other", ServiceEndpoint("10.0.0.9", 8080)), EndpointSlice)
-    return IngressBackends([service, other], [slices]).find_endpoints(
-        "default", msgspec.convert(backend("web", port), IngressBackend)
+    return (
+        IngressBackends([service, other], [slices])
+        .resolve("default", msgspec.convert(backend("web", port), IngressBackend))
+        .selected
     )
 
 
@@ -61,8 +63,8 @@ def test_pods_with_addresses_of_both_ip_families_are_reached_by_ipv4():
     endpoints = ServiceEndpoint("fd00::9", 8080), ServiceEndpoint("10.0.0.9", 8080)
     slices = [msgspec.convert(slice_document("web", each), EndpointSlice) for each in endpoints]
     wanted = msgspec.convert(backend("web", 80), IngressBackend)
-    assert IngressBackends([service], slices).find_endpoints("default", wanted) == (endpoints[1],)
-    assert IngressBackends([service], slices[:1]).find_endpoints("default", wanted) == (endpoints[0],)
+    assert IngressBackends([service], slices).resolve("default", wanted).selected == (endpoints[1],)
+    assert IngressBackends([service], slices[:1]).resolve("default", wanted).selected == (endpoints[0],)
 
 
 @pytest.mark.parametrize("name", ["localhost", "a.localhost.", "127.0.0.1", "0.0.0.0", "169.254.1.1"])
@@ -109,4 +111,4 @@ def test_slice_of_names_gives_no_endpoints():
     service = msgspec.convert(service_document("web"), Service)
     document = slice_document("web", ServiceEndpoint("127.0.0.1", 8080)) | {"addressType": "FQDN"}
     backends = IngressBackends([service], [msgspec.convert(document, EndpointSlice)])
-    assert backends.find_endpoints("default", msgspec.convert(backend("web"), IngressBackend)) == ()
+    assert backends.resolve("default", msgspec.convert(backend("web"), IngressBackend)).selected == ()

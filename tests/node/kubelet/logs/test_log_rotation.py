@@ -12,7 +12,7 @@ from minik8s.node.kubelet.logs.log_rotation import (
     LogRotationPolicy,
     LogRotator,
     compress_and_prune,
-    find_full_logs,
+    log_sizes,
     next_check_delay_s,
     remove_log_files,
 )
@@ -53,10 +53,8 @@ def test_scan_finds_only_current_logs_at_the_size_limit_and_ignores_unreadable_p
     for name, text in (("a_b_1/c/0.log", "long"), ("a_b_2/c/0.log", "x"), ("a_b_3/c/0.log.1", "long")):
         (tmp_path / name).parent.mkdir(parents=True)
         (tmp_path / name).write_text(text)
-    assert find_full_logs(tmp_path, 4) == [tmp_path / "a_b_1/c/0.log"]
-    assert (
-        find_full_logs(tmp_path / ("x" * 300), 4) == []
-    )  # An error of the system, as from a directory that has just gone.
+    assert [path for path, size in log_sizes(tmp_path).items() if size >= 4] == [tmp_path / "a_b_1/c/0.log"]
+    assert log_sizes(tmp_path / ("x" * 300)) == {}  # An error of the system, as from a directory that has just gone.
 
 
 @pytest.mark.parametrize(

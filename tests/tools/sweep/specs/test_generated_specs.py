@@ -5,12 +5,17 @@ from typing import Any
 import pytest
 
 from minik8s.tools.sweep.observation.comparable_objects import Document
-from minik8s.tools.sweep.specs.generated_specs import all_field_changes, generate_specs
+from minik8s.tools.sweep.specs.generated_specs import generate_specs
 from minik8s.tools.sweep.specs.invented_values import invented_name, referenced_node_labels, referenced_objects
 from minik8s.tools.sweep.specs.schema_changes import apply_changes, change_path
 from tests.tools.sweep.specs.schemas import SWITCH, TEXT, block
 
 STRINGS = {"type": "object", "additionalProperties": TEXT}
+
+
+def all_field_changes(document: Document, schema: Document) -> list[str]:
+    """Return each change that any of the generated specs has."""
+    return [*dict.fromkeys(change for spec in generate_specs(document, schema) for change in spec)]
 
 
 def specs(sample: Document, **properties: Document) -> list[Document]:

@@ -97,34 +97,11 @@ def array_schema(
     return {"type": "array", "items": items} | (constraints.extra_json_schema or {})
 
 
-# minik8s does not use this. It stays for programs that import it.
-def map_schema(values: Schema, most: int | None = None, *rules: Schema) -> Schema:
-    """Returns the schema of an object with any keys."""
-    schema: Schema = {"type": "object", "additionalProperties": values}
-    if most:
-        schema["maxProperties"] = most
-    return with_validations(schema, *rules)
-
-
 SECTION_NAME = schema_of(schema_markers.SectionName)
 CONTROLLER = schema_of(schema_markers.ControllerName)
 ROUTE_KIND = schema_of(kinds.RouteKind)
 PARENT = schema_of(kinds.ParentReference)
 
-# minik8s does not use these. They stay for programs that import them.
-HOSTNAME = schema_of(schema_markers.Hostname)
-PRECISE_HOSTNAME = schema_of(schema_markers.PreciseHostname)
-OBJECT_NAME = schema_of(schema_markers.ObjectName)
-NAMESPACE = schema_of(schema_markers.NamespaceName)
-GROUP_NAME = schema_of(schema_markers.GroupName)
-KIND = schema_of(schema_markers.KindName)
-PORT = schema_of(schema_markers.PortNumber)
-PROTOCOL = schema_of(schema_markers.ProtocolName)
-OPTIONS = schema_of(schema_markers.Options)
-ADDRESS_TYPE = schema_of(kinds.GatewayAddress)["properties"]["type"]
-SELECTOR = schema_of(kinds.Selector)
-LOCAL_OBJECT = schema_of(kinds.LocalReference)
-SECRET = schema_of(kinds.SecretReference)
 
 _REASON_PATTERN = "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$"  # InvalidParameters
 _TYPE_PATTERN = rf"^({schema_markers.SUBDOMAIN}/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$"  # example.com/Ready

@@ -100,12 +100,6 @@ def issuers_from_config(config: AuthenticationConfiguration) -> tuple[JwtConfig,
     return tuple(_build_jwt_config(authenticator, f"jwt[{index}]") for index, authenticator in enumerate(config.jwt))
 
 
-# minik8s does not use this. It stays for programs that import it.
-def issuers_from_document(document: Any) -> tuple[JwtConfig, ...]:
-    """Returns the issuers in an AuthenticationConfiguration document."""
-    return issuers_from_config(parse_configuration(document))
-
-
 def _validate(
     config: AuthenticationConfiguration, disallowed_issuers: Collection[str], names_by_path: Mapping[str, str]
 ) -> None:

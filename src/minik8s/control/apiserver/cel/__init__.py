@@ -6,7 +6,7 @@ the types in an expression.
 """
 
 from minik8s.control.apiserver.cel.errors import CelError, CostBudget, CostExceeded
-from minik8s.control.apiserver.cel.program import Program, compile, compile_cached, compile_without_type_check
+from minik8s.control.apiserver.cel.program import Program, compile, compile_without_type_check
 from minik8s.control.apiserver.cel.types import DYN, CelType
 
 __all__ = [
@@ -17,6 +17,5 @@ __all__ = [
     "CostExceeded",
     "Program",
     "compile",
-    "compile_cached",
     "compile_without_type_check",
 ]

@@ -6,7 +6,6 @@ from typing import Any
 
 from minik8s.control.apiserver.cel.errors import CelError, CostBudget
 from minik8s.control.apiserver.cel.functions import function_overload, method_overload
-from minik8s.control.apiserver.cel.types import CelType
 from minik8s.control.apiserver.cel.values import (
     NONE,
     NUMBERS,
@@ -19,7 +18,6 @@ from minik8s.control.apiserver.cel.values import (
     type_name,
 )
 
-OPTIONAL = CelType("optional_type")  # only for programs that import it
 _UNORDERED_TYPES = frozenset({"list", "map", "null_type", "optional_type"})
 _GO_ZERO_TIME = Timestamp(-62_135_596_800 * 10**9)  # 0001-01-01T00:00:00Z
 _ZEROS: tuple[Any, ...] = (0, "", b"", [], {}, CelDuration(0), _GO_ZERO_TIME)

@@ -6,7 +6,7 @@ from a CostBudget.
 """
 
 from collections.abc import Iterable, Mapping
-from functools import cache, lru_cache
+from functools import cache
 from typing import Any
 
 from minik8s.control.apiserver.cel.checker import check_expression
@@ -64,12 +64,6 @@ def compile_without_type_check(source: str, names: Iterable[str], result: CelTyp
     except RecursionError:
         raise error_at_position(source, 0, "expression recursion limit exceeded") from None
     return Program(source, names, code, compiler.size, result)
-
-
-@lru_cache(maxsize=1024)
-def compile_cached(source: str, names: tuple[str, ...]) -> Program:
-    """As `compile_without_type_check`, with a cache for programs that are used often. Raises CelError."""
-    return compile_without_type_check(source, names)
 
 
 @cache

@@ -8,7 +8,6 @@ from minik8s.control.apiserver.schemas import definition_validation, schema_enco
 NAMES_ACCEPTED = "NamesAccepted"
 ESTABLISHED = "Established"
 TERMINATING = "Terminating"
-NON_STRUCTURAL = "NonStructuralSchema"  # only for programs that import it
 CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
 
 

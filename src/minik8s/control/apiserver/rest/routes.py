@@ -75,11 +75,6 @@ def request_info(method: str, path: str, query: Mapping[str, str]) -> RequestInf
     return RequestInfo(attributes, request, _unserved_error(method, parts))
 
 
-def parse(method: str, path: str, query: Mapping[str, str]) -> Request | None:
-    """Returns the Request for a method and path, without its body; None if the path does not belong to a resource."""
-    return request_info(method, path, query).request
-
-
 def group_version(path: str) -> str | None:
     """Returns the group and version of a path, as `v1` or `apps/v1`, or None."""
     match _segments(path):

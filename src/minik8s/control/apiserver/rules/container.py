@@ -9,12 +9,11 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import required
 from minik8s.control.apiserver.rules.container_env import default_env
+from minik8s.control.apiserver.rules.container_roles import validate_image as validate_image
 from minik8s.control.apiserver.rules.container_roles import (
-    validate_common_fields,
     validate_init_list,
     validate_regular_list,
 )
-from minik8s.control.apiserver.rules.container_roles import validate_image as validate_image
 from minik8s.control.apiserver.rules.containerport import PROTOCOLS as PROTOCOLS
 from minik8s.control.apiserver.rules.containerport import validate_host_ports
 from minik8s.control.apiserver.rules.image_pull_policy import default_pull_policy
@@ -63,9 +62,3 @@ def validate_init_containers(
     causes = validate_init_list(containers, path, context, names)
     names.update(container["name"] for container in containers if container.get("name"))
     return causes
-
-
-# minik8s does not use this. It stays for programs that import it.
-def validate_container(container: Document, path: str, context: ContainerValidationContext) -> list[Cause]:
-    """Returns errors for fields that all types of containers have."""
-    return validate_common_fields(container, path, context)

@@ -15,16 +15,10 @@ from minik8s.control.apiserver.schemas.embedded_objects import embedded_object_e
 from minik8s.control.apiserver.schemas.field_paths import InvalidFieldPath
 from minik8s.control.apiserver.schemas.pruning import prune_value
 from minik8s.control.apiserver.schemas.structural import SchemaNode, build_schema_tree
-from minik8s.control.apiserver.schemas.subschemas import EMBEDDED, Subschema, list_subschemas
+from minik8s.control.apiserver.schemas.subschemas import EMBEDDED, Subschema
 from minik8s.control.apiserver.schemas.validation import prefix_error_path, validate
 
 _ANY_RESOURCE = build_schema_tree({EMBEDDED: True})
-
-
-# minik8s does not use this. It stays for programs that import it.
-def check_defaults(node: SchemaNode, path: str) -> list[Cause]:
-    """Returns the errors in the defaults of a schema, whose path is `path`."""
-    return list(default_errors(list_subschemas(node.schema, path)))
 
 
 def default_errors(parts: Iterable[Subschema]) -> Iterator[Cause]:

@@ -1,8 +1,7 @@
 """The lists that are the whole content of a kind, and that clients read as null if they are empty. Pure.
 
 Upstream stores protobuf, which has no empty lists. So admission sees `rules: []` if the request has that, and null if
-it has no rules, but whoever reads the role gets null in both cases. Our store has [], because API servers of earlier
-releases fail on null, and share the store during an upgrade.
+it has no rules, but whoever reads the role gets null in both cases. The store can also have [] from an earlier release.
 """
 
 from typing import NamedTuple
@@ -53,14 +52,6 @@ def as_read(document: Document) -> Document:
     owner = document["spec"] if lists.is_in_spec else document
     changed = owner | {name: None for name in lists.names if not owner.get(name)}
     return document | {"spec": changed} if lists.is_in_spec else changed
-
-
-def to_store(value: bytes) -> bytes:
-    """Returns the JSON of an object with [] for these lists, if they are null."""
-    if lists := _find_lists(value):
-        for name in map(str.encode, lists.names):
-            value = value.replace(b'"%b":null' % name, b'"%b":[]' % name)
-    return value
 
 
 def from_store(value: bytes) -> bytes:

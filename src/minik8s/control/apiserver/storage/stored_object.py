@@ -53,8 +53,7 @@ def encode(document: Document, write_id: str) -> bytes:
     """Encodes a document for the store, with `write_id` in place of the resourceVersion."""
     metadata = dict(document["metadata"]) | {"resourceVersion": write_id}
     metadata = _move_keys_first(metadata, _METADATA_FIRST)
-    value = _encode_json(_move_keys_first(dict(document) | {"metadata": metadata}, _ROOT_FIRST))
-    return null_lists.to_store(value)
+    return _encode_json(_move_keys_first(dict(document) | {"metadata": metadata}, _ROOT_FIRST))
 
 
 def insert_resource_version(value: bytes, revision: int) -> bytes:

@@ -2,7 +2,7 @@
 
 import heapq
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from itertools import islice
 from typing import NamedTuple
 
@@ -157,25 +157,3 @@ def counts_within_limit(counts: Sequence[dict[str, int]]) -> list[dict[str, int]
                 unassigned -= kept[kind]
         room = max(0, room - total)
     return kept_counts
-
-
-def subsets_of(service: Service, pods: Iterable[Pod]) -> list[Document]:
-    """Returns the subsets with all addresses of the pods that the Service selects."""
-    addresses = ServiceAddresses(service)
-    for pod in pods:
-        addresses.add(pod)
-    subsets, _ = addresses.subsets(is_limited=False)
-    return subsets
-
-
-def truncate_addresses(subsets: Iterable[Document]) -> bool:
-    """Reduces the addresses to the limit of one object, and returns whether some were removed."""
-    subsets = list(subsets)
-    counts = [{kind: len(subset.get(kind, ())) for kind in KINDS} for subset in subsets]
-    kept_counts = counts_within_limit(counts)
-    for subset, kept in zip(subsets, kept_counts, strict=True):
-        for kind in KINDS:
-            addresses = subset.pop(kind, [])[: kept[kind]]
-            if addresses:
-                subset[kind] = addresses
-    return kept_counts != counts

@@ -18,8 +18,6 @@ from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.victims import Victim
 from minik8s.control.controllers.network.endpoint_subsets import ADDRESSES_MAX, ServiceAddresses
-from minik8s.control.controllers.network.endpoint_subsets import subsets_of as subsets_of
-from minik8s.control.controllers.network.endpoint_subsets import truncate_addresses as truncate_addresses
 from minik8s.control.controllers.network.service_selectors import (
     can_change_endpoints,
     index_selectors,

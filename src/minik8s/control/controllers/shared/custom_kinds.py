@@ -79,9 +79,3 @@ def kind_of(definition: Definition) -> Kind[Any] | None:
     version = next((version for version in served if version.storage), served[0])
     namespaced = spec.scope == "Namespaced"
     return Kind(PartialObject, spec.group, version.name, spec.names.plural, namespaced, spec.names.kind)
-
-
-# minik8s does not use this. It stays for programs that import it.
-def group_resource_of(kind: Kind[Any]) -> str:
-    """Returns the unique name of a kind: `gadgets.example.com`."""
-    return f"{kind.plural}.{kind.group}"

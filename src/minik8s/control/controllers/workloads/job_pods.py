@@ -19,7 +19,6 @@ from minik8s.control.controllers.shared.pod_control import generate_name, pod_do
 
 # Keeps a pod until the Job's status has counted it.
 FINALIZER = "batch.kubernetes.io/job-tracking"
-JOB_NAME = "batch.kubernetes.io/job-name"  # a label that the apiserver adds; only for programs that import it
 INDEX = "batch.kubernetes.io/job-completion-index"
 # Annotations with the earlier failures of a pod's index: counted ones, and ones that podFailurePolicy ignores.
 FAILURES = "batch.kubernetes.io/job-index-failure-count"

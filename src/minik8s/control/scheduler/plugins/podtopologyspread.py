@@ -185,18 +185,6 @@ def score_nodes(
     return list(map(scores.__getitem__, node_domains))
 
 
-# minik8s does not use this. It stays for programs that import it.
-def weighted_pod_counts(
-    info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], defaults: DefaultConstraints = SYSTEM
-) -> Sequence[int | None] | None:
-    """Returns the weighted number of similar pods in the domains of each node.
-
-    None for a node without the topology label; None instead of the list if no constraint applies.
-    """
-    node_domains, weighted_counts = _weighted_domain_counts(info, snapshot, nodes, defaults)
-    return [weighted_counts[domains] for domains in node_domains] if node_domains else None
-
-
 def _weighted_domain_counts(
     info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], defaults: DefaultConstraints
 ) -> tuple[list[_NodeDomains], dict[_NodeDomains, int | None]]:

@@ -16,7 +16,6 @@ from minik8s.api.core_v1 import CONFIGMAPS, NAMESPACES
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
-from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.privileged_port_mapping import SHIFT
 from minik8s.kit.time.clock import Clock
 from minik8s.node.ingress.gateway.addresses import Assignment, assign_addresses
@@ -44,8 +43,6 @@ from minik8s.node.ingress.reverse_proxy.certificates import HostCertificates
 from minik8s.node.ingress.reverse_proxy.nginx.process import NginxProcess
 from minik8s.node.ingress.reverse_proxy.server import bound_socket, protocol_factory, serve_on_sockets
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
-
-log = get_logger(__name__)
 
 _RETRY_S = 2.0  # between attempts to listen at a port that another program uses
 

@@ -43,12 +43,6 @@ class IngressBackends:
         self._services = {_namespace_and_name(service): service for service in services}
         self._slices = slices_by_service(slices)
 
-    def find_endpoints(
-        self, namespace: str, backend: IngressBackend, protocol: str = "TCP"
-    ) -> tuple[ServiceEndpoint, ...]:
-        """Returns the endpoints for new requests, possibly none. Raises LookupError if the backend is invalid."""
-        return self.resolve(namespace, backend, protocol).selected
-
     def resolve(self, namespace: str, backend: IngressBackend, protocol: str = "TCP") -> BackendEndpoints:
         """Returns the endpoints of a backend. Raises LookupError if it is invalid."""
         if backend.service is None:

@@ -19,15 +19,6 @@ _BACKLOG = 1024
 _PREFACE = b"PRI "  # The beginning of the preface of HTTP/2, and no method of HTTP/1.
 
 
-# minik8s does not use this. It stays for programs that import it.
-@contextlib.asynccontextmanager
-async def serve_on_ports(serve: Serve, ip: str, ports: Mapping[int, ssl.SSLContext | None]) -> AsyncIterator[None]:
-    """Serves requests to `ports` with `serve`, over TLS if the port has a context. Raises StartError."""
-    with listen_on_ports(ip, ports) as sockets:
-        async with serve_on_sockets(serve, dict(zip(sockets, ports.values(), strict=True))):
-            yield
-
-
 @contextlib.contextmanager
 def listen_on_ports(ip: str, ports: Iterable[int], interface: str = "") -> Iterator[list[socket.socket]]:
     """Yields a listening socket for each port; with `interface`, only for its packets. Raises StartError."""

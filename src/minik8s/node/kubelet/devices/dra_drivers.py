@@ -11,14 +11,11 @@ from typing import Any
 
 from google.protobuf.message import Message
 
-from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.protobuf_calls import ProtobufServiceClient
 from minik8s.kit.rpc.status import RpcError
 from minik8s.node.kubelet.volumes.plugin_paths import path_on_node
 from minik8s.wire.devices import dra_pb2 as dra
-
-log = get_logger(__name__)
 
 TYPE = "DRAPlugin"
 """The type of these plugins in their registration."""

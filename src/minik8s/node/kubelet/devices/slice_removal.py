@@ -73,7 +73,7 @@ class ResourceSliceCleaner:
             try:
                 await self._delete_driver_slices(driver)
             except StatusError as error:
-                if error.reason != "NotFound":  # API servers of older releases have no ResourceSlices.
+                if error.reason != "NotFound":  # An API server can have this API switched off.
                     log.warning("cannot delete ResourceSlices; retrying", driver=driver or "all", error=error.message)
                     return
             self._drivers_to_clean.discard(driver)

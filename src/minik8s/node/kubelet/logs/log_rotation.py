@@ -128,12 +128,6 @@ def log_sizes(root: Path) -> dict[Path, int]:
     return {path: _file_size_bytes(path) for path in sorted(logs)}
 
 
-# minik8s does not use this. It stays for programs that import it.
-def find_full_logs(root: Path, bytes_max: int) -> list[Path]:
-    """Returns the logs of at least that size. Blocking."""
-    return [path for path, size in log_sizes(root).items() if size >= bytes_max]
-
-
 def compress_and_prune(path: Path, files_max: int) -> None:
     """Deletes the oldest files of a log that has too many, and compresses the others but the last two. Blocking."""
     earlier_files = _prune(path, files_max - 1)  # The current file counts, too.

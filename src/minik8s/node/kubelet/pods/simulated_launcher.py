@@ -9,7 +9,7 @@ from pathlib import Path
 from minik8s.api.core_v1 import Container, Pod
 from minik8s.node.kubelet.devices.claim_preparation import reserved_claims
 from minik8s.node.kubelet.images.puller import ImagePuller
-from minik8s.node.kubelet.pods import cri_configs, volume_setup
+from minik8s.node.kubelet.pods import volume_setup
 from minik8s.node.kubelet.pods.container_setup import ContainerRunOptions, container_environment
 from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.simulated_annotations import IGNORED_ANNOTATION, describe_ignored_pod_annotations
@@ -80,16 +80,11 @@ class SimulatedLauncher(PodLauncher, frozen=True):
         return view
 
     async def clean_up(self, pod: Pod) -> None:
-        """As `PodLauncher`. Only pods that an earlier release has started have files."""
+        """As `PodLauncher`. A simulated pod has no files."""
         self.tokens.forget_pod(pod.metadata.uid)
-        home = self.pod_directory(pod.metadata.uid)
-        if home.exists() or cri_configs.log_directory(self.logs_directory, pod).exists():
-            await super().clean_up(pod)
 
     async def clean_up_orphan(self, uid: str) -> None:
         """As `clean_up`."""
-        if self.pod_directory(uid).exists():
-            await super().clean_up_orphan(uid)
 
     async def _report_missing_objects(self, pod: Pod) -> None:
         """Emits an event that lists the missing objects that a pod starts without. Raises LaunchError."""

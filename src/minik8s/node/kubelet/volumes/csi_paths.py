@@ -128,7 +128,7 @@ def remove_staging_path(root: Path, use: PodVolumeUseRecord) -> None:
         with suppress(OSError):
             (_volume_devices_directory(root) / use.name).rmdir()
         return
-    _delete_record(staging.parent / _DATA)
+    durable_files.delete_file(staging.parent / _DATA)
     _remove_mount_point(staging.parent)
 
 
@@ -138,7 +138,7 @@ def delete_use_record(root: Path, use: PodVolumeUseRecord) -> None:
         device_path(root / "pods" / use.uid, use.name).unlink(missing_ok=True)
         return
     directory = target_path(root, use).parent
-    _delete_record(directory / _DATA)
+    durable_files.delete_file(directory / _DATA)
     _remove_mount_point(directory)
 
 
@@ -221,11 +221,6 @@ def _write_atomically(file: Path, document: dict[str, str]) -> None:
     """Writes a file atomically: with a partial file the volume would never be unmounted."""
     file.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
     durable_files.replace_file(file, json.dumps(document).encode())
-
-
-def _delete_record(file: Path) -> None:
-    file.with_suffix(".tmp").unlink(missing_ok=True)  # of a killed kubelet of release 0.5.0 or earlier
-    durable_files.delete_file(file)
 
 
 def _remove_mount_point(path: Path) -> None:

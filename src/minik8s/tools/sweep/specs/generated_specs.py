@@ -111,12 +111,6 @@ def _in_turns(by_purpose: Mapping[_Purpose, list[list[str]]]) -> list[list[str]]
     return [[*spec] for spec in distinct]
 
 
-# minik8s does not use this. It stays for programs that import it.
-def all_field_changes(document: Document, schema: Document) -> list[str]:
-    """Return each change that any of the generated specs has."""
-    return [*dict.fromkeys(change for spec in generate_specs(document, schema) for change in spec)]
-
-
 class _Field(NamedTuple):
     """A field of the schema, with its value in the sample or in the prerequisites."""
 

@@ -62,12 +62,6 @@ def embedded_values(path: Path, schema: Document) -> Document:
     return values
 
 
-# minik8s does not use this. It stays for programs that import it.
-def map_or_list_additions(name: str, schema: Document) -> Any:
-    """Return `kubernetes_value` for a field of which only the name is known."""
-    return kubernetes_value((name,), schema)
-
-
 def lookalike_value(path: Path, schema: Document) -> Any:
     """Return entries for a map or for variables whose values look like other types; None for other fields."""
     type_ = _type_of(path[-1], schema)
