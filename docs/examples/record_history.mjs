@@ -45,7 +45,7 @@ async function record(request, call, answerOf) {
 }
 
 const start = Number(await currentRevision());
-print({ type: "run", format: 2, revision: start, prefixes: ["orders/"] });
+print({ type: "run", format: 3, revision: start, prefixes: ["orders/"] });
 
 print({ type: "watch", id: 1, at_s: now(), key: "orders/", end: "orders0", start_revision: start + 1 });
 const watcher = await client.watch().prefix("orders/").startRevision(String(start + 1)).create();

@@ -49,7 +49,7 @@ def verify(path) -> tuple[int, dict]:
 
 def test_every_call_of_the_client_passes_among_other_writes_and_compactions(endpoint, client, tmp_path):
     old = client.put("a/1", "earlier")
-    with CallRecorder(tmp_path / "history", endpoint) as recorder:
+    with CallRecorder(tmp_path / "history", endpoint, only_writer=False) as recorder:
         recorded = recorder.wrap(client)
         assert recorded.get("a/1", revision=old).value == b"earlier"
         with recorded.watch(prefix="a/", start_revision=old) as watch, client.lock("lock") as lock:
@@ -126,9 +126,9 @@ class CarelessClient:
 
 
 def test_block_fails_with_each_mistake_of_a_program(endpoint, client):
+    start = client.put("a", "first")
     with pytest.raises(AssertionError) as failure, verified_calls(endpoint) as recorder:
         careless = recorder.wrap(CarelessClient(client), failed=GaveUp)
-        start = client.put("a", "first")
         careless.get("a")
         for value in ("twice", "missing", "failed", "unknown", "last"):
             with suppress(GaveUp, OutcomeUnknown):
@@ -144,10 +144,19 @@ def test_block_fails_with_each_mistake_of_a_program(endpoint, client):
     assert "1 failed, 1 of unknown outcome" in str(failure.value) and '"unknown"' not in str(failure.value)
 
 
+def test_block_with_other_writers_warns_of_a_change_that_is_left_over(endpoint, client):
+    with (
+        pytest.warns(UserWarning, match=r'put "a" = "twice".*`only_writer=True`') as shown,
+        verified_calls(endpoint, only_writer=False) as recorder,
+    ):
+        recorder.wrap(CarelessClient(client)).put("a", "twice")
+    assert shown[0].filename == __file__
+
+
 def test_only_writer_is_held_to_every_change_of_its_keys(endpoint, client):
     with (
         pytest.raises(AssertionError, match=r'(?s)no recorded call has put "a/2".*the program is wrong'),
-        verified_calls(endpoint, prefix="a/", only_writer=True) as recorder,
+        verified_calls(endpoint, prefix="a/") as recorder,
     ):
         recorded = recorder.wrap(client)
         with recorded.lease(60) as lease:
@@ -201,7 +210,7 @@ def test_own_update_is_held_to_the_value_that_it_has_read(endpoint, client, tmp_
         client.put(key, new)
 
     client.put("a", "idle")
-    with CallRecorder(tmp_path / "history", endpoint) as recorder:
+    with CallRecorder(tmp_path / "history", endpoint, only_writer=False) as recorder:
         recorder.wrap(update)("a", lambda kv: "mine")
     assert verify(tmp_path / "history")[0] == code
 
@@ -217,13 +226,13 @@ def test_update_is_held_to_the_revision_that_it_has_read(key, fields, layer):
 
 
 def test_calls_that_decide_makes_are_recorded(endpoint, client):
-    with verified_calls(endpoint, prefix="", only_writer=True) as recorder:
+    with verified_calls(endpoint, prefix="") as recorder:
         recorded = recorder.wrap(client)
         recorded.update("order", lambda kv: str(recorded.put("last-id", "1")))
 
 
 def test_update_that_is_passed_on_to_another_thread_is_one_call(endpoint, client):
-    with verified_calls(endpoint, prefix="", only_writer=True) as recorder, ThreadPoolExecutor(1) as pool:
+    with verified_calls(endpoint, prefix="") as recorder, ThreadPoolExecutor(1) as pool:
         recorded = recorder.wrap(client)
 
         @recorder.wrap
@@ -412,20 +421,20 @@ class Settings(CarelessClient):
         self._client.put(key, value)
 
 
-@pytest.mark.parametrize("only_writer, code", [(False, 0), (True, 3)])
-def test_report_names_the_methods_that_are_not_recorded(endpoint, client, tmp_path, only_writer, code):
+@pytest.mark.parametrize("only_writer", [False, True])
+def test_report_names_the_methods_that_are_not_recorded(endpoint, client, tmp_path, only_writer):
     with CallRecorder(tmp_path / "history", endpoint, prefix="a", only_writer=only_writer) as recorder:
         settings = recorder.wrap(Settings(client))
         copy.copy(settings).set("a", "1")
         settings["a"] = "2"
         settings.get("a")
     result, report = verify(tmp_path / "history")
-    assert result == code and report["notes"][0].endswith("not checked: __setitem__, set.")
+    assert result == 3 and report["notes"][0].endswith("not checked: __setitem__, set.")
 
 
 @pytest.mark.parametrize("name", ["cancel", "status"])
 def test_own_method_can_write_whatever_its_name(endpoint, client, tmp_path, name):
-    with CallRecorder(tmp_path / "history", endpoint, only_writer=True) as recorder:
+    with CallRecorder(tmp_path / "history", endpoint) as recorder:
         orders = recorder.wrap(SimpleNamespace(put=client.put, **{name: lambda key: client.put(key, name)}))
         orders.put("a", "new")
         getattr(orders, name)("a")
@@ -448,7 +457,7 @@ def test_report_names_the_fault_of_a_test_store():
 
 def foreign_history(client: StoreClient, *, attempts: int) -> Iterator[str]:
     """The lines of a program in another language, which has its revisions as strings."""
-    yield json.dumps({"type": "run", "format": 1, "revision": str(client.range("a").revision)}) + "\n"
+    yield json.dumps({"type": "run", "format": 3, "revision": str(client.range("a").revision)}) + "\n"
     revisions = [client.put("a", "1") for _ in range(attempts)]
     answer = {"revision": str(revisions[-1])}
     request = {"type": "put", "key": "a", "value": "1"}
@@ -500,7 +509,7 @@ def _put_under_lock(inner, key, value):
     ],
 )
 def test_inner_write_of_other_keys_is_named_and_not_accused(endpoint, client, tmp_path, write, unrecorded):
-    with CallRecorder(tmp_path / "history", endpoint, prefix="a/", only_writer=True) as recorder:
+    with CallRecorder(tmp_path / "history", endpoint, prefix="a/") as recorder:
         inner = recorder.wrap(client)
 
         @recorder.wrap
@@ -515,7 +524,7 @@ def test_inner_write_of_other_keys_is_named_and_not_accused(endpoint, client, tm
 
 
 def test_inner_call_with_a_key_of_the_outer_write_is_an_attempt(endpoint, client, tmp_path):
-    with CallRecorder(tmp_path / "history", endpoint, prefix="a/", only_writer=True) as recorder:
+    with CallRecorder(tmp_path / "history", endpoint, prefix="a/") as recorder:
         inner = recorder.wrap(client)
         recorder.wrap(lambda key, decide: inner.update(key, decide), "update")("a/1", lambda kv: "1")
         recorder.wrap(lambda prefix: inner.delete("a/1"), "delete")("a/")
@@ -525,7 +534,7 @@ def test_inner_call_with_a_key_of_the_outer_write_is_an_attempt(endpoint, client
 
 
 def test_checkpoint_of_a_wrapped_watch_is_not_accused(endpoint, client, tmp_path):
-    with CallRecorder(tmp_path / "history", endpoint, prefix="a/", only_writer=True) as recorder:
+    with CallRecorder(tmp_path / "history", endpoint, prefix="a/") as recorder:
         inner = recorder.wrap(client)
 
         @recorder.wrap
@@ -562,7 +571,7 @@ def test_watch_of_the_client_owes_the_changes_after_its_creation_and_ends_only_b
     endpoint, client, tmp_path
 ):
     revision = client.put("a", "earlier")
-    with CallRecorder(tmp_path / "history", endpoint) as recorder, StoreClient(endpoint) as other:
+    with CallRecorder(tmp_path / "history", endpoint, only_writer=False) as recorder, StoreClient(endpoint) as other:
         watch = recorder.wrap(other).watch("a")
         other.close()
         assert list(watch) == []

@@ -36,7 +36,10 @@ class Run:
             self.apply(request)
         self._first = self.state.revision
         self.events = []
-        self.records = [RunStart(FORMAT, self._first), StoreSnapshot(*EVERYTHING, self._first, self.state.keys)]
+        self.records = [
+            RunStart(FORMAT, self._first, only_writer=False),
+            StoreSnapshot(*EVERYTHING, self._first, self.state.keys),
+        ]
 
     def apply(self, request: Operation) -> CallResponse:
         """Let the store execute a request, which another writer or an attempt of the program has sent."""

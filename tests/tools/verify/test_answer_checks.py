@@ -97,7 +97,8 @@ def test_mistake_that_rests_on_the_author_of_a_value_is_marked_as_assumed():
     run.apply(Put("a", "1"))
     run.call(Range("a"), answer=CallResponse(0, (RangeResult((KeyValue("a", "1"),)),)))
     run.call(Put("a", "1"), attempts=0)
-    assert [mistake.is_assumed for mistake in run.judge().mistakes] == [True]
+    assert [mistake.is_assumed for mistake in run.judge(only_writer=True).mistakes] == [True]
+    assert run.judge().has_passed and "`only_writer=True`" in run.judge().notes[0]
 
 
 @pytest.mark.parametrize("field", ["create_revision", "version"])

@@ -83,3 +83,17 @@ def test_range_of_a_prefix_ends_as_in_etcd(prefix, key_range):
 )
 def test_range_contains_another_only_with_all_its_keys(outer, inside, outside):
     assert [inner for inner in (*inside, *outside) if contains(outer, *inner)] == inside
+
+
+@pytest.mark.parametrize(
+    "fields, only_writer",
+    [
+        (b'"format": 2', False),
+        (b'"format": 2, "only_writer": true', True),
+        (b'"format": 3', True),
+        (b'"format": 3, "only_writer": false', False),
+    ],
+)
+def test_only_writer_is_the_default_from_format_3_on(fields, only_writer):
+    (start,) = read_run([b'{"type": "run", "revision": 1, %s}\n' % fields])
+    assert start.only_writer is only_writer

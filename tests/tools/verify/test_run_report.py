@@ -42,15 +42,8 @@ def value_only(key: str, *values: str) -> CallResponse:
 @pytest.mark.parametrize(
     "fields, mistakes",
     [
-        ({"attempts": 2}, [TWICE]),
-        ({"attempts": 2, "takes_s": FAST_S}, [TWICE]),
-        ({"attempts": 4, "answer": NOTHING}, [TWICE]),
-        ({"attempts": 2, "outcome": "unknown"}, [TWICE]),
-        ({"attempts": 2, "layer": "stub"}, [TWICE]),
-        ({"attempts": 2, "layer": "client"}, []),
         ({"attempts": 0}, [MISSING]),
         ({"attempts": 0, "layer": "stub", "answer": CallResponse(5)}, ["store: acknowledged write missing"]),
-        ({"outcome": "failed"}, [FAILED]),
         ({"outcome": "failed", "attempts": 0}, []),
         ({"outcome": "unknown", "attempts": 0}, []),
         ({"outcome": "unknown"}, []),
@@ -66,25 +59,59 @@ def test_put_is_judged_among_the_writes_of_others_and_of_an_earlier_run(fields, 
     assert run.mistakes() == mistakes
 
 
+@pytest.mark.parametrize(
+    "fields, mistake",
+    [
+        ({"attempts": 2}, TWICE),
+        ({"attempts": 2, "takes_s": FAST_S}, TWICE),
+        ({"attempts": 4, "answer": NOTHING}, TWICE),
+        ({"attempts": 2, "outcome": "unknown"}, TWICE),
+        ({"attempts": 2, "layer": "stub"}, TWICE),
+        ({"outcome": "failed"}, FAILED),
+    ],
+    ids=str,
+)
+def test_change_that_is_left_over_is_a_mistake_of_an_only_writer_and_otherwise_a_note(fields, mistake):
+    run = Run(Put("a", "w1-2"), Put("a", "before"))
+    for number in range(1, 5):
+        run.call(Put("a", f"w1-{number}"), **fields if number == 2 else {})
+    assert run.mistakes(only_writer=True) == [mistake]
+    assert run.judge().has_passed and '"w1-2"' in run.judge().notes[0]
+
+
 @pytest.mark.parametrize("outcome, mistakes", [("ok", [TWICE]), ("failed", [FAILED]), ("unknown", [])])
 def test_attempt_can_arrive_long_after_its_call(outcome, mistakes):
     run = Run()
     run.call(Put("a", "first"), attempts=outcome == "ok", outcome=outcome, takes_s=SLOW_S)
     run.call(Put("a", "second"))
     run.apply(Put("a", "first"))
-    assert run.mistakes() == mistakes
+    assert run.mistakes(only_writer=True) == mistakes
 
 
 def test_repeated_transaction_whose_condition_fails_because_of_its_first_attempt_is_named():
     run = Run(Put("count", "0"))
     run.call(run.swap("count", "1"), attempts=2)
-    assert run.mistakes() == [FAILED]
+    assert run.mistakes(only_writer=True) == [FAILED]
 
 
 def test_repeated_transaction_may_show_its_caller_the_write_of_its_first_attempt():
     run = Run()
     run.call(Txn((Compare("owner", "version", 0),), (Put("owner", "me"),), (Range("owner"),)), attempts=2)
-    assert run.mistakes() == []
+    assert run.mistakes(only_writer=True) == []
+
+
+@pytest.mark.parametrize(
+    "read, mistakes",
+    [(Range("a"), []), (Range("a", "b"), []), (Range("other"), [FAILED]), (Range("a", revision=2), [FAILED])],
+    ids=["the key", "its range", "another key", "the past"],
+)
+def test_repeated_release_may_show_its_caller_that_the_key_is_gone(read, mistakes):
+    run = Run(Put("a", "mine"))
+    release = Txn((Compare("a", "mod", 2),), (Delete("a"),), (read,))
+    run.apply(release)
+    result = RangeResult(() if read.revision == 0 else (KeyValue("a", "mine"),))
+    run.call(release, attempts=0, answer=CallResponse(3, (result,), succeeded=False))
+    assert run.mistakes(only_writer=True) == mistakes
 
 
 @pytest.mark.parametrize("takes_s, has_other_writes", [(FAST_S, False), (SLOW_S, True)])
@@ -103,7 +130,7 @@ def test_update_that_is_repeated_with_a_new_value_is_applied_twice():
     first = run.swap("count", "1")
     run.apply(first)
     run.call(run.swap("count", "2"), earlier=(first,), takes_s=SLOW_S)
-    assert run.mistakes() == [TWICE]
+    assert run.mistakes(only_writer=True) == [TWICE]
 
 
 def test_two_writers_of_one_constant_value_do_not_accuse_each_other():
@@ -139,7 +166,7 @@ def test_deletion_is_judged(deletion, fields, mistakes):
     if isinstance(deletion, Txn) and fields.get("outcome") is None:
         fields = fields | {"answer": CallResponse(succeeded=True)}
     run.call(deletion, **fields)
-    assert run.mistakes() == mistakes
+    assert run.mistakes(only_writer=True) == mistakes
 
 
 @pytest.mark.parametrize("lease", [7, 0])
@@ -183,7 +210,7 @@ def test_later_deletion_does_not_excuse_a_read_that_has_missed_a_key():
     run.call(Range("a"), answer=value_only("a"))
     run.call(Put("b", "1"), answer=NOTHING)
     run.call(Delete("a"))
-    assert run.mistakes() == [STALE]
+    assert run.mistakes(only_writer=True) == [STALE]
 
 
 @pytest.mark.parametrize("serializable", [False, True])
@@ -301,7 +328,7 @@ def test_run_whose_puts_are_all_missing_is_judged_only_for_an_only_writer():
     run = Run()
     for value in "123":
         run.call(Put("a", value), attempts=0)
-    assert "`only_writer`" in run.judge().unjudged[0]
+    assert "`only_writer=True`" in run.judge().unjudged[0]
     assert run.mistakes(only_writer=True) == [MISSING] * 3
 
 
@@ -320,7 +347,7 @@ def test_condition_on_the_value_of_a_secret_is_not_checked(succeeded):
 def test_report_has_no_control_characters_and_counts_the_notes_that_it_leaves_out():
     run = Run()
     run.call(Put("a", "1"), outcome="failed", source="app\x1b[2J", error="line\nbreak")
-    report = run.judge()
+    report = run.judge(only_writer=True)
     report.notes = ["\a"] * 12
     lines = describe_run(report).splitlines()
     assert all(line.isprintable() for line in lines) and "(line\\nbreak)" in lines[2] and "  and 2 more" in lines
@@ -349,7 +376,7 @@ def test_report_has_the_call_the_revisions_the_fault_and_the_cure():
     run = Run()
     run.records += [RecordedFault(1.0, 2.0, "killed store-1"), RecordedFault(run.now_s, None, "paused store-0")]
     run.call(Put("a", "1"), attempts=2, source="app.py:7")
-    lines = describe_run(run.judge()).splitlines()
+    lines = describe_run(run.judge(only_writer=True)).splitlines()
     assert lines[1:4] == [
         "write applied twice: a mistake of the program",
         '  put "a" = "1" (app.py:7) was applied at revisions 2 and 3.',
@@ -445,7 +472,7 @@ def test_read_of_a_revision_before_the_account_is_not_judged_unless_it_has_faile
 def test_problem_of_the_recording_hides_no_mistake_and_needs_no_second_reason():
     run = Run()
     run.records.append(RecordingProblem("the store cannot be read"))
-    run.call(Put("a", "1"), attempts=2)
+    run.call(Put("a", "1"), attempts=0)
     assert run.judge().mistakes
     without_account = [record for record in run.finished() if not isinstance(record, FollowedSpan)]
     assert judge_run(without_account).unjudged == ["the store cannot be read"]

@@ -48,3 +48,26 @@ def test_end_of_a_lease_does_nothing_but_delete(has_put):
     events = [Event("put", FIRST), Event("delete", KeyValue("a", mod_revision=3))]
     events += [Event("put", KeyValue("b", "1", 3, 3, 1))] * has_put
     assert StoreAccount([], events, []).can_be_end_of_lease(3) != has_put
+
+
+def test_read_of_a_queue_looks_only_at_keys_of_its_time():
+    class CountingAccount(StoreAccount):
+        lookups = 0
+
+        def get(self, key, revision):
+            self.lookups += 1
+            return super().get(key, revision)
+
+    events = []
+    for number in range(500):
+        key, revision = f"q/{number:03}", 2 + 2 * number
+        events += [
+            Event("put", KeyValue(key, "job", revision, revision, 1)),
+            Event("delete", KeyValue(key, "", 0, revision + 1)),
+        ]
+    account = CountingAccount([], events, [])
+    for number in range(500):
+        assert [kv.key for kv in account.select("q/", "q0", 2 + 2 * number)] == [f"q/{number:03}"]
+    assert account.lookups < 20 * 500
+    assert list(account.changed_revisions("q/", "q0", 10, 900)) == list(range(11, 901))
+    assert list(account.deletion_revisions("q/", "q0", 10, 900)) == list(range(11, 901, 2))

@@ -1,6 +1,4 @@
-"""A change that no call accounts for is a mistake, or gets a note. A guess only chooses the note."""
-
-import uuid
+"""A change that no call accounts for is a mistake, or gets a note."""
 
 import pytest
 from msgspec.structs import replace
@@ -19,14 +17,7 @@ DELETED = "program: other keys deleted"
 
 def is_only_noted(run: Run) -> bool:
     report = run.judge()
-    return report.has_passed and "`only_writer`" in report.notes[0]
-
-
-def test_failed_writes_are_named_although_all_calls_are_slow():
-    run = Run()
-    for number in range(12):
-        run.call(Put(f"orders/{number}", f"worker-{uuid.UUID(int=number)}"), outcome="failed", layer="stub")
-    assert run.mistakes() == [FAILED] * 12
+    return report.has_passed and "`only_writer=True`" in report.notes[0]
 
 
 def test_report_says_what_it_assumes():
@@ -37,7 +28,7 @@ def test_report_says_what_it_assumes():
     assert run.judge().assumptions == [OWN_VALUES]
     run.call(Put("a", "3"), attempts=2)
     assert run.judge(only_writer=True).assumptions == [ONLY_WRITER]
-    assert describe_run(run.judge()).splitlines()[-2] == f"assumed: {OWN_VALUES}"
+    assert "`only_writer=False`" in describe_run(run.judge(only_writer=True)).splitlines()[-2]
 
 
 def test_client_is_blamed_for_a_repetition_only_if_nobody_else_can_have_written():
@@ -131,27 +122,6 @@ def test_what_another_writer_can_have_done_gets_a_note_and_is_a_mistake_of_an_on
     assert mistakes and NO_CALL not in mistakes
 
 
-@pytest.mark.parametrize(
-    "other, is_named",
-    [(Put("a", "w2-9"), True), (Put("b", "w1-9"), True), (Put("a", "w1-9"), False), (Put("b", "w1-1"), False)],
-    ids=str,
-)
-def test_writer_of_similar_values_turns_a_repetition_into_a_note(other, is_named):
-    run = Run()
-    run.call(Put("a", "w1-1"))
-    run.call(Put("a", "w1-2"), attempts=2)
-    run.apply(other)
-    assert run.mistakes() == [TWICE] if is_named else is_only_noted(run)
-
-
-def test_single_value_does_not_show_which_of_its_numbers_names_the_writer():
-    run = Run()
-    run.call(Put("a", "w1-2"), attempts=2)
-    run.apply(Put("a", "w1-9"))
-    assert is_only_noted(run)
-    assert TWICE in run.mistakes(only_writer=True)
-
-
 def test_all_calls_that_fit_a_change_are_named():
     run = Run()
     run.call(Put("a", "up"), outcome="failed", attempts=0, source="first")
@@ -223,6 +193,32 @@ def test_only_writer_owns_its_prefixes_and_the_keys_that_it_writes(key, is_own):
         run.call(request)
     run.apply(Put(key, "other"))
     assert run.mistakes(only_writer=True, prefixes=("p/",)) == [NO_CALL] * is_own
+
+
+@pytest.mark.parametrize("only_writer", [False, True])
+@pytest.mark.parametrize("prefixes", [(), ("a",)])
+def test_run_does_not_pass_if_an_unrecorded_method_can_have_changed_a_key_that_it_reads(only_writer, prefixes):
+    run = Run()
+    run.records.append(UnrecordedMethod("set"))
+    run.apply(Put("a", "1"))
+    run.call(Range("a"))
+    (reason,) = run.judge(only_writer=only_writer, prefixes=prefixes).unjudged
+    assert 'no recorded call has put "a"' in reason
+
+
+@pytest.mark.parametrize("prefixes", [(), ("a",)])
+def test_run_without_a_prefix_does_not_pass_if_an_unrecorded_method_can_have_changed_any_key(prefixes):
+    run = Run()
+    run.records.append(UnrecordedMethod("set"))
+    run.call(Put("a", "1"))
+    run.state = run.state._replace(revision=run.state.revision + 1)
+    assert run.judge(only_writer=True, prefixes=prefixes).has_passed == bool(prefixes)
+
+
+def test_call_with_a_wrong_change_and_a_wrong_answer_is_one_mistake():
+    run = Run(Put("a", "1"), Put("b", "1"))
+    run.call(Delete("a"), attempts=0, answer=run.apply(Delete("a", "c")))
+    assert run.mistakes(only_writer=True) == [DELETED]
 
 
 @pytest.mark.parametrize("can_write", [False, True])

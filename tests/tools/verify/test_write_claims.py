@@ -98,7 +98,7 @@ def test_inner_condition_can_fail(layer, tells_results):
 def test_inner_condition_that_fails_because_of_the_first_attempt_is_named():
     run = Run()
     run.call(Txn(success=(Txn((Compare("owner", "version", 0),), (Put("owner", "me"),)),)), attempts=2)
-    assert run.mistakes() == ["program: failed write applied"]
+    assert run.mistakes(only_writer=True) == ["program: failed write applied"]
 
 
 def test_put_that_is_applied_after_a_later_call_was_acknowledged_too_early():

@@ -2,6 +2,7 @@
 
 import atexit
 import tempfile
+import warnings
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -17,6 +18,7 @@ from minik8s.tools.recording.etcd_messages import text_of
 from minik8s.tools.recording.python_calls import key_range_of
 from minik8s.tools.recording.run_file import RunFile
 from minik8s.tools.recording.watch_log import WatchLog, start_watch_log
+from minik8s.tools.verify.mistakes import printable
 from minik8s.tools.verify.run_format import read_run
 from minik8s.tools.verify.run_report import WATCH_TIMEOUT_S, judge_run
 from minik8s.tools.verify.run_text import describe_run
@@ -39,7 +41,8 @@ class CallRecorder:
     under which all keys are the program's. `store` is a StoreCluster, a Cluster, or endpoints; it and the credentials
     default to the variables of `minik8s env`. The run ends with `close`, with a `with` block, or with the process.
 
-    With `only_writer`, the recorded calls must be the only writers of the program's keys, and are judged exactly.
+    The recorded calls must be the only writers of the program's keys, and are judged exactly. If others write these
+    keys, too, pass `only_writer=False`. A change that no call accounts for then gets only a note.
 
     Raises StoreError if the store does not answer within `timeout_s`, and OSError or ValueError as StoreClient does.
     """
@@ -50,7 +53,7 @@ class CallRecorder:
         store: "StoreCluster | ClusterHandle | str | Sequence[str] | None" = None,
         *,
         prefix: str | bytes | Sequence[str | bytes] = (),
-        only_writer: bool = False,
+        only_writer: bool = True,
         cacert: File | None = None,
         cert: File | None = None,
         key: File | None = None,
@@ -117,7 +120,8 @@ def verified_calls(
     with verified_calls(minik8s_store) as recorder, minik8s_store.client() as client:
         recorder.wrap(client).put("greeting", "hello")
 
-    Raises AssertionError with the report if there is a mistake, or if the calls cannot be judged.
+    Raises AssertionError with the report if there is a mistake, or if the calls cannot be judged. Each note of a run
+    that passes is a warning, which pytest shows.
     """
     __tracebackhide__ = True  # pytest then shows the test's own line.
     with tempfile.TemporaryDirectory(prefix="minik8s-history-") as directory:
@@ -128,6 +132,8 @@ def verified_calls(
             report = judge_run(read_run(lines), watch_timeout_s=watch_timeout_s)
     if not report.has_passed:
         raise AssertionError(describe_run(report))
+    for note in report.notes:
+        warnings.warn(printable(note), stacklevel=3)
 
 
 def _locate(store: Any, credentials: StoreTarget) -> tuple[StoreTarget, Callable[[], Sequence[LoggedFault]]]:

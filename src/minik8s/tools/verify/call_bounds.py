@@ -2,6 +2,7 @@
 
 The store's own responses and events prove such bounds. What the program's code reports narrows them, but can be false,
 and a put that is recognized only by its value can be another writer's. So `proven` has the bounds without those.
+The narrow bounds hold if all calls are right. If that has led to a contradiction, `lost_writes` says which are not.
 """
 
 from collections import Counter
@@ -10,6 +11,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from minik8s.tools.verify.history import Put, Range, Txn
+from minik8s.tools.verify.lost_writes import LostWrites
 from minik8s.tools.verify.revision_bounds import RevisionCeilings, RevisionFloors
 from minik8s.tools.verify.run_format import ProgramCall
 from minik8s.tools.verify.store_account import StoreAccount
@@ -50,7 +52,10 @@ class CallBounds:
         last: int,
         store_sightings: Sequence[Sighting],
         watch_sightings: Iterable[Sighting],
+        expects_losses: bool = False,
     ) -> None:
+        self.lost_ceilings: dict[int, int] = {}
+        """The ceilings of the calls that are taken for lost, by the `id` of the call."""
         self._account = account
         self._calls = calls
         self._first = first
@@ -63,15 +68,15 @@ class CallBounds:
 
         self._writes = [(placed.call, revision) for placed in self.calls if (revision := self._own_revision(placed))]
         self.ceilings = RevisionCeilings(last, [(call.begin_s, revision) for call, revision in self._writes])
-        self._add_unstated_revisions()
+        self._add_unstated_revisions(LostWrites(account, calls, first) if expects_losses else None)
 
     def floors(self) -> RevisionFloors:
         return self._floors_of(self._sightings)
 
     def proven(self, call: ProgramCall) -> tuple[int, int]:
-        """Return the floor and the ceiling of a call by the word of the store alone."""
+        """Return the floor and the ceiling of a call by the word of the store alone, and by counts."""
         floors, ceilings = self._proven_bounds
-        return floors.before(call.begin_s), ceilings.at(call.end_s)
+        return floors.before(call.begin_s), self.lost_ceilings.get(id(call), ceilings.at(call.end_s))
 
     @cached_property
     def _proven_bounds(self) -> tuple[RevisionFloors, RevisionCeilings]:
@@ -117,14 +122,18 @@ class CallBounds:
                 return next(self._account.put_revisions(put.key, put.value, placed.floor, self._last), 0)
         return 0
 
-    def _add_unstated_revisions(self) -> None:
+    def _add_unstated_revisions(self, losses: LostWrites | None) -> None:
         """Set the ceilings, and raise the floors by the writes whose answers state no revision."""
         floors = RevisionFloors(0)
         for placed in self.calls:
             call = placed.call
             placed.floor = max(placed.floor, floors.before(call.begin_s))
             placed.ceiling = max(placed.floor, self.ceilings.at(call.end_s))
-            if call.outcome == "ok" and not call.answer.revision and (revision := self._earliest_effect(placed)):
+            if call.outcome != "ok" or call.answer.revision or not (revision := self._earliest_effect(placed)):
+                continue
+            if losses and call.layer == "program" and (after := losses.lost_before(call, placed.floor, revision)):
+                placed.ceiling = self.lost_ceilings[id(call)] = after - 1
+            else:
                 floors.add(call.end_s, revision)
                 self._sightings.append((call.end_s, revision))
 

@@ -56,7 +56,7 @@ CURES = {
     ),
     MistakeKind.NO_CALL: (
         "Make every write through the recorder, with its key and its value as they reach the store. If others write "
-        "these keys, too, leave out `only_writer`."
+        "these keys, too, pass `only_writer=False`."
     ),
     MistakeKind.WATCH_GAP: (
         "Resume a watch at the revision of the last delivered event plus one, and not from now on or from the revision "
@@ -79,7 +79,8 @@ class Mistake(NamedTuple):
     text: str
     begin_s: float = 0.0
     end_s: float = 0.0
-    is_assumed: bool = False  # It is a mistake only if nobody else writes the program's values.
+    is_assumed: bool = False  # It is a mistake only if nobody else writes the program's keys.
+    call: ProgramCall | None = None
 
 
 def culprit_of(layer: Layer) -> Culprit:
@@ -89,7 +90,8 @@ def culprit_of(layer: Layer) -> Culprit:
 
 def call_mistake(kind: MistakeKind, call: ProgramCall, text: str, culprit: Culprit | None = None) -> Mistake:
     """Return the mistake of a call. `text` continues a sentence that begins with the call."""
-    return Mistake(kind, culprit or culprit_of(call.layer), f"{describe_call(call)} {text}", call.begin_s, call.end_s)
+    text = f"{describe_call(call)} {text}"
+    return Mistake(kind, culprit or culprit_of(call.layer), text, call.begin_s, call.end_s, call=call)
 
 
 def describe_call(call: ProgramCall) -> str:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from minik8s.tools.verify.history import BadHistory, CallResponse, Compare, Event, KeyValue, Operation, Txn
 
-FORMAT = 2
+FORMAT = 3
 SECRETS = "/registry/secrets/"  # A history has no value below this prefix.
 
 Layer: TypeAlias = Literal["program", "stub", "client"]
@@ -34,7 +34,7 @@ class RunStart(_Record, frozen=True, tag="run"):
     revision: Annotated[int, msgspec.Meta(ge=1, le=2**63 - 1)]  # An empty store is at revision 1.
     prefixes: tuple[str, ...] = ()  # All keys below them are the program's, so that one watch can follow many keys.
     has_account: bool = False  # The file contains the store's account.
-    only_writer: bool = False  # Nobody else changes the keys below the prefixes, and those that the calls write.
+    only_writer: bool = True  # Nobody else changes the keys below the prefixes, and those that the calls write.
 
 
 class ProgramCall(_Record, frozen=True, tag="call"):
@@ -158,6 +158,7 @@ class _Heading(msgspec.Struct):
     format: Any = FORMAT
     outcome: Any = None
     id: Any = None
+    only_writer: Any = None
 
 
 # JavaScript has etcd's 64-bit numbers as strings, which a decoder accepts unless it is strict.
@@ -196,6 +197,9 @@ def read_run(lines: Iterable[bytes]) -> Iterator[RunRecord]:
             if isinstance(record, RunStart) and has_start:
                 raise ValueError("a second run begins: give each run a file of its own")
             has_start = True
+            if isinstance(record, RunStart) and record.format < 3:  # There, a missing `only_writer` is false.
+                is_given = msgspec.json.decode(line, type=_Heading).only_writer is not None
+                record = replace(record, only_writer=is_given and record.only_writer)
             _check_watch_id(record, watch_ids)
             if not line.isascii() or b"\\u" in line:
                 _check_latin_1(record)

@@ -7,8 +7,9 @@ records ─▶ store_account ─▶ call_bounds ─┬─▶ write_claims ─┬
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from copy import deepcopy
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from minik8s.tools.verify.answer_checks import AnswerChecker
 from minik8s.tools.verify.blanked_conditions import without_blanked_conditions
@@ -35,12 +36,12 @@ from minik8s.tools.verify.run_format import (
 )
 from minik8s.tools.verify.store_account import StoreAccount
 from minik8s.tools.verify.surplus_changes import SurplusFinder
-from minik8s.tools.verify.surplus_verdicts import SurplusVerdicts
+from minik8s.tools.verify.surplus_verdicts import SETTLE, WRAP, SurplusVerdicts
 from minik8s.tools.verify.write_claims import WriteClaims
 from minik8s.tools.verify.write_effects import reported_operations, reported_puts, writes_in
 
 WATCH_TIMEOUT_S = 5.0
-ONLY_WRITER = "the recorded calls are the only writers of the program's keys, as `only_writer` says"
+ONLY_WRITER = "only the recorded calls write the program's keys. If others do, too, record with `only_writer=False`"
 OWN_VALUES = "nobody else writes the program's values, or makes its deletions"
 _WRONG_ANSWERS_MAX = 1000  # Each can take a long search, and more of them would tell nothing new.
 _PUTS_FOR_WRONG_STORE_MIN = 3
@@ -70,6 +71,17 @@ class RunReport:
     @property
     def has_passed(self) -> bool:
         return not self.mistakes and not self.unjudged
+
+
+class _Run(NamedTuple):
+    """What a history has besides its calls."""
+
+    start: RunStart
+    end: RunEnd
+    account: StoreAccount
+    watches: Sequence[ProgramWatch]
+    unrecorded: Sequence[UnrecordedMethod]
+    watch_timeout_s: float
 
 
 def judge_run(records: Iterable[RunRecord], *, watch_timeout_s: float = WATCH_TIMEOUT_S) -> RunReport:
@@ -109,18 +121,38 @@ def judge_run(records: Iterable[RunRecord], *, watch_timeout_s: float = WATCH_TI
     if not spans and report.unjudged:
         return report
 
-    bounds = CallBounds(
-        account,
-        without_blanked_conditions(calls, report.notes),
-        first=start.revision,
-        last=end.revision,
-        store_sightings=[(batch.at_s, batch.revision) for batch in changes],
-        watch_sightings=_sightings_of_watches(watches),
-    )
+    calls = without_blanked_conditions(calls, report.notes)
+    store_sightings = [(batch.at_s, batch.revision) for batch in changes]
+
+    def place_calls(*, expects_losses: bool) -> CallBounds:
+        return CallBounds(
+            account,
+            calls,
+            first=start.revision,
+            last=end.revision,
+            store_sightings=store_sightings,
+            watch_sightings=_sightings_of_watches(watches),
+            expects_losses=expects_losses,
+        )
+
+    run = _Run(start, end, account, watches, unrecorded, watch_timeout_s)
+    verdict = _judge_placed_calls(run, place_calls(expects_losses=False), deepcopy(report))
+    # The mistakes prove that the calls are not all right. Lost writes may explain the same facts with fewer of them.
+    if verdict.mistakes and (bounds := place_calls(expects_losses=True)).lost_ceilings:
+        with_losses = _judge_placed_calls(run, bounds, report)
+        if with_losses.mistakes and len(with_losses.mistakes) <= len(verdict.mistakes):
+            return with_losses
+    return verdict
+
+
+def _judge_placed_calls(run: _Run, bounds: CallBounds, report: RunReport) -> RunReport:
+    """Add the findings about the calls and the watches to a report, and return it."""
+    start, end, account, watches, unrecorded, watch_timeout_s = run
     claims = WriteClaims(account, bounds.calls, end.revision)
     covered = _covered_calls(bounds.calls, account, start, end, report)
     unproven = _judge_answers(covered, account, bounds, start, report)
     _judge_surplus(covered, account, claims, start, end, report, unrecorded)
+    _report_unseen_writes(run, report)
     _report_contradictions(unproven, start, report)
     _note_repetition_by_caller(covered, report)
 
@@ -138,7 +170,7 @@ def judge_run(records: Iterable[RunRecord], *, watch_timeout_s: float = WATCH_TI
     if report.mistakes and (reason := _find_mismatch(covered, account, start, report)):
         report.mistakes = []
         report.unjudged.append(reason)
-    report.assumptions = _assumptions(covered, start, report)
+    report.assumptions = _assumptions(covered, start)
     return report
 
 
@@ -175,15 +207,15 @@ def _sightings_of_watches(watches: Sequence[ProgramWatch]) -> Iterator[Sighting]
 def _judge_answers(
     calls: Sequence[PlacedCall], account: StoreAccount, bounds: CallBounds, start: RunStart, report: RunReport
 ) -> list[Mistake]:
-    """Report the wrong answers, and return those of the store that are wrong only by the program's word."""
+    """Report the wrong answers, and return those that are wrong only by the program's word about its writes."""
     checker = AnswerChecker(account)
     unproven = []
     for placed in calls:
         if placed.call.outcome != "ok" or not (mistake := checker.check(placed)):
             continue
         is_proven = _is_proven(mistake, placed, account, bounds, checker)
-        if is_proven or mistake.culprit == "program":
-            report.mistakes.append(mistake._replace(is_assumed=not is_proven and not start.only_writer))
+        if is_proven or (mistake.culprit == "program" and start.only_writer):
+            report.mistakes.append(mistake._replace(is_assumed=not is_proven))
         else:
             unproven.append(mistake)
         if len(report.mistakes) >= _WRONG_ANSWERS_MAX:
@@ -203,6 +235,18 @@ def _judge_answers(
     return unproven
 
 
+def _report_unseen_writes(run: _Run, report: RunReport) -> None:
+    """Without a prefix, the account lacks the keys that only unrecorded methods write."""
+    if run.start.prefixes or report.unjudged or not any(method.can_write for method in run.unrecorded):
+        return
+    seen = {revision for revision, _ in run.account.changes if run.start.revision < revision <= run.end.revision}
+    if unseen_count := run.end.revision - run.start.revision - len(seen):
+        report.unjudged.append(
+            f"some methods are not recorded, and {unseen_count} revisions have changed keys that no recorded call "
+            f"names. {WRAP}, or name the `prefix` of the program's keys"
+        )
+
+
 def _report_contradictions(unproven: Sequence[Mistake], start: RunStart, report: RunReport) -> None:
     """Without another writer, such answers show a mistake, but not whose it is. So the run must not pass."""
     if not unproven:
@@ -215,8 +259,8 @@ def _report_contradictions(unproven: Sequence[Mistake], start: RunStart, report:
         )
     else:
         report.notes.append(
-            f"Answers of the store that contradict what the program's own code has reported: {len(unproven)}. "
-            f"For example, {example}"
+            f"Answers that contradict what the program's own code has reported: {len(unproven)}. "
+            f"For example, {example}" + ("" if start.only_writer else f" {SETTLE}")
         )
 
 
@@ -255,6 +299,9 @@ def _judge_surplus(
     verdicts = SurplusVerdicts(
         account, start, calls, surpluses, has_all_calls=not report.unjudged, has_unrecorded_methods=can_write
     )
+    # A call with a wrong change often has a wrong answer, too. That is one mistake.
+    accused = {(id(mistake.call), mistake.culprit) for mistake in verdicts.mistakes if mistake.call}
+    report.mistakes = [mistake for mistake in report.mistakes if (id(mistake.call), mistake.culprit) not in accused]
     report.mistakes += verdicts.mistakes
     report.notes += verdicts.notes
     report.unjudged += verdicts.unjudged
@@ -312,11 +359,11 @@ def _is_applied_put(placed: PlacedCall) -> bool:
     return placed.call.outcome == "ok" and placed.revision > 0 and bool(reported_puts(placed.call))
 
 
-def _assumptions(calls: Sequence[PlacedCall], start: RunStart, report: RunReport) -> list[str]:
+def _assumptions(calls: Sequence[PlacedCall], start: RunStart) -> list[str]:
     assumptions = [ONLY_WRITER] if start.only_writer else []
     # A put that does not state its revision passes because the store has its value, whoever has written that.
     has_unstated_put = any(not placed.call.answer.revision and _is_applied_put(placed) for placed in calls)
-    if any(mistake.is_assumed for mistake in report.mistakes) or (has_unstated_put and not start.only_writer):
+    if has_unstated_put and not start.only_writer:
         assumptions.append(OWN_VALUES)
     return assumptions
 
@@ -335,5 +382,5 @@ def _find_mismatch(calls: Sequence[PlacedCall], account: StoreAccount, start: Ru
         return ""
     return (
         "the store has none of the acknowledged puts. Either all are lost, or this is another store, or the program "
-        "changes the keys or the values after they are recorded. With `only_writer`, they count as lost"
+        "changes the keys or the values after they are recorded. With `only_writer=True`, they count as lost"
     )

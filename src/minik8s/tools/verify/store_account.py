@@ -9,10 +9,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from heapq import merge
+from itertools import groupby
 
 from minik8s.tools.verify.etcd_model import ModelState, execute_request
 from minik8s.tools.verify.history import Delete, Event, KeyValue, Operation, Put, Range, Txn
 from minik8s.tools.verify.run_format import FollowedSpan, KeyRange, StoreSnapshot, contains
+
+_PERIOD_CHANGES_MIN = 16
 
 
 class StoreAccount:
@@ -57,15 +60,19 @@ class StoreAccount:
 
     def select(self, key: str, end: str, revision: int) -> tuple[KeyValue, ...]:
         """Return the keys of a range at a revision, in their order."""
-        return tuple(kv for name in self._keys_in(key, end) if (kv := self.get(name, revision)))
+        names: Sequence[str] = (key,)
+        if end:
+            starts, keys = self._periods
+            names = _keys_in(keys[bisect_right(starts, max(0, revision)) - 1], key, end)
+        return tuple(kv for name in names if (kv := self.get(name, revision)))
 
     def changed_revisions(self, key: str, end: str, after: int, last: int) -> Iterator[int]:
         """Yield the revisions up to `last` at which a range has changed, ascending. A revision can be repeated."""
-        return merge(*(_between(self._revisions.get(name, ()), after, last) for name in self._keys_in(key, end)))
+        return self._revisions_in(self._revisions, key, end, after, last)
 
     def deletion_revisions(self, key: str, end: str, after: int, last: int) -> Iterator[int]:
         """Yield the revisions up to `last` at which a key of a range was deleted, like `changed_revisions`."""
-        return merge(*(_between(self._deletions.get(name, ()), after, last) for name in self._keys_in(key, end)))
+        return self._revisions_in(self._deletions, key, end, after, last)
 
     def changes_at(self, revision: int) -> Sequence[Event]:
         return self._changes_by_revision.get(revision, ())
@@ -91,7 +98,7 @@ class StoreAccount:
     def events(self, key: str, end: str, after: int, last: int) -> list[Event]:
         """Return the changes of a range up to `last`, in the order of their revisions."""
         places = []
-        for name in self._keys_in(key, end):
+        for name in _keys_in(self._keys, key, end):
             places += [(revision, name) for revision in _between(self._revisions.get(name, ()), after, last)]
         return [self.changes[place] for place in sorted(places) if place in self.changes]
 
@@ -116,11 +123,38 @@ class StoreAccount:
             changes[revision].append(change)
         return changes
 
-    def _keys_in(self, key: str, end: str) -> Sequence[str]:
+    @cached_property
+    def _periods(self) -> tuple[list[int], list[list[str]]]:
+        """The first revisions of consecutive periods, and the sorted keys that exist or change in each of them.
+
+        So a read of a range does not look at all keys that the range has ever had. A period has at least as many
+        changes as it has keys at its start, which keeps the index as small as the account.
+        """
+        starts = [0]
+        keys: list[set[str]] = [set()]
+        changes_left = _PERIOD_CHANGES_MIN
+        places = sorted((revision, key) for key, revisions in self._revisions.items() for revision in revisions)
+        for revision, group in groupby(places, key=lambda place: place[0]):
+            if changes_left <= 0:
+                starts.append(revision)
+                keys.append({key for key in keys[-1] if self.get(key, revision - 1)})
+                changes_left = max(_PERIOD_CHANGES_MIN, len(keys[-1]))
+            changed = [key for _, key in group]
+            keys[-1].update(changed)
+            changes_left -= len(changed)
+        return starts, list(map(sorted, keys))
+
+    def _revisions_in(self, by_key: dict[str, list[int]], key: str, end: str, after: int, last: int) -> Iterator[int]:
         if not end:
-            return (key,)
-        stop = len(self._keys) if end == "\0" else bisect_left(self._keys, end)
-        return self._keys[bisect_left(self._keys, key) : stop]
+            yield from _between(by_key.get(key, ()), after, last)
+            return
+        starts, keys = self._periods
+        for period in range(bisect_right(starts, max(0, after)) - 1, bisect_right(starts, last)):
+            stop = min(last, starts[period + 1] - 1) if period + 1 < len(starts) else last
+            yield from merge(
+                *(_between(by_key.get(name, ()), after, stop) for name in _keys_in(keys[period], key, end))
+            )
+            after = stop
 
     def _add_event(self, event: Event) -> None:
         kv = event.kv
@@ -139,7 +173,7 @@ class StoreAccount:
     def _add_snapshot(self, snapshot: StoreSnapshot) -> None:
         revision = snapshot.revision
         kvs = {kv.key: kv for kv in snapshot.kvs}
-        for key in self._keys_in(snapshot.key, snapshot.end):
+        for key in _keys_in(self._keys, snapshot.key, snapshot.end):
             if self.get(key, revision) == kvs.get(key):
                 continue
             if self.covers(key, "", revision - 1, revision):
@@ -157,6 +191,13 @@ class StoreAccount:
                 if not is_next and self.covers(key, "", revision - 1, revision):
                     self.contradictions.append(f"the events of {key!r} skip a change before revision {revision}")
                 previous = kv
+
+
+def _keys_in(keys: Sequence[str], key: str, end: str) -> Sequence[str]:
+    if not end:
+        return (key,)
+    stop = len(keys) if end == "\0" else bisect_left(keys, end)
+    return keys[bisect_left(keys, key) : stop]
 
 
 def _between(revisions: Sequence[int], after: int, last: int) -> Iterator[int]:

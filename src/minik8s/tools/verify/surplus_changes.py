@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from itertools import groupby, islice
 
 from minik8s.tools.verify.call_bounds import PlacedCall
-from minik8s.tools.verify.history import Delete, Event, Put, RangeResult, in_range
+from minik8s.tools.verify.history import Delete, Event, Put, Range, Txn, in_range
 from minik8s.tools.verify.store_account import StoreAccount
-from minik8s.tools.verify.true_answers import needs_no_change
-from minik8s.tools.verify.write_effects import keys_written, reported_results, rounds_of, writes_in
+from minik8s.tools.verify.true_answers import is_answer_at, needs_no_change, states
+from minik8s.tools.verify.write_effects import keys_written, reported_operations, rounds_of, writes_in
 
 _CANDIDATES_MAX = 64  # of the calls with a change's key and value, those that began last before it
 _SUSPECTS_MAX = 5
@@ -43,6 +43,7 @@ class SurplusFinder:
     ):
         self._account = account
         self._owners = owners
+        self._have_shown: set[PlacedCall] = set()  # Each call can show only one change as its own.
         # All lists are sorted by floor. None stands for a deletion, and for a put that keeps the value.
         self._calls_by_write: dict[tuple[str, str | None], list[PlacedCall]] = defaultdict(list)
         self._range_deletions: list[PlacedCall] = []
@@ -59,13 +60,14 @@ class SurplusFinder:
                     self._calls_by_write[write.key, write.value].append(placed)
 
     def find(self, unclaimed: Sequence[Event]) -> Iterator[Surplus]:
-        """Yield the surplus of each revision, unless a call has shown its caller that it has made the changes."""
+        """Yield the surplus of each revision, unless a call that fits has shown its caller what has become of them."""
         for revision, group in groupby(unclaimed, key=lambda change: change.kv.mod_revision):
             changes = list(group)
             keys = {change.kv.key for change in changes}
             candidates = sorted(self._calls_before(changes), key=lambda placed: _likelihood(placed, revision))[::-1]
-            showing = (placed for placed in candidates if _shows_revision(placed, revision))
-            if any(self._fits(placed, revision, keys) for placed in showing):
+            showing = (placed for placed in candidates if self._reads_after(placed, revision, keys))
+            if author := next((placed for placed in showing if self._fits(placed, revision, keys)), None):
+                self._have_shown.add(author)
                 continue
             fitting = (placed for placed in candidates if self._fits(placed, revision, keys))
             suspects = list(islice(fitting, _SUSPECTS_MAX))
@@ -90,6 +92,18 @@ class SurplusFinder:
         for group in groups:
             calls += _last_before(group, changes[0].kv.mod_revision)
         return list(dict.fromkeys(calls))
+
+    def _reads_after(self, placed: PlacedCall, revision: int, keys: set[str]) -> bool:
+        """Whether a transaction has not written, but has read a changed key at a revision or later, as a retry does."""
+        call = placed.call
+        if placed.revision or placed in self._have_shown or call.outcome != "ok" or not isinstance(call.request, Txn):
+            return False
+        reads = [read for read in reported_operations(call) if isinstance(read, Range) and read.revision <= 0]
+        if not call.answer.results or not any(in_range(key, read.key, read.end) for read in reads for key in keys):
+            return False
+        last = call.answer.revision or placed.ceiling
+        later_states = states(self._account, call.request, revision, last)
+        return revision <= last and any(is_answer_at(self._account, call, state) for state in later_states)
 
     def _lacks_change(self, placed: PlacedCall) -> bool:
         """Whether the program's code has acknowledged a write for which the store has no change."""
@@ -121,14 +135,6 @@ def _likelihood(placed: PlacedCall, revision: int) -> tuple[bool, bool, float]:
     call = placed.call
     is_after_own_change = 0 < placed.revision < revision and call.answer.revision > 0
     return not is_late(placed, revision), not is_after_own_change, call.end_s - call.begin_s
-
-
-def _shows_revision(placed: PlacedCall, revision: int) -> bool:
-    """Whether a transaction has found its own first attempt, and has shown it to its caller instead of writing."""
-    if placed.revision:
-        return False
-    reads = [result for result in reported_results(placed.call) if isinstance(result, RangeResult)]
-    return any(kv.mod_revision == revision for read in reads for kv in read.kvs or ())
 
 
 def _has_part(placed: PlacedCall, changes: Sequence[Event]) -> bool:

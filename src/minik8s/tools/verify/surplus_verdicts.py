@@ -2,8 +2,7 @@
 
 | the changes fit               | the program is the only writer | others may write                                   |
 |-------------------------------|--------------------------------|----------------------------------------------------|
-| a call that says otherwise    | mistake                        | mistake by assumption; note after a guess, or for  |
-|                               |                                | the store's client                                 |
+| a call that says otherwise    | mistake                        | note                                               |
 | a part of an open call        | mistake                        | note                                               |
 | a branch that has not run     | mistake                        | note                                               |
 | the revision of a deletion    | mistake                        | mistake if the call states the revision; else note |
@@ -11,6 +10,8 @@
 | the end of a lease            | note, if it can be a call's    | note, if it can be a call's                        |
 | nothing, during a deletion    | mistake                        | note, if that deletion has no change               |
 | nothing                       | mistake                        | another writer                                     |
+
+If an unrecorded method can have made a change that fits no call, the run is not judged.
 """
 
 from collections import defaultdict
@@ -29,13 +30,13 @@ from minik8s.tools.verify.mistakes import (
     quote,
     shortened,
 )
-from minik8s.tools.verify.other_writers import OtherWriters
 from minik8s.tools.verify.run_format import RunStart
 from minik8s.tools.verify.store_account import StoreAccount
 from minik8s.tools.verify.surplus_changes import Surplus
 from minik8s.tools.verify.write_effects import reports_change, rounds_of, takes_reported_branches, writes_in
 
-_SETTLE = "If nobody else writes the program's keys, record it with `only_writer`, which settles this."
+SETTLE = "If nobody else writes the program's keys, record it with `only_writer=True`, which settles this."
+WRAP = 'Record each method that writes, as with `recorder.wrap(client.save, "put")`'
 
 
 class SurplusVerdicts:
@@ -58,11 +59,11 @@ class SurplusVerdicts:
         """The number of changes that are put down to other writers."""
         self._account = account
         self._start = start
-        self._others = OtherWriters(account, start.revision, calls, surpluses)
         writes = {write for placed in calls for write in writes_in(rounds_of(placed.call))}
         self._own_keys = {write.key for write in writes}
         self._own_ranges = {(write.key, write.end) for write in writes if isinstance(write, Delete) and write.end}
-        has_strays = start.only_writer and any(map(self._is_stray, surpluses))
+        self._has_unrecorded_methods = has_unrecorded_methods
+        has_strays = any(map(self._is_stray, surpluses))
         self._is_exact = start.only_writer and has_all_calls and not (has_unrecorded_methods and has_strays)
         self._can_blame_store = not has_strays and not has_unrecorded_methods
         self._accused: dict[PlacedCall, list[Surplus]] = defaultdict(list)
@@ -92,7 +93,7 @@ class SurplusVerdicts:
             self._doubt(surplus, surplus.partial_suspects[0])
         else:
             self.foreign += len(surplus.changes)
-            if self._start.only_writer and self._is_stray(surplus):
+            if (self._start.only_writer or self._has_unrecorded_methods) and self._is_stray(surplus):
                 self._strays.append(surplus)
             elif surplus.idle_deletions:
                 call = surplus.idle_deletions[0].call
@@ -104,15 +105,13 @@ class SurplusVerdicts:
         of_program = [placed for placed in surplus.suspects if placed.call.layer != "client"]
         if self._is_exact:
             self._accused[(of_program or surplus.suspects)[0]].append(surplus)
-        elif len(of_program) < len(surplus.suspects) or self._others.can_have_made(surplus):
-            self._doubt(surplus, surplus.suspects[0])
         else:
-            self._accused[surplus.suspects[0]].append(surplus)
+            self._doubt(surplus, surplus.suspects[0])
 
     def _judge_other_branch(self, surplus: Surplus, owner: PlacedCall) -> None:
         if self._is_exact and owner.call.layer == "program":
             text = f"was applied at revision {surplus.revision} with a put of the branch that has not run."
-            self.mistakes.append(call_mistake(MistakeKind.WRONG_ANSWER, owner.call, text))
+            self.mistakes.append(call_mistake(MistakeKind.WRONG_ANSWER, owner.call, text)._replace(is_assumed=True))
         else:
             self._doubt(surplus, owner)
 
@@ -127,7 +126,8 @@ class SurplusVerdicts:
         if not any(isinstance(write, Delete) for write in writes_in(rounds_of(call))):
             self._side_effects.append(f"{describe_call(call)} {text}")
         elif is_stated or (self._is_exact and call.layer == "program"):
-            self.mistakes.append(call_mistake(MistakeKind.DELETED_TOO_MUCH, call, f"{text}."))
+            mistake = call_mistake(MistakeKind.DELETED_TOO_MUCH, call, f"{text}.")
+            self.mistakes.append(mistake._replace(is_assumed=not is_stated))
         elif self._is_exact:  # A stub deletes what it is asked to, so these are the keys of an unrecorded call.
             self._strays.append(surplus)
         else:
@@ -142,7 +142,8 @@ class SurplusVerdicts:
         """Whether the program's keys have changed, and no call has a part in it."""
         if surplus.owner or surplus.suspects or surplus.partial_suspects:
             return False
-        is_own = any(self._is_own_key(change.kv.key) for change in surplus.changes)
+        # An unrecorded method can also write the keys that the recorded calls only read.
+        is_own = self._has_unrecorded_methods or any(self._is_own_key(change.kv.key) for change in surplus.changes)
         return is_own and not self._account.can_be_end_of_lease(surplus.revision)
 
     def _is_own_key(self, key: str) -> bool:
@@ -156,17 +157,17 @@ class SurplusVerdicts:
             if mistake.culprit == "store" and not self._can_blame_store:
                 self._doubts.append(mistake.text.removesuffix("."))
             else:
-                self.mistakes.append(mistake._replace(is_assumed=not self._is_exact))
+                self.mistakes.append(mistake._replace(is_assumed=True))
         strays = [_describe_stray(surplus) for surplus in self._strays]
         if self._is_exact:
-            self.mistakes += [Mistake(MistakeKind.NO_CALL, "program", text) for text in strays]
-        elif self._start.only_writer and (strays or self._doubts):
+            self.mistakes += [Mistake(MistakeKind.NO_CALL, "program", text, is_assumed=True) for text in strays]
+        elif strays or (self._start.only_writer and self._doubts):
             example = (strays or self._doubts)[0].removesuffix(".")
             self.unjudged.append(
-                f"`only_writer` needs all writes, but some calls are not recorded or checked: {example}"
+                f"some calls are not recorded or checked, and a change is left over: {example}. {WRAP}"
             )
 
-        advice = "" if self._start.only_writer else f" {_SETTLE}"
+        advice = "" if self._start.only_writer else f" {SETTLE}"
         for examples, subject, remark in (
             (self._doubts, "Changes that are another writer's, or else repeated, failed or wrong writes", advice),
             (self._lease_ends, "Deletions that are the end of a lease, or else a mistake", ""),

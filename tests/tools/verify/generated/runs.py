@@ -24,8 +24,6 @@ class TrueMistake(NamedTuple):
 @dataclass
 class GeneratedRun:
     style: Style
-    has_rivals: bool
-    """Whether another writer has put a value of the program, or has deleted one of its keys."""
     has_others: bool
     mistakes: list[TrueMistake]
     records: list[dict]
@@ -61,7 +59,7 @@ def generate(seed: int) -> GeneratedRun:
     watch, watch_mistakes = _watch(rng, habit, events, start, world.now_s)
     span = {"key": PREFIX, "end": PREFIX_END}
     records = [
-        {"type": "run", "format": 2, "revision": start, "prefixes": [PREFIX], "has_account": True},
+        {"type": "run", "format": 3, "revision": start, "prefixes": [PREFIX], "has_account": True},
         {"type": "snapshot", **span, "revision": start, "kvs": world.read(PREFIX, PREFIX_END, start)},
         *(deed.line for deed in program.deeds),
         *sightings,
@@ -71,9 +69,8 @@ def generate(seed: int) -> GeneratedRun:
         {"type": "followed", **span, "first": start, "last": world.revision},
     ]
     foreign = [event for other in others for deed in other.deeds for event in _events_of(world, deed)]
-    has_rivals = any(_can_make(deed, event) for deed in program.deeds for event in foreign)
     mistakes = [*_Truth(world, program.deeds, sightings).mistakes(), *watch_mistakes]
-    return GeneratedRun(style, has_rivals, bool(foreign), mistakes, records)
+    return GeneratedRun(style, bool(foreign), mistakes, records)
 
 
 def _sight(world: World, sightings: list[dict], count: int) -> Steps:
@@ -180,9 +177,11 @@ class _Truth:
         return TrueMistake(kind, [other.source for other in [deed, *alike]], True, has_trace=not is_hidden)
 
     def _contradicts(self, deed: Deed) -> bool:
-        """Whether the answer reports other conditions than those of the change, and does not show the change."""
+        """Whether the answer reports other conditions than those of the change, and reads none of its keys."""
         answer = deed.line["answer"]
-        return deed.outcomes[0] != answer.get("succeeded") and f", {deed.revisions[0]}, " not in json.dumps(answer)
+        changed_keys = {kv[0] for _, kv in _events_of(self._world, deed)}
+        is_shown = not changed_keys.isdisjoint(_keys_read(deed.line["request"], answer))
+        return deed.outcomes[0] != answer.get("succeeded") and not is_shown
 
     def _has_own_change(self, deed: Deed) -> bool:
         return any(not self._looks_like_end_of_lease(revision) for revision in deed.revisions)
@@ -194,6 +193,15 @@ class _Truth:
 
 def _events_of(world: World, deed: Deed) -> list:
     return [event for revision in deed.revisions for event in world.changes[revision]]
+
+
+def _keys_read(request: dict, result: dict) -> Iterator[str]:
+    if request["type"] == "range":
+        yield request["key"]
+    elif request["type"] == "txn" and result.get("results"):
+        branch = request["success" if result["succeeded"] else "failure"]
+        for operation, inner_result in zip(branch, result["results"], strict=True):
+            yield from _keys_read(operation, inner_result)
 
 
 def _rounds(deed: Deed) -> list[dict]:

@@ -9,7 +9,7 @@ from collections import Counter
 import pytest
 
 from minik8s.tools.verify.run_format import read_run
-from minik8s.tools.verify.run_report import OWN_VALUES, RunReport, judge_run
+from minik8s.tools.verify.run_report import RunReport, judge_run
 from minik8s.tools.verify.run_text import describe_run
 from tests.tools.verify.generated.runs import GeneratedRun, TrueMistake, generate
 
@@ -27,9 +27,7 @@ def breaches(run: GeneratedRun, report: RunReport, *, only_writer: bool) -> list
     if any(mistake.culprit == "store" for mistake in report.mistakes):
         wrong.append("the store is accused")
     if report.mistakes and not run.mistakes:
-        is_excused = run.has_rivals and OWN_VALUES in report.assumptions
-        if not is_excused or run.style.values == "counters" or not all(named.is_assumed for named in report.mistakes):
-            wrong.append("a correct program is accused")
+        wrong.append("a correct program is accused")
     for mistake in run.mistakes:
         if not mistake.has_trace or is_named(mistake, report):
             continue
@@ -50,11 +48,19 @@ def check(seeds: range) -> tuple[Counter[str], list[str]]:
             report = judge_run(read_run(run.lines(only_writer=only_writer)))
             if wrong := breaches(run, report, only_writer=only_writer):
                 failures.append(f"seed {seed}, {run.style}, {only_writer=}: {wrong}\n{describe_run(report)}")
-            mode = "only writer" if only_writer else "default"
+            mode = "only writer" if only_writer else "other writers"
             if not run.mistakes:
                 counts[f"{mode}: correct runs"] += 1
                 counts[f"{mode}: correct runs with a note"] += bool(report.notes)
                 counts[f"{mode}: correct runs that are accused"] += bool(report.mistakes)
+            elif only_writer:
+                difference = len(report.mistakes) - len(run.mistakes)
+                relation = "more" if difference > 0 else "fewer" if difference else "as many"
+                if difference < 0 and len(report.mistakes) >= sum(mistake.has_trace for mistake in run.mistakes):
+                    relation = "fewer (as some leave no sure trace)"
+                counts[f"{mode}: wrong runs with {relation} reported mistakes"] += 1
+                if relation in ("more", "fewer"):
+                    counts[f"{mode}: wrong runs with {relation} reported mistakes, {run.style.habit}"] += 1
             for mistake in run.mistakes:
                 group = f"{mode}: mistakes {'with a' if mistake.has_trace else 'without a sure'} trace"
                 counts[group] += 1
@@ -71,7 +77,7 @@ def check(seeds: range) -> tuple[Counter[str], list[str]]:
 def test_only_wrong_programs_are_accused_and_no_mistake_passes_in_silence(seeds):
     counts, failures = check(seeds)
     assert not failures, "\n\n".join(failures[:3])
-    assert counts["only writer: mistakes with a trace"] and counts["default: correct runs"]
+    assert counts["only writer: mistakes with a trace"] and counts["other writers: correct runs"]
 
 
 if __name__ == "__main__":
