@@ -64,9 +64,21 @@ Example:
     metavar="PORT,…",
     help="TCP ports at which --machine-address leads to this machine's 127.0.0.1.  [default: none]",
 )
+@click.option(
+    "--nameserver",
+    type=IPv4Address,
+    metavar="IP",
+    help="IPv4 address whose TCP port 53 leads to this machine's name servers.  [default: none]",
+)
 @as_component_command
 def command(
-    gate: Path, port: int, way: str, link_cidr: str, machine_address: IPv4Address | None, open_ports: str
+    gate: Path,
+    port: int,
+    way: str,
+    link_cidr: str,
+    machine_address: IPv4Address | None,
+    open_ports: str,
+    nameserver: IPv4Address | None,
 ) -> Component:
     """Forward outgoing connections and DNS queries of a rootless cluster to this machine's network."""
     from minik8s.kit.rootless.socket_broker import SocketBroker
@@ -84,7 +96,7 @@ def command(
     uplink = UserspaceUplink(broker, carriers if link_cidr else [], link_cidr)
     ports = frozenset(PORT(port) for port in open_ports.split(",") if port)
     machine = MachineAddress(str(machine_address or ""), ports)
-    return EgressRelay(port, broker, uplink, clock=SystemClock(), machine=machine)
+    return EgressRelay(port, broker, uplink, clock=SystemClock(), machine=machine, nameserver=str(nameserver or ""))
 
 
 def _check_link_cidr(cidr: str) -> None:

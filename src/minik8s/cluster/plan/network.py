@@ -195,10 +195,12 @@ def _egress_network_namespace(cluster: Cluster) -> NetworkNamespace:
 def _egress_rules(cluster: Cluster, outside: str) -> str:
     """Return the rules that redirect TCP and DNS to `minik8s egress`, unless pasta or slirp4netns carries them."""
     port = cluster.ports["egress"]
+    # Runtimes pull from within this network. `redirect` would send their queries to 127.0.0.1, and the relay would
+    # answer from another address.
     redirects = (
         f"ip daddr 127.0.0.1 tcp dport {cluster.ports['egress/health']} accept\n"
         f"ip daddr {outside} meta l4proto tcp redirect to :{port}\n"
-        f"ip daddr {outside} udp dport 53 redirect to :{port}\n"
+        f"ip daddr {outside} udp dport 53 dnat to {outside}:{port}\n"
         "ip daddr @carried accept\n"
         f"meta l4proto tcp redirect to :{port}\n"
         f"udp dport 53 redirect to :{port}\n"

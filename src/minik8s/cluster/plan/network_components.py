@@ -6,7 +6,12 @@ import msgspec
 
 from minik8s.cluster.directory.cluster import INGRESS_HOST, INGRESS_LISTENERS, Cluster, PublishedPort
 from minik8s.cluster.plan import nodes
-from minik8s.cluster.plan.network import egress_link_cidr, host_interface_name, ingress_source_addresses
+from minik8s.cluster.plan.network import (
+    egress_link_addresses,
+    egress_link_cidr,
+    host_interface_name,
+    ingress_source_addresses,
+)
 from minik8s.cluster.plan.shared_flags import SharedFlagBuilder
 from minik8s.cluster.plan.tasks import CRYPTOGRAPHY, STAGE_CLIENT, STAGE_RUNTIME, Flags, build_task, join_pairs
 from minik8s.cluster.processes.namespaces import OUTSIDE
@@ -85,6 +90,7 @@ def egress_task(site: SharedFlagBuilder) -> SupervisedTask:
         "health-port": site.listener_port("egress/health"),
         "machine-address": site.cluster.machine_ip,
         "open-ports": ",".join(map(str, site.cluster.open_ports)),
+        "nameserver": egress_link_addresses(site.cluster)[1],
     }
     return build_task("egress", "egress", flags, stage=STAGE_RUNTIME, imports=["minik8s.node.proxy"], network=OUTSIDE)
 

@@ -22,3 +22,9 @@ def parse(text: str) -> ResolvConf:
         elif keyword in settings:
             settings[keyword] = tuple(value if value == "." else value.removesuffix(".") for value in values)
     return ResolvConf(tuple(nameservers), settings["search"], settings["options"])
+
+
+def with_nameserver(text: str, nameserver: str) -> str:
+    """Returns the text of a resolv.conf that has one other name server, and the same domains and options."""
+    settings = [line for line in text.splitlines() if line.startswith(("search", "domain", "options"))]
+    return "".join(f"{line}\n" for line in (f"nameserver {nameserver}", *settings))

@@ -17,6 +17,7 @@ from typing import NoReturn
 import msgspec
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.net import resolv
 from minik8s.kit.rootless import cgroup_delegation, id_mappings, socket_broker
 from minik8s.kit.rootless.shadowed_files import shadow_file
 
@@ -86,7 +87,8 @@ def _prepare_mounts(nameserver: str, cgroup: Path | None) -> None:
     if cgroup:
         kernel.mount(cgroup, cgroup_delegation.ROOT, flags=kernel.MS_BIND)
     if socket_broker.RESOLV_CONF.exists():
-        shadow_file(socket_broker.RESOLV_CONF, f"nameserver {nameserver}\n")
+        machine_settings = socket_broker.RESOLV_CONF.read_text(errors="replace")
+        shadow_file(socket_broker.RESOLV_CONF, resolv.with_nameserver(machine_settings, nameserver))
 
 
 def create_pid_namespace(gate_pid: int, outside: int, held: Iterable[int] = ()) -> RootlessNamespaces:

@@ -8,7 +8,7 @@ import asyncio
 import socket
 from asyncio import sleep
 from collections.abc import Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 
 from prometheus_client import CollectorRegistry, Counter
 
@@ -38,6 +38,7 @@ log = get_logger(__name__)
 CONNECT_TIMEOUT_S = 30.0
 _DNS_PORT = 53
 _NAMESERVER_REFRESH_S = 5.0
+_NAMESERVER_TIMEOUT_S = 2.0  # Resolvers wait for 5 s, so the next server has a chance.
 _SO_ORIGINAL_DST = 80  # <linux/netfilter_ipv4.h>: the original destination of a redirected connection
 _SOCKADDR_IN_BYTES = 16
 
@@ -46,7 +47,7 @@ class EgressRelay:
     """Relays outgoing connections of a rootless cluster, which are redirected to `port`, to their destination.
 
     The broker `gate` opens sockets outside of the cluster's network namespace. The uplink `way` carries traffic
-    faster than this relay, if its program is installed.
+    faster than this relay, if its program is installed. The address `nameserver` stands for the machine's name servers.
     """
 
     name = "egress"
@@ -59,7 +60,9 @@ class EgressRelay:
         *,
         clock: Clock,
         machine: MachineAddress = NO_MACHINE_ADDRESS,
+        nameserver: str = "",
     ) -> None:
+        self._nameserver = nameserver
         self._machine = machine
         self.registry = CollectorRegistry()
         self._port = port
@@ -132,12 +135,24 @@ class EgressRelay:
             target = parse_sockaddr(client.getsockopt(socket.SOL_IP, _SO_ORIGINAL_DST, _SOCKADDR_IN_BYTES))
             if target == client.getsockname():
                 raise ConnectionRefusedError("the connection would lead to the relay itself")
-            target = self._machine.translate(target, socket.SOCK_STREAM, self._broker)
-            source_ip = SPARE_LOOPBACK_IP if target[0] == SPARE_LOOPBACK_IP else ""  # The kernel would take 127.0.0.1.
-            connection = self._broker.create_socket(socket.SOCK_STREAM)
-            server = await connect_socket(connection, target, CONNECT_TIMEOUT_S, source_ip=source_ip)
+            if target == (self._nameserver, _DNS_PORT):
+                server = await self._connect_to_nameserver()
+            else:
+                server = await self._connect(self._machine.translate(target, socket.SOCK_STREAM, self._broker))
         except OSError:  # TimeoutError is one
             self._connections.labels("refused").inc()
             raise
         self._connections.labels("relayed").inc()
         return server
+
+    async def _connect_to_nameserver(self) -> RelayConnection:
+        """Connects to the first of the machine's name servers that accepts. Raises OSError."""
+        for server in self._nameservers():
+            with suppress(OSError):
+                return await self._connect((server, _DNS_PORT), _NAMESERVER_TIMEOUT_S)
+        raise ConnectionRefusedError("no name server of the machine accepts TCP")
+
+    async def _connect(self, target: Address, timeout_s: float = CONNECT_TIMEOUT_S) -> RelayConnection:
+        source_ip = SPARE_LOOPBACK_IP if target[0] == SPARE_LOOPBACK_IP else ""  # The kernel would take 127.0.0.1.
+        connection = self._broker.create_socket(socket.SOCK_STREAM)
+        return await connect_socket(connection, target, timeout_s, source_ip=source_ip)

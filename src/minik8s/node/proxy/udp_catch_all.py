@@ -23,13 +23,13 @@ from minik8s.node.proxy.udp_forwarding import BURST, DATAGRAM_BYTES_MAX, UdpFlow
 log = get_logger(__name__)
 
 # The rules go into the cluster's own table (cluster/plan/network.py). Its set `carried` has the destinations that an
-# uplink serves, which need no forwarding.
+# uplink serves, which need no forwarding. A DNS query of this network itself already has the relay's port here.
 _RULES = """
 add chain ip minik8s datagrams {{ type filter hook prerouting priority mangle; }}
 flush chain ip minik8s datagrams
-add rule ip minik8s datagrams ip daddr != @carried udp dport != 53 tproxy to :{port}
+add rule ip minik8s datagrams ip daddr != @carried udp dport != 53 ct status ! dnat tproxy to :{port}
 """
-_MACHINE_RULE = "add rule ip minik8s datagrams ip daddr {ip} udp dport != 53 tproxy to :{port}\n"
+_MACHINE_RULE = "add rule ip minik8s datagrams ip daddr {ip} udp dport != 53 ct status ! dnat tproxy to :{port}\n"
 # From <linux/in.h>.
 _IP_TRANSPARENT = 19
 _IP_ORIGDSTADDR = 20  # makes each datagram come with a control message that has its original destination
