@@ -69,3 +69,10 @@ def test_url_with_an_unknown_scheme_uses_the_http_proxy() -> None:
     found = ProxySettings(http="proxy.example:3128").find_proxy("ftp", "registry.example")
     assert found is not None
     assert found.hostname == "proxy.example"
+
+
+@pytest.mark.parametrize("text", ["ftp://me:s3cret@a", "me:s3cret@a:port", "http://me:s3cret/x@a", "http://me:s3cret@"])
+def test_error_for_an_invalid_proxy_does_not_show_its_password(text: str) -> None:
+    with pytest.raises(ValueError, match="xxxxx@") as caught:
+        ProxySettings(https=text).find_proxy("https", "registry.example", 443)
+    assert "s3cret" not in str(caught.value)

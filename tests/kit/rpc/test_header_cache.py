@@ -59,3 +59,12 @@ def test_unique_metadata_is_decoded_as_any_other_and_stays_out_of_the_cache(foll
         block = encoder.encode(fields) + encode_literal_field(b"call-id", b"7" * number) + following
         assert decoder.decode(block) == plain.decode(block)
         assert len(decoder._remembered) <= 1
+
+
+def test_call_with_23_kb_of_metadata_is_served():
+    async def scenario(peer, methods):
+        peer.send(peer.headers(1, x_token="a" * 3900, **{f"x_{name}": "a" * 3800 for name in "abcde"}))
+        peer.send(peer.message(1))
+        assert (await peer.fields(1))[":status"] == "200"
+
+    run(scenario)

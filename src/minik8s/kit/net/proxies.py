@@ -6,6 +6,7 @@ The caller reads the environment and passes the settings.
 import ipaddress
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from urllib.parse import SplitResult, urlsplit
 
 import msgspec
@@ -32,7 +33,7 @@ class ProxySettings(msgspec.Struct, frozen=True):
         try:
             return parse_proxy_url(text if "://" in text else f"http://{text}")
         except ValueError as error:
-            raise ValueError(f'invalid proxy address "{text}": {error}') from None
+            raise ValueError(f'invalid proxy address "{without_login(text)}": {error}') from None
 
 
 NO_PROXIES = ProxySettings()
@@ -49,10 +50,16 @@ def settings_from_environment(environment: Mapping[str, str]) -> ProxySettings:
 
 def parse_proxy_url(text: str) -> SplitResult:
     """Parses the URL of a proxy. Raises ValueError."""
-    proxy = urlsplit(text)
-    if proxy.scheme not in PORTS or not proxy.hostname or proxy.port == 0:
-        raise ValueError(f"must be a URL with one of the schemes {', '.join(sorted(PORTS))}")
-    return proxy
+    with suppress(ValueError):  # The parser's own message may quote a part of the password.
+        proxy = urlsplit(text)
+        if proxy.scheme in PORTS and proxy.hostname and proxy.port != 0:
+            return proxy
+    raise ValueError(f"must be a URL with a host, a valid port, and one of the schemes {', '.join(sorted(PORTS))}")
+
+
+def without_login(url: str) -> str:
+    """Returns the address of a proxy for messages. It need not be a valid URL."""
+    return re.sub(r"^([a-zA-Z0-9]+://)?.*@", r"\1xxxxx@", url, flags=re.DOTALL)
 
 
 def matches_no_proxy(host: str, port: int, rules: str) -> bool:

@@ -12,7 +12,7 @@ import hpack
 from minik8s.kit.data.varints import encode_varint
 from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 
-HEADER_LIST_BYTES_MAX = 16_384  # the limit for requests
+HEADER_LIST_BYTES_MAX = 128 << 10  # the limit for requests, whose metadata may have large tokens
 ANSWER_LIST_BYTES_MAX = 16 << 20  # the limit of grpc-go's clients, as error details can be large
 _REMEMBERED_BYTES_MAX = 4096  # the largest block that is cached
 _CACHE_BYTES_MAX = 8 << 20  # for one connection; enough for a thousand simulated nodes that share it

@@ -140,7 +140,8 @@ def find_server_route(host: str, port: int, *, is_secure: bool, proxy_url: str =
         settings = proxies.settings_from_environment(os.environ)
         return ServerRoute(host, port, settings.find_proxy("https" if is_secure else "http", host, port))
     except ValueError as error:
-        raise CommandError(f"invalid proxy-url {go_quote(proxy_url)}: {error}" if proxy_url else str(error)) from None
+        shown_url = go_quote(proxies.without_login(proxy_url))
+        raise CommandError(f"invalid proxy-url {shown_url}: {error}" if proxy_url else str(error)) from None
 
 
 def url_opener() -> "OpenerDirector":
