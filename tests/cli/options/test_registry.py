@@ -1,6 +1,7 @@
 """What registries are asked with when nobody says anything, and what may be said."""
 
 import asyncio
+import os
 from pathlib import Path
 
 import click
@@ -20,7 +21,7 @@ from tests.node.runtime.images.tars import entry, image, tar
 def given(monkeypatch):
     """`given(flags, variables)`: what a command with the flags gets, or what it says."""
     proxies = [name for one in ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY") for name in (one, one.lower())]
-    for name in ("DOCKER_CONFIG", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR", *proxies):
+    for name in ("DOCKER_CONFIG", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR", "REGISTRY_AUTH_FILE", *proxies):
         monkeypatch.delenv(name, raising=False)
 
     def call(line: str = "", **variables: str) -> tuple[RegistriesConfig, ImageLimits] | str:
@@ -46,14 +47,22 @@ def test_registry_settings_of_docker_podman_and_containerd_apply(given):
         "/etc/docker/certs.d",
     ]
     home = Path("/home/me")
-    assert registries.logins == (home / ".docker/config.json", home / ".config/containers/auth.json")
+    session = Path(f"/run/containers/{os.getuid()}/auth.json")
+    assert registries.logins == (home / ".docker/config.json", session, home / ".config/containers/auth.json")
     assert limits == LIMITS
-    registries, _ = given(DOCKER_CONFIG="/d", XDG_CONFIG_HOME="/c", XDG_RUNTIME_DIR="/r")
-    assert list(map(str, registries.logins)) == [
-        "/d/config.json",
-        "/r/containers/auth.json",
-        "/c/containers/auth.json",
-    ]
+
+
+@pytest.mark.parametrize(
+    ("variables", "files"),
+    [
+        ({}, ["/home/me/.docker/config.json", "/r/containers/auth.json", "/c/containers/auth.json"]),
+        ({"DOCKER_CONFIG": "/none"}, ["/none/config.json"]),
+        ({"REGISTRY_AUTH_FILE": "/a.json"}, ["/a.json", "/home/me/.docker/config.json"]),
+    ],
+)
+def test_variables_select_the_files_with_logins(given, variables, files):
+    registries, _ = given(XDG_CONFIG_HOME="/c", XDG_RUNTIME_DIR="/r", **variables)
+    assert list(map(str, registries.logins)) == files
 
 
 def test_flags_override_the_registry_settings_of_the_machine(given):

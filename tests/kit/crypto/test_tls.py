@@ -88,3 +88,10 @@ def shake_hands(client, server):
                 pass
     assert done == set(ends)
     return ends[1]
+
+
+def test_python_with_its_own_ca_bundle_also_trusts_that_of_the_machine(tmp_path, monkeypatch):
+    own = ssl.get_default_verify_paths()._replace(cafile="/conda/cacert.pem", openssl_cafile="/conda/cacert.pem")
+    monkeypatch.setattr(ssl, "get_default_verify_paths", lambda: own)
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "none"))  # OpenSSL itself finds no bundle.
+    assert context_trusting_ca().get_ca_certs()

@@ -12,6 +12,7 @@ from typing import Any
 import click
 
 from minik8s.cli.options.option_types import exit_with_message_on_error, option_group
+from minik8s.kit.rootless.run_as_outer_user import outer_ids
 
 _FILE = click.Path(path_type=Path)
 _FLAGS = option_group(
@@ -39,8 +40,8 @@ _FLAGS = option_group(
         type=_FILE,
         metavar="FILE",
         help="File with the logins that `docker login` or `podman login` has saved. May be repeated: the first one "
-        "with a login for a registry counts. The default files are then not used.  [default: ~/.docker/config.json, "
-        "$XDG_RUNTIME_DIR/containers/auth.json, ~/.config/containers/auth.json]",
+        "with a login for a registry counts. The default files are then not used.  [default: the files of "
+        "Docker and Podman, which $DOCKER_CONFIG and $REGISTRY_AUTH_FILE select]",
     ),
 )
 
@@ -134,10 +135,18 @@ def _certs_d_directories() -> list[Path]:
 
 
 def _auth_file_paths() -> list[Path]:
-    files = [_path_from_env("DOCKER_CONFIG", "~/.docker") / "config.json"]
+    """Returns the files of `docker login` and `podman login`. As for Podman, each variable replaces its defaults."""
+    docker_file = _path_from_env("DOCKER_CONFIG", "~/.docker") / "config.json"
+    if podman_file := os.environ.get("REGISTRY_AUTH_FILE"):
+        return [Path(podman_file), docker_file]
+    if os.environ.get("DOCKER_CONFIG"):
+        return [docker_file]
     if runtime_directory := os.environ.get("XDG_RUNTIME_DIR"):
-        files.append(Path(runtime_directory) / "containers/auth.json")
-    return [*files, _path_from_env("XDG_CONFIG_HOME", "~/.config") / "containers/auth.json"]
+        session_file = Path(runtime_directory) / "containers/auth.json"
+    else:
+        uid, _ = outer_ids()
+        session_file = Path(f"/run/containers/{uid}/auth.json")
+    return [docker_file, session_file, _path_from_env("XDG_CONFIG_HOME", "~/.config") / "containers/auth.json"]
 
 
 def _path_from_env(variable: str, default: str) -> Path:

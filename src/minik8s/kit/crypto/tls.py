@@ -28,6 +28,13 @@ from minik8s.kit.crypto.presented_certificate import record_certificate
 from minik8s.kit.crypto.subject import identity_of
 from minik8s.kit.linux.durable_files import write_private_file as write_private_file
 
+_MACHINE_BUNDLES = (
+    "/etc/ssl/certs/ca-certificates.crt",  # Debian, Ubuntu, Arch and Alpine
+    "/etc/pki/tls/certs/ca-bundle.crt",  # Red Hat
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  # Fedora
+    "/etc/ssl/ca-bundle.pem",  # SUSE
+)
+
 T = TypeVar("T")
 _API_SERVER_NAME = ("DNS", "kubernetes.default.svc")  # Pods expect it in the certificate of every API server.
 _NOT_LOADED = (0, 0)  # instead of the stamp of a certificate
@@ -189,9 +196,22 @@ def context_trusting_ca(
     A host must be in the subjectAltName: the common name does not count.
     """
     context = ssl.create_default_context(purpose, cafile=cafile, cadata=cadata)
+    if cafile is None and cadata is None:
+        _load_machine_bundle(context)
     context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
     context.hostname_checks_common_name = False
     return context
+
+
+def _load_machine_bundle(context: ssl.SSLContext) -> None:
+    """Adds the CA certificates of the distribution, which a Python with its own OpenSSL, as conda's, does not read."""
+    defaults = ssl.get_default_verify_paths()
+    if defaults.cafile not in (None, defaults.openssl_cafile):
+        return  # As in Go, $SSL_CERT_FILE replaces the bundle.
+    bundle = next((path for path in _MACHINE_BUNDLES if os.access(path, os.R_OK)), None)
+    if bundle and os.path.realpath(bundle) != os.path.realpath(defaults.openssl_cafile):
+        with suppress(OSError):  # It may be empty.
+            context.load_verify_locations(bundle)
 
 
 @functools.cache

@@ -67,3 +67,13 @@ def test_auth_field_overrides_username_and_password_and_needs_no_base64_padding(
 @pytest.mark.parametrize("auths", [7, {"r.io": 7}, {"r.io": {"auth": "*"}}, {"r.io": {"auth": "YQ=="}}, {"r.io": {}}])
 def test_unreadable_secrets_give_no_credentials(auths):
     assert logins_for_image("r.io/a", [config(auths), Secret()]) == []
+
+
+def test_secret_of_another_type_gives_no_credentials():
+    assert logins_for_image("r.io/a", [msgspec.structs.replace(secret(a="r.io"), type="Opaque")]) == []
+
+
+@pytest.mark.parametrize("entry", [{"Username": "a", "Password": "b"}, {"username": None, "auth": "YTpi"}])
+def test_entries_are_decoded_as_go_decodes_them(entry):
+    (login,) = logins_for_image("r.io/a", [config({"r.io": entry})])
+    assert (login.auth.username, login.auth.password) == ("a", "b")

@@ -68,7 +68,9 @@ class Events:
 def login(name: str) -> Secret:
     document = json.dumps({"auths": {"r.io": {"username": name, "password": "p"}}}).encode()
     data = {".dockerconfigjson": base64.b64encode(document).decode()}
-    return msgspec.convert({"metadata": {"name": name, "uid": name}, "type": "x", "data": data}, Secret)
+    return msgspec.convert(
+        {"metadata": {"name": name, "uid": name}, "type": "kubernetes.io/dockerconfigjson", "data": data}, Secret
+    )
 
 
 class Scene:

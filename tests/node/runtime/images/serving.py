@@ -25,6 +25,7 @@ class FakeRegistry:
         self.token = ""  # that is asked for
         self.challenge = 'Bearer realm="{}",service="here",scope="repository:a:pull"'  # with the URL of tokens
         self.token_answer: dict[str, str | None] = {}  # for everybody, in place of the usual one
+        self.expired_login = ""  # an Authorization header for which there is no token
         self.first: list[web.Response] = []  # answers before all others
         self.tokens_at = ""  # another URL, to which who wants one is redirected
         self.sent_digest: str | None = None  # for tags, in place of the right one
@@ -56,6 +57,8 @@ class FakeRegistry:
 
     async def _give_token(self, request: web.Request) -> web.StreamResponse:
         self.requests["token"] += 1
+        if self.expired_login and request.headers.get("Authorization") == self.expired_login:
+            return web.Response(status=403)
         if self.token_answer:
             return web.json_response(self.token_answer)
         if self.tokens_at:
@@ -71,7 +74,9 @@ class FakeRegistry:
 
 
 @contextlib.asynccontextmanager
-async def fake_registry(tls: ssl.SSLContext | None = None) -> AsyncIterator[FakeRegistry]:
+async def fake_registry(
+    tls: ssl.SSLContext | None = None, address: tuple[str, int] = ("127.0.0.1", 0)
+) -> AsyncIterator[FakeRegistry]:
     registry = FakeRegistry()
     app = web.Application()
     app.router.add_get("/v2/{name:.+}/{kind:manifests|blobs}/{key}", registry._answer)
@@ -79,7 +84,7 @@ async def fake_registry(tls: ssl.SSLContext | None = None) -> AsyncIterator[Fake
     runner = web.AppRunner(app, shutdown_timeout=0.01)
     await runner.setup()
     try:
-        site = web.TCPSite(runner, "127.0.0.1", 0, ssl_context=tls)
+        site = web.TCPSite(runner, *address, ssl_context=tls)
         await site.start()
         registry.host = "{}:{}".format(*runner.addresses[0])
         yield registry

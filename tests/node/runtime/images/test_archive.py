@@ -10,8 +10,10 @@ import subprocess
 import pytest
 
 from minik8s.node.runtime.errors import CriCallError
+from minik8s.node.runtime.images.archive import open_archive
+from minik8s.node.runtime.images.manifest import read_manifest
 from minik8s.node.runtime.images.store import ImageStore
-from tests.node.runtime.images.tars import digest, entry, image, link, oci_archive, tar
+from tests.node.runtime.images.tars import MANIFEST, described, digest, entry, image, link, oci_archive, tar
 
 BASE, TOP = tar(entry("a", b"base")), tar(entry("b", b"top"))
 
@@ -135,3 +137,42 @@ def test_incomplete_archive_error_names_the_missing_blob(tmp_path):
     archive = oci_archive(tmp_path / "a.tar", manifest, blobs)
     with pytest.raises(CriCallError, match=f"not complete: blobs/sha256/{digest(TOP)[7:]} is missing"):
         asyncio.run(ImageStore(tmp_path / "s").load(archive))
+
+
+def load_layout(tmp_path, entries: list[dict], *blobs: bytes) -> list[str]:
+    """Loads an OCI layout whose index.json has these entries. Returns the names of its images."""
+    files = [entry(f"blobs/{digest(blob).replace(':', '/')}", blob) for blob in blobs]
+    index = entry("index.json", json.dumps({"manifests": entries}).encode())
+    (tmp_path / "a.tar").write_bytes(tar(entry("oci-layout", b"{}"), index, *files))
+    loaded = asyncio.run(ImageStore(tmp_path / "s").load(tmp_path / "a.tar"))
+    return [name for one in loaded for name in one.repo_tags]
+
+
+NAMED = {"annotations": {"io.containerd.image.name": "test.local/a:1"}}
+
+
+def test_attestation_in_the_index_of_an_archive_is_no_image(tmp_path):
+    manifest, blobs = image([BASE])
+    attestation = described(MANIFEST, b"{}") | {"annotations": {"io.containerd.manifest.subject": digest(manifest)}}
+    entries = [described(MANIFEST, manifest) | NAMED, attestation]
+    assert load_layout(tmp_path, entries, manifest, *blobs.values()) == ["test.local/a:1"]
+
+
+def test_variant_of_amd64_is_selected_if_the_archive_has_no_other(tmp_path):
+    plain = described(MANIFEST, b"missing") | {"platform": {"os": "linux", "architecture": "amd64"}}
+    saved = described(MANIFEST, b"saved") | {"platform": {"os": "linux", "architecture": "amd64", "variant": "v2"}}
+    index = json.dumps({"manifests": [plain, saved]}).encode()
+    place = f"blobs/{digest(b'saved').replace(':', '/')}"
+    (tmp_path / "a.tar").write_bytes(tar(entry("index.json", index), entry(place, b"saved")))
+
+    async def select() -> str:
+        async with open_archive(tmp_path / "a.tar", tmp_path) as archive:
+            return archive.select_manifest(read_manifest(index), "x86_64").digest
+
+    assert asyncio.run(select()) == digest(b"saved")
+
+
+def test_index_without_the_file_oci_layout_yields_to_dockers_manifest(tmp_path):
+    index = json.dumps({"manifests": [described(MANIFEST, b"elsewhere")]}).encode()
+    (tmp_path / "a.tar").write_bytes(docker_archive("a:1", more=[entry("index.json", index)]))
+    assert asyncio.run(ImageStore(tmp_path / "s").load(tmp_path / "a.tar"))[0].repo_tags == ("docker.io/library/a:1",)

@@ -139,3 +139,11 @@ def test_mirror_flags_are_parsed_as_registry_equals_url():
     for flag in ("a=b", "a=http://", "a=http://[", "=http://b"):
         with pytest.raises(CriCallError, match="must be REGISTRY=URL"):
             parse_mirrors([flag])
+
+
+def test_certificates_beside_hosts_toml_apply_but_mirrors_get_no_client_certificate(tmp_path):
+    write(tmp_path, "registry.example/hosts.toml", '[host."https://mirror.example"]')
+    authority, client = (write(tmp_path, f"registry.example/{name}") for name in ("ca.crt", "client.cert"))
+    mirror, own = hosts_for_domain("registry.example", directories=[tmp_path])
+    assert mirror.authorities == own.authorities == (authority,)
+    assert (mirror.clients, own.clients) == ((), ((client, None),))

@@ -2,6 +2,7 @@
 
 import asyncio
 import gzip
+import json
 from pathlib import Path
 
 import pytest
@@ -389,5 +390,27 @@ def test_not_found_from_the_registry_is_reported_rather_than_a_mirror_error(tmp_
             with pytest.raises(CriCallError, match=f"resolve reference .*: {registry.host}/a:1: not found") as caught:
                 await ImageStore(tmp_path, RegistriesConfig(mirrors)).pull(f"{registry.host}/a:1")
             assert caught.value.code == "NOT_FOUND"
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("is_public", [True, False])
+def test_expired_login_of_the_machine_blocks_only_private_images_and_is_named(tmp_path, is_public):
+    async def scenario() -> None:
+        async with fake_registry() as registry:
+            registry.put("1", *image([LAYER]))
+            registry.token, registry.expired_login = "secret", "Basic YTpi"
+            registry.token_answer = {"token": "secret"} if is_public else {}
+            logins = tmp_path / "config.json"
+            logins.write_text(json.dumps({"auths": {registry.host: {"auth": "YTpi"}}}))
+            store = ImageStore(tmp_path / "store", RegistriesConfig(logins=(logins,)))
+            name = f"{registry.host}/a:1"
+            with pytest.raises(CriCallError, match=r"403 Forbidden$"):  # As upstream, a Secret has no second chance.
+                await store.pull(name, RegistryCredentials("a", "b"))
+            if is_public:
+                assert await store.pull(name)
+                return
+            with pytest.raises(CriCallError, match=f"403 Forbidden .with the login in {logins}"):
+                await store.pull(name)
 
     run(scenario)

@@ -11,6 +11,7 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.api.core_v1 import Pod, Secret
+from minik8s.api.encoding import go_decoding
 from minik8s.api.syntax import image_names
 from minik8s.api.syntax.docker_auth import decode_auth_field
 from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference, data_as_bytes, secret_reference
@@ -61,10 +62,12 @@ def _docker_config_entries(pull_secret: Secret) -> Mapping[str, _DockerConfigEnt
     content = data_as_bytes(pull_secret)
     try:
         if pull_secret.type == "kubernetes.io/dockercfg":
-            return msgspec.json.decode(content.get(".dockercfg", b"{}"), type=dict[str, _DockerConfigEntry])
-        return msgspec.json.decode(content.get(".dockerconfigjson", b"{}"), type=_DockerConfigJson).auths
-    except msgspec.DecodeError:
+            return go_decoding.decode(content.get(".dockercfg", b"{}"), dict[str, _DockerConfigEntry])
+        if pull_secret.type == "kubernetes.io/dockerconfigjson":
+            return go_decoding.decode(content.get(".dockerconfigjson", b"{}"), _DockerConfigJson).auths
+    except ValueError:
         return {}
+    return {}  # As upstream, a Secret of another type is ignored, whatever its keys are.
 
 
 def _decode_credentials(entry: _DockerConfigEntry) -> AuthConfig | None:

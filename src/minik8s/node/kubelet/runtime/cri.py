@@ -40,7 +40,6 @@ CONDITIONS = ("RuntimeReady", "NetworkReady")  # no pod can run unless these are
 
 CALL_TIMEOUT_S = 10.0  # for calls that should return at once
 WORK_TIMEOUT_S = 240.0  # to start or remove something (upstream: runtimeRequestTimeout, 2 min, twice for sandboxes)
-PULL_TIMEOUT_S = 3600.0
 
 Observe = Callable[[str, float, bool], None]
 """Called after each call with the type of its request, its duration, and whether it failed."""
@@ -260,7 +259,7 @@ class CriClient:
     ) -> str:
         """Pulls an image, and returns the runtime's reference to it."""
         request = cri.PullImageRequest(image=image_spec(image, command), sandbox_config=sandbox, auth=login)
-        response: cri.PullImageResponse = await self._call(request, PULL_TIMEOUT_S)
+        response: cri.PullImageResponse = await self._call(request, None)  # As upstream, a pull may take any time.
         return str(response.image_ref)
 
     async def image_sizes_and_used_ids(self) -> tuple[dict[str, int], set[str]]:

@@ -16,8 +16,8 @@ from typing import BinaryIO, Protocol, cast
 
 import msgspec
 
+from minik8s.api.encoding import go_decoding
 from minik8s.node.runtime.errors import CriCallError, invalid_argument, operation_failed
-from minik8s.node.runtime.images import go_json
 from minik8s.node.runtime.images.compression import OF_ARCHIVES, DecompressedStream, decompressing_reader
 from minik8s.node.runtime.images.layer_stream import CHUNK_BYTES, CheckedTarEntry
 from minik8s.node.runtime.images.manifest import (
@@ -29,8 +29,12 @@ from minik8s.node.runtime.images.manifest import (
     Manifest,
     blob_path_in_archive,
     digest_of,
+    image_architecture,
     read_manifest,
+    select_for_platform,
 )
+
+_SUBJECT = "io.containerd.manifest.subject"  # marks an attestation or a signature of another entry
 
 
 class _DockerImage(msgspec.Struct, rename="pascal"):
@@ -142,7 +146,8 @@ class ImageArchive:
         self._files = files
         self._documents: dict[str, bytes] = {}
         self._docker_blob_paths: dict[str, str] = {}
-        if files.has("index.json"):
+        # As in containerd, manifest.json counts if the OCI layout is incomplete, as that of apko is.
+        if files.has("index.json") and (files.has("oci-layout") or not files.has("manifest.json")):
             self.images = _merge_image_tags(self._oci_images())
         elif files.has("manifest.json"):
             self.images = _merge_image_tags(self._docker_images())
@@ -160,19 +165,29 @@ class ImageArchive:
             self._docker_blob_paths.get(descriptor.digest) or blob_path_in_archive(descriptor.digest)
         )
 
+    def select_manifest(self, index: Index, machine: str) -> Descriptor:
+        """Selects the entry for this machine. Docker may list all variants of amd64, and save only the best one."""
+        saved = [entry for entry in index.manifests if self._files.has(blob_path_in_archive(entry.digest))]
+        variants = [entry for entry in saved if entry.platform and entry.platform.is_linux_on("amd64")]
+        if variants and image_architecture(machine) == "amd64":
+            return min(variants, key=lambda entry: entry.platform.normalize() if entry.platform else ())
+        return select_for_platform(index, machine)
+
     def _oci_images(self) -> Iterator[tuple[str, list[str]]]:
         index = read_manifest(self._read_file("index.json"))
         if not isinstance(index, Index):
             raise operation_failed("index.json is not an image index")
         for entry in index.manifests:
             annotations = entry.annotations or {}
+            if _SUBJECT in annotations:
+                continue
             name = annotations.get(CONTAINERD_NAME) or annotations.get(REFERENCE_NAME, "")
             # Some tools store only the tag there, which would be mistaken for a name.
             yield entry.digest, [name] if re.search("[:/]", name) else []
 
     def _docker_images(self) -> Iterator[tuple[str, list[str]]]:
         try:
-            images = go_json.decode(self._read_file("manifest.json"), list[_DockerImage])
+            images = go_decoding.decode(self._read_file("manifest.json"), list[_DockerImage])
         except ValueError as error:
             raise operation_failed(f"the archive's manifest.json is not valid: {error}") from error
         for image in images:

@@ -19,7 +19,7 @@ from minik8s.kit.time.shielded_wait import await_shielded
 from minik8s.node.runtime.images import layer_unpacking, namespace_unpacking
 from minik8s.node.runtime.images.content_store import ContentStore
 from minik8s.node.runtime.images.limits import ImageLimits
-from minik8s.node.runtime.images.manifest import Descriptor, chain_ids, digest_of
+from minik8s.node.runtime.images.manifest import Descriptor, Index, chain_ids, digest_of
 from minik8s.node.runtime.images.progress import PullProgress
 
 UNPACKERS_MAX = 2  # threads, each of which can use a whole core
@@ -33,6 +33,9 @@ class LayerSource(Protocol):
 
     async def open_blob(self, descriptor: Descriptor) -> BinaryIO:
         """Returns a file with the blob, at its start. The caller closes it."""
+
+    def select_manifest(self, index: Index, machine: str) -> Descriptor:
+        """Returns the entry of an index that this machine runs."""
 
 
 class _Pull(msgspec.Struct, frozen=True, kw_only=True):

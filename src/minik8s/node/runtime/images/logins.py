@@ -6,18 +6,20 @@ prints JSON. Keychains and the tools of cloud providers supply credentials in th
 
 import asyncio
 import contextlib
+import shutil
 import subprocess
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import msgspec
 
+from minik8s.api.encoding import go_decoding
 from minik8s.api.syntax.docker_auth import decode_auth_field
 from minik8s.api.syntax.image_names import DEFAULT_DOMAIN
 from minik8s.kit.process.log import get_logger
-from minik8s.node.runtime.images import go_json
+from minik8s.kit.rootless import run_as_outer_user
 
 log = get_logger(__name__)
 
@@ -35,6 +37,7 @@ class RegistryCredentials:
     identity_token: str = field(default="", repr=False)  # exchanged for a token of each repository
     registry_token: str = field(default="", repr=False)  # sent unchanged
     error: str = ""  # why credentials could not be read
+    file: Path | None = field(default=None, compare=False)  # that of `docker login`; None if they came with the request
 
 
 ANONYMOUS = RegistryCredentials()
@@ -83,7 +86,7 @@ class DockerCredentialStore:
             if credentials.error:
                 fallback = credentials
             elif credentials != ANONYMOUS:
-                return credentials
+                return replace(credentials, file=file)
         return fallback
 
 
@@ -95,8 +98,8 @@ def registry_host_of(address: str) -> str:
 
 def _read_config(file: Path) -> _DockerConfig:
     try:
-        return go_json.decode(file.read_bytes(), _DockerConfig)
-    except FileNotFoundError:
+        return go_decoding.decode(file.read_bytes(), _DockerConfig)
+    except (FileNotFoundError, NotADirectoryError):
         return _DockerConfig()
     except (OSError, ValueError) as error:
         log.warning("registry logins cannot be read", file=str(file), error=str(error))
@@ -148,17 +151,18 @@ def _decode_credentials(entry: _AuthEntry) -> RegistryCredentials:
 
 def _run_credential_helper(helper: str, address: str) -> RegistryCredentials:
     program = f"docker-credential-{helper}"
+    if not shutil.which(program):
+        return RegistryCredentials(error=f"{program}: executable file not found in $PATH")
     try:
+        command = run_as_outer_user.command_line([program, "get"])
         result = subprocess.run(
-            [program, "get"], input=address.encode(), capture_output=True, timeout=HELPER_TIMEOUT_S, check=False
+            command, input=address.encode(), capture_output=True, timeout=HELPER_TIMEOUT_S, check=False
         )
         if result.returncode:
             message = (result.stdout or result.stderr).decode(errors="replace").strip()[:200]
             is_unknown = "credentials not found" in message  # the message of all helpers
             return ANONYMOUS if is_unknown else RegistryCredentials(error=f"{program}: {message or result.returncode}")
-        output = go_json.decode(result.stdout, _CredentialHelperOutput)
-    except FileNotFoundError:
-        return RegistryCredentials(error=f"{program}: executable file not found in $PATH")
+        output = go_decoding.decode(result.stdout, _CredentialHelperOutput)
     except (OSError, subprocess.TimeoutExpired, ValueError) as error:
         return RegistryCredentials(error=f"{program}: {error}")
     if output.username == "<token>":  # By this name, a helper says that the secret is an identity token.

@@ -11,8 +11,8 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from minik8s.api.encoding import go_decoding
 from minik8s.node.runtime.errors import CriCallError, operation_failed
-from minik8s.node.runtime.images import go_json
 from minik8s.node.runtime.images.image import ImageConfig
 
 DOCUMENT_BYTES_MAX = 4 * 1024 * 1024  # the limit for manifests and configurations, as in registries
@@ -69,6 +69,10 @@ class Platform(msgspec.Struct, frozen=True):
         if architecture == "arm" and variant.isdecimal():
             variant = f"v{variant}"
         return architecture, _VARIANTS.get((architecture, variant), variant)
+
+    def is_linux_on(self, architecture: str) -> bool:
+        """Returns whether it is Linux on any variant of this architecture."""
+        return self.os.lower() in ("", "linux") and self.normalize()[0] == architecture
 
 
 class Descriptor(msgspec.Struct, frozen=True, rename="camel"):
@@ -219,7 +223,7 @@ def _check_descriptors(descriptors: list[Descriptor]) -> None:
 
 def _decode_document(data: bytes, kind: type[T], description: str) -> T:
     try:
-        return go_json.decode(data, kind)
+        return go_decoding.decode(data, kind)
     except ValueError as error:
         raise operation_failed(f"the image's {description} is not valid: {error}") from error
 

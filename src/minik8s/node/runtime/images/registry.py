@@ -7,19 +7,21 @@ import base64
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from http import HTTPStatus
+from pathlib import Path
 from typing import BinaryIO
 
 import aiohttp
 import msgspec
 from yarl import URL
 
+from minik8s.api.encoding import go_decoding
 from minik8s.api.syntax.image_names import ImageReference
 from minik8s.kit.net import retry_after
 from minik8s.kit.net.connection_errors import go_error_message
 from minik8s.kit.net.http_client import open_session, read_body_prefix
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.node.runtime.errors import operation_failed
-from minik8s.node.runtime.images import auth_challenges, content_encoding, go_json
+from minik8s.node.runtime.images import auth_challenges, content_encoding
 from minik8s.node.runtime.images.auth_challenges import AuthChallenge
 from minik8s.node.runtime.images.logins import ANONYMOUS, RegistryCredentials
 from minik8s.node.runtime.images.manifest import DIGEST, DOCUMENT_BYTES_MAX, INDEXES, MANIFESTS, Descriptor
@@ -67,6 +69,13 @@ class AccessDenied(RegistryError):
         super().__init__(message, weight=REFUSED, wait_s=wait_s)
 
 
+class Forbidden(RegistryError):
+    """The registry has answered with the status 403."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, weight=REFUSED)
+
+
 class TooManyRequests(RegistryError):
     """The registry has asked its clients to slow down (status 429)."""
 
@@ -105,6 +114,8 @@ class RegistryClient:
         self._reference = reference
         self._login = login
         self._authorizations: dict[URL, str] = {}  # for this server, and for those to which it redirects
+        self._login_file: Path | None = None  # the file of this machine whose login was sent
+        self._is_anonymous = False  # The registry has refused that login, and serves the image without it.
         self._is_compressing = False  # A range would then refer to the compressed data.
 
     async def resolve_tag(self, tag: str) -> str:
@@ -157,6 +168,27 @@ class RegistryClient:
     async def _request(
         self, method: str, path: str, headers: Mapping[str, str]
     ) -> AsyncIterator[aiohttp.ClientResponse]:
+        """Makes a request. If the registry refuses a login of this machine, the image may still be public."""
+        async with contextlib.AsyncExitStack() as stack:
+            try:
+                response = await stack.enter_async_context(self._authorized_request(method, path, headers))
+            except (AccessDenied, Forbidden) as refusal:
+                if self._login_file is None or self._is_anonymous or refusal.wait_s is not None:
+                    raise
+                self._is_anonymous = True
+                self._authorizations.clear()
+                try:
+                    response = await stack.enter_async_context(self._authorized_request(method, path, headers))
+                except RegistryError:
+                    self._is_anonymous = False
+                    self._authorizations.clear()
+                    raise type(refusal)(f"{refusal} (with the login in {self._login_file})") from refusal
+            yield response
+
+    @contextlib.asynccontextmanager
+    async def _authorized_request(
+        self, method: str, path: str, headers: Mapping[str, str]
+    ) -> AsyncIterator[aiohttp.ClientResponse]:
         url = f"{self.host.url}/{self._reference.path}/{path}"
         # As in containerd, the parameter `ns` lets one mirror serve several registries.
         query = {} if self.host.is_own else {"ns": self._reference.domain}
@@ -187,12 +219,17 @@ class RegistryClient:
         if status == HTTPStatus.BAD_REQUEST and url.startswith("http://") and is_loopback(url):
             # TLS servers send this status to plain HTTP requests.
             raise RegistryError(await _error_message(response, url), weight=UNANSWERED, is_gone=True)
+        if status == HTTPStatus.FORBIDDEN:
+            raise Forbidden(await _error_message(response, url))
         error_class = TooManyRequests if status == HTTPStatus.TOO_MANY_REQUESTS else RegistryError
         raise error_class(await _error_message(response, url), weight=REFUSED, wait_s=_retry_delay_s(response))
 
     async def _authorization_header(self, server: URL, challenges: Sequence[AuthChallenge]) -> str:
         """Returns the Authorization header that a server requires. The target of a redirect is asked anonymously."""
-        credentials = await self._login() if server == origin_of(self.host.url) else ANONYMOUS
+        credentials = ANONYMOUS
+        if server == origin_of(self.host.url) and not self._is_anonymous:
+            credentials = await self._login()
+            self._login_file = credentials.file
         if credentials.registry_token:
             return f"Bearer {credentials.registry_token}"
         for challenge in challenges:
@@ -241,7 +278,7 @@ def _parse_token(body: bytes | None, realm: str) -> str:
     if body is None:
         raise operation_failed(f"{realm}: not a token: it is larger than {_TOKEN_BYTES_MAX} bytes")
     try:
-        token_response = go_json.decode(body, _TokenResponse)
+        token_response = go_decoding.decode(body, _TokenResponse)
     except ValueError as error:
         raise operation_failed(f"{realm}: not a token: {error}") from error
     return token_response.token or token_response.access_token
@@ -285,7 +322,7 @@ async def _error_message(response: aiohttp.ClientResponse, url: str) -> str:
     """Returns the message for an unexpected response, with the registry's own error."""
     message = f"unexpected status from {response.method} request to {url}: {response.status} {response.reason}"
     with contextlib.suppress(ValueError):
-        errors = go_json.decode(await read_body_prefix(response, _ERROR_BYTES_MAX), _ErrorResponse).errors
+        errors = go_decoding.decode(await read_body_prefix(response, _ERROR_BYTES_MAX), _ErrorResponse).errors
         if errors:
             message += f": {errors[0].code.lower()}: {errors[0].message}"
     return message

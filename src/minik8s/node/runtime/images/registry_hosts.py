@@ -1,7 +1,7 @@
 """Finds the servers for a registry's images: the registry itself and its mirrors, with their TLS settings.
 
-Reads the configuration directories of containerd and Docker. Each registry has a directory with either hosts.toml or
-only certificates. Functions raise CriCallError.
+Reads the configuration directories of containerd and Docker. Each registry has a directory with hosts.toml,
+certificates, or both. Functions raise CriCallError.
 
     certs.d/registry.example:5000/hosts.toml    containerd's; also registry.example_5000_, and _default for all others
     certs.d/registry.example:5000/ca.crt        Docker's; also client.cert with client.key
@@ -158,7 +158,8 @@ def _configured_hosts(domain: str, directory: Path) -> list[RegistryHost]:
             return _hosts_with_certificates(domain, directory)
         file = msgspec.convert(tomllib.loads(path.read_text()), _HostsToml)
         mirrors = [_host_from_settings(url, settings, directory, domain) for url, settings in file.host.items()]
-        return [*mirrors, *_registry_hosts_from_file(domain, file, directory)]
+        hosts = [*mirrors, *_registry_hosts_from_file(domain, file, directory)]
+        return [_with_certificates(host, directory) for host in hosts]
     except (OSError, ValueError, msgspec.ValidationError) as error:
         raise invalid_argument(f"the settings of registry {domain} cannot be used: {path}: {error}") from error
 
@@ -168,6 +169,7 @@ def _registry_hosts_from_file(domain: str, file: _HostsToml, directory: Path) ->
     if file.server:
         return [_host_from_settings(file.server, file, directory, domain)]
     registry = _host_from_settings(domain, file, directory, domain)
+    registry = _with_certificates(registry, directory)
     has_tls_settings = registry.authorities or registry.clients or not registry.is_checked
     if has_tls_settings:
         return [replace(registry, url=_default_https_url(domain))]
@@ -179,12 +181,16 @@ def _default_https_url(domain: str) -> str:
 
 
 def _hosts_with_certificates(domain: str, directory: Path) -> list[RegistryHost]:
+    registry = _with_certificates(RegistryHost(_default_https_url(domain), is_own=True), directory)
+    return [registry] if registry.authorities or registry.clients else _default_hosts(domain)
+
+
+def _with_certificates(host: RegistryHost, directory: Path) -> RegistryHost:
+    """Adds the files of Docker's layout, unless hosts.toml names others. Mirrors get no client certificate."""
     files = sorted(directory.iterdir())
     authorities = tuple(file for file in files if file.suffix == ".crt")
-    clients = tuple((file, _key_beside(file)) for file in files if file.suffix == ".cert")
-    if not authorities and not clients:
-        return _default_hosts(domain)
-    return [RegistryHost(_default_https_url(domain), is_own=True, authorities=authorities, clients=clients)]
+    clients = tuple((file, _key_beside(file)) for file in files if file.suffix == ".cert" and host.is_own)
+    return replace(host, authorities=host.authorities or authorities, clients=host.clients or clients)
 
 
 def _key_beside(certificate: Path) -> Path | None:

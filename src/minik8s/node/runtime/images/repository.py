@@ -17,7 +17,7 @@ from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.kit.process.log import get_logger
 from minik8s.node.runtime.errors import CriCallError, operation_failed
 from minik8s.node.runtime.images.logins import ANONYMOUS, DockerCredentialStore, RegistryCredentials
-from minik8s.node.runtime.images.manifest import Descriptor, digest_of
+from minik8s.node.runtime.images.manifest import Descriptor, Index, digest_of, select_for_platform
 from minik8s.node.runtime.images.progress import PullProgress
 from minik8s.node.runtime.images.registry import RegistryClient, RegistryError, connect
 from minik8s.node.runtime.images.registry_hosts import RegistryHost
@@ -79,6 +79,9 @@ class RepositoryDownloader:
                 f"unexpected commit digest {digest_of(data)}, expected {digest}: failed precondition"
             )
         return data
+
+    def select_manifest(self, index: Index, machine: str) -> Descriptor:
+        return select_for_platform(index, machine)
 
     async def open_blob(self, descriptor: Descriptor) -> BinaryIO:
         """Returns an unnamed temporary file with the verified blob, at its start. Closing the file deletes it."""

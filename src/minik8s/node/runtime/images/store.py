@@ -31,7 +31,6 @@ from minik8s.node.runtime.images.manifest import (
     digest_of,
     read_config,
     read_manifest,
-    select_for_platform,
 )
 from minik8s.node.runtime.images.progress import PullProgress
 from minik8s.node.runtime.images.records import ImageRecords
@@ -230,7 +229,7 @@ class ImageStore:
         while isinstance(manifest, Index):
             if len(document_digests) > INDEXES_MAX:
                 raise operation_failed(f"the image has more than {INDEXES_MAX} nested indexes")
-            chosen = select_for_platform(manifest, self._machine)
+            chosen = source.select_manifest(manifest, self._machine)
             required_machine = "" if chosen.platform else self._machine
             document_digests.append(chosen.digest)
             manifest = await self._load_manifest(source, chosen.digest)

@@ -1,0 +1,125 @@
+"""Each engine, with and without root, pulls from a company's registry, and its pods reach a company's server."""
+
+import asyncio
+import json
+import shutil
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from aiohttp import web
+
+from minik8s.kit.crypto.tls import CertificateAuthority, server_context
+from minik8s.kit.linux.file_trees import delete_tree_or_raise
+from tests.e2e.company_network import ADDRESS, DOMAIN, TRUNCATED, connect_proxy, run_in_company_network
+from tests.e2e.harness import NOBODY, Cluster
+from tests.e2e.rootless_cluster import Rootless
+from tests.helpers.programs import missing_programs
+from tests.helpers.root import needs_sys_admin
+from tests.helpers.waiting import wait_until
+from tests.node.runtime.images.serving import fake_registry
+from tests.node.runtime.images.tars import entry, image, link, tar
+
+_MISSING = missing_programs("nft", "ip", "busybox", "runc", "newuidmap")
+
+pytestmark = [
+    pytest.mark.long,
+    needs_sys_admin,
+    pytest.mark.skipif(bool(_MISSING), reason=f"needs what scripts/setup installs (missing: {_MISSING})"),
+]
+
+REGISTRIES = {
+    "full-name": f"registry.{DOMAIN}",
+    "search-domain": "registry:443",
+    "dns-by-tcp": TRUNCATED,
+    "proxy": "registry.example.test",
+}
+WORD = "hello"
+# As GnuPG does, this helper only works with the ID of the user who has logged in.
+HELPER = """#!/bin/sh
+[ "$(id -u)" = {uid} ] && echo '{{"Username": "name", "Secret": "password"}}'
+"""
+
+
+@pytest.fixture
+def directory() -> Iterator[Path]:
+    path = Path(tempfile.mkdtemp(prefix="m8s-"))
+    yield path
+    delete_tree_or_raise(path)
+
+
+@pytest.mark.parametrize("user", ["root", "user"])
+@pytest.mark.parametrize("engine", ["process", "oci"])
+def test_images_are_pulled_and_servers_are_reached_by_name(directory: Path, engine: str, user: str) -> None:
+    cluster = Cluster(directory) if user == "root" else Rootless(directory, has_ids=True)
+    authority = CertificateAuthority(directory / "ca")
+    names = [host.partition(":")[0] for host in REGISTRIES.values()]
+    tls = server_context(authority.issue("server", user="server", hosts=[*names, f"auth.{DOMAIN}", f"cdn.{DOMAIN}"]))
+    _log_in(cluster, directory, authority, uid=0 if user == "root" else NOBODY)
+
+    async def redirect(request: web.Request, data: bytes) -> web.StreamResponse:
+        return web.Response(status=307, headers={"Location": f"https://cdn.{DOMAIN}:8443{request.path}"})
+
+    async def scenario() -> None:
+        async with (
+            fake_registry(tls, (ADDRESS, 443)) as registry,
+            fake_registry(tls, (ADDRESS, 8443)) as cdn,
+            fake_registry(None, (ADDRESS, 80)) as wiki,
+            connect_proxy() as proxy,
+        ):
+            registry.token = "secret"
+            registry.challenge = f'Bearer realm="https://auth.{DOMAIN}/token",service="here"'
+            registry.misbehave = redirect
+            wiki.blobs["word"] = WORD.encode()
+            for server in (registry, cdn):
+                server.put("1", *_busybox_image())
+            cluster.environment |= {"HTTPS_PROXY": proxy, "NO_PROXY": f"{DOMAIN},registry,10.0.0.0/8"}
+            results = await asyncio.to_thread(_run_pods, cluster, engine)
+        assert results == dict.fromkeys([*REGISTRIES, "server", "server-in-search-domain"], WORD)
+        assert cdn.requests
+
+    run_in_company_network(directory, scenario)
+
+
+def _busybox_image() -> tuple[bytes, dict[str, bytes]]:
+    program = entry("bin/busybox", Path(shutil.which("busybox") or "").read_bytes(), mode=0o755)
+    return image([tar(program, link("bin/sh", "busybox"))], Entrypoint=["/bin/busybox"])
+
+
+def _log_in(cluster: Cluster, directory: Path, authority: CertificateAuthority, *, uid: int) -> None:
+    """Gives the cluster's user the company's CA, and a credential helper."""
+    files = {
+        "ca.crt": authority.cert_file.read_text(),
+        "config.json": json.dumps({"credsStore": "company"}),
+        "docker-credential-company": HELPER.format(uid=uid),
+    }
+    for name, text in files.items():
+        (directory / name).write_text(text)
+        (directory / name).chmod(0o755)
+    path = f"{directory}:{cluster.environment['PATH']}"
+    cluster.environment |= {"SSL_CERT_FILE": str(directory / "ca.crt"), "DOCKER_CONFIG": str(directory), "PATH": path}
+
+
+def _run_pods(cluster: Cluster, engine: str) -> dict[str, str]:
+    """Returns for each pod what it prints, or why it cannot start."""
+    pods = {name: (host, ["echo", WORD]) for name, host in REGISTRIES.items()}
+    for name, host in {"server": f"wiki.{DOMAIN}", "server-in-search-domain": "wiki"}.items():
+        fetch = f"for n in 1 2 3; do busybox wget -qO- http://{host}/v2/a/blobs/word && break; busybox sleep 2; done"
+        pods[name] = (REGISTRIES["full-name"], ["sh", "-c", fetch])
+    try:
+        cluster.up("--engine", engine, "--stores", "1", "--apiservers", "1", "--nodes", "1")
+        for name, (host, arguments) in pods.items():
+            flags = [f"--image={host}/a:1", "--image-pull-policy=Always", "--restart=Never"]
+            cluster.kubectl("run", name, *flags, "--", *arguments)
+        return {name: wait_until(lambda name=name: _result(cluster, name), f"the end of {name}") for name in pods}
+    finally:
+        cluster.minik8s("down", "--delete", check=False)
+
+
+def _result(cluster: Cluster, pod: str) -> str:
+    status = cluster.get("pod", pod)["status"]
+    if status["phase"] in ("Succeeded", "Failed"):
+        return cluster.kubectl("logs", pod).strip().rpartition("\n")[2] or "no output"
+    waiting = status.get("containerStatuses", [{}])[0].get("state", {}).get("waiting", {})
+    return waiting.get("message", "") if "Pull" in waiting.get("reason", "") else ""
