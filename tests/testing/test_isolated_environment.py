@@ -1,4 +1,4 @@
-"""What reaches the user's server from the only test of a pytest process, with `--minik8s-isolate` and without."""
+"""What reaches the user's server from the only test of a pytest process, in an isolated run and in another."""
 
 import shutil
 from itertools import product
@@ -46,14 +46,16 @@ def run_case(directory: Path, port: int, case: str, *arguments: str) -> str:
 
 
 @pytest.mark.parametrize(("client", "place"), CASES)
-def test_with_the_option_nothing_arrives(mock, tmp_path: Path, client: str, place: str) -> None:
-    run_case(tmp_path, mock.server_port, f"{client} {place}", "--minik8s-isolate")
+def test_with_any_option_of_minik8s_nothing_arrives(mock, tmp_path: Path, client: str, place: str) -> None:
+    run_case(tmp_path, mock.server_port, f"{client} {place}")
     assert mock.lines == []
 
 
 @pytest.mark.parametrize(("client", "place"), CASES)
-def test_without_it_only_imports_and_children_get_past_the_guard(mock, tmp_path: Path, client: str, place: str) -> None:
-    output = run_case(tmp_path, mock.server_port, f"{client} {place}")
+def test_without_isolation_only_imports_and_children_get_past_the_guard(
+    mock, tmp_path: Path, client: str, place: str
+) -> None:
+    output = run_case(tmp_path, mock.server_port, f"{client} {place}", "--minik8s-no-isolate")
     print("requests:", mock.lines)
     if place == "child":
         assert mock.lines
@@ -79,3 +81,34 @@ def test_option_in_the_configuration_isolates_workers_and_keeps_their_guard(mock
     variables = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": port, "ETCDCTL_PASSWORD": "a"}
     output = run_pytest(tmp_path, IN_A_WORKER, "-p", "xdist.plugin", "-n1", PORT=port, **variables)
     assert "which is a server of $KUBERNETES_SERVICE_HOST" in output
+
+
+WITHOUT_FIXTURE = """
+import os
+
+AT_IMPORT = os.environ.get("KUBECONFIG")
+
+def test_selected():
+    print("isolated:", AT_IMPORT is not None, "KUBECONFIG" in os.environ)
+"""
+INDIRECT = "import pytest\n@pytest.mark.usefixtures('minik8s')\ndef test_other(): pass"
+
+
+@pytest.mark.parametrize(
+    ("addition", "files", "isolated"),
+    [
+        ("", {"test_z.py": "def test_other(minik8s): pass"}, "True True"),
+        (INDIRECT, {}, "False True"),
+        ("", {"pytest.ini": "[pytest]\nminik8s_nodes = 2"}, "True True"),
+        ("def test_other(minik8s): pass", {"pytest.ini": "[pytest]\nminik8s_allow_servers = *"}, "False False"),
+        ("def test_other(namespace_of_minik8s): pass", {}, "False False"),
+    ],
+    ids=["fixture in the next file", "fixture in a mark", "setting", "all servers allowed", "unrelated project"],
+)
+def test_selected_test_without_a_fixture_is_isolated_if_its_project_uses_minik8s(
+    tmp_path: Path, addition: str, files: dict[str, str], isolated: str
+) -> None:
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    output = run_pytest(tmp_path, WITHOUT_FIXTURE + addition, "-s", "test_user.py::test_selected", settings=())
+    assert f"isolated: {isolated}" in output

@@ -44,6 +44,7 @@ def test_clients_that_were_configured_earlier_send_nothing_and_fail_their_tests(
         environment |= {"https_proxy": f"http://{address}", "no_proxy": "127.0.0.1,localhost"}
         settings = [f"-ominik8s_{each}" for each in ("engine=fake", "stores=1", "apiservers=1", "nodes=1")]
         line = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--junitxml=junit.xml", *settings]
+        line += ["--minik8s-no-isolate"]
         done = subprocess.run(line, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=300)
     print(done.stdout, done.stderr)
 
@@ -156,7 +157,7 @@ def test_that_of_a_fixture_stays(own, minik8s_store):
 
 
 def test_that_of_the_user_is_hidden(minik8s_store, request):
-    assert os.environ["KUBECONFIG"] == os.devnull
+    assert "placeholder" in open(os.environ["KUBECONFIG"]).read()
     request.getfixturevalue("minik8s")
 
 

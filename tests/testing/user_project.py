@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 SMALL = [f"-ominik8s_{setting}" for setting in ("engine=fake", "stores=1", "apiservers=1", "nodes=1")]
@@ -22,7 +23,7 @@ def home_with(directory: Path, server: str) -> dict[str, str]:
     return {"HOME": str(directory)}
 
 
-def run_pytest(directory: Path, source: str, *arguments: str, **variables: str) -> str:
+def run_pytest(directory: Path, source: str, *arguments: str, settings: Sequence[str] = SMALL, **variables: str) -> str:
     """Runs a file of tests in a home of its own, with only the plugins that `arguments` name. Returns the output."""
     (directory / "test_user.py").write_text(source)
     environment = {
@@ -31,7 +32,7 @@ def run_pytest(directory: Path, source: str, *arguments: str, **variables: str) 
         if not name.startswith(("KUBE", "ETCDCTL_")) and not name.lower().endswith("_proxy")
     }
     environment |= {"HOME": str(directory)} | variables
-    line = [sys.executable, "-m", "pytest", "--disable-plugin-autoload", "-p", "minik8s.testing.plugin", *SMALL]
+    line = [sys.executable, "-m", "pytest", "--disable-plugin-autoload", "-p", "minik8s.testing.plugin", *settings]
     done = subprocess.run(
         [*line, *arguments], cwd=directory, env=environment, capture_output=True, text=True, timeout=300
     )

@@ -1,4 +1,4 @@
-"""Takes the user's clusters and stores out of the environment of this process, for `--minik8s-isolate`.
+"""Takes the user's clusters and stores out of the environment of this process, for a run of pytest.
 
 Without $KUBECONFIG and $ETCDCTL_ENDPOINTS, clients would turn to `~/.kube/config` and to 127.0.0.1:2379. So both name
 a placeholder: a port on loopback that refuses connections. A module that configures a client can still be imported.
@@ -10,19 +10,24 @@ import json
 import os
 import socket
 import tempfile
+from collections.abc import Collection
 from pathlib import Path
 
-from minik8s.testing.outer_servers import find_outer_variables
+from minik8s.testing.outer_servers import find_outer_variables, parse_addresses
 
 _NAME = "placeholder-of-minik8s-isolate"
 
 
-def isolate_environment() -> tuple[dict[str, str], dict[str, str]]:
-    """Return the variables that were removed, and the placeholders that were set. Raises OSError."""
+def isolate_environment(allowed: Collection[str]) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the variables that were removed, and the placeholders that were set. Raises OSError.
+
+    A variable stays if it names only `allowed` servers.
+    """
     address = _reserve_closed_address()
     placeholders = {"KUBECONFIG": _write_kubeconfig(f"https://{address}"), "ETCDCTL_ENDPOINTS": address}
-    names = ["KUBECONFIG", *find_outer_variables(os.environ, ())]
+    names = ["KUBECONFIG", *find_outer_variables(os.environ, parse_addresses(allowed))]
     removed = {name: os.environ.pop(name) for name in names if name in os.environ}
+    placeholders = {name: value for name, value in placeholders.items() if name not in os.environ}
     os.environ.update(placeholders)
     return removed, placeholders
 

@@ -1,7 +1,7 @@
 """The pytest plugin of minik8s: the fixtures `minik8s`, `namespace` and `minik8s_store`, and diagnostics of failures.
 
-pytest imports this file in every run of an environment that has minik8s installed. Nothing but `notices` is loaded
-until a test uses a fixture, or `--minik8s-isolate` is given.
+pytest imports this file in every run of an environment that has minik8s installed. Nothing but `notices` and
+`project_signs` is loaded until the project shows that it uses minik8s. From then on, the whole run is isolated.
 """
 
 import os
@@ -15,6 +15,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from argparse import Namespace
+    from pathlib import Path
+
     from minik8s.api.redaction import Redactor
     from minik8s.testing.cluster import Cluster
     from minik8s.testing.fault_injection import FaultInjection
@@ -36,12 +39,14 @@ _ISOLATED_FOR: "pytest.StashKey[set[str]]" = pytest.StashKey()
 """Our fixtures that the running test uses."""
 _REMOVED: "pytest.StashKey[dict[str, str]]" = pytest.StashKey()
 _PLACEHOLDERS: "pytest.StashKey[dict[str, str]]" = pytest.StashKey()
-"""The variables that `--minik8s-isolate` has removed, and those that it has set."""
+"""The variables that the isolation of the run has removed, and those that it has set."""
 _CLUSTER: "pytest.StashKey[FaultInjection]" = pytest.StashKey()  # of the fixture `minik8s`
 _KUBECONFIG: "pytest.StashKey[str]" = pytest.StashKey()  # of that cluster
 _SEEN_EVENTS: "pytest.StashKey[set[str]]" = pytest.StashKey()  # the UIDs of the warnings that were reported
 _NOTICES: "pytest.StashKey[dict[str, str]]" = pytest.StashKey()
 
+_WHOLE_RUN = "run"
+"""Stands among the fixtures of every test in an isolated run."""
 _SIZES = {"stores": "3", "apiservers": "2", "nodes": "2"}
 _DIRECTORY = "minik8s_directory"
 """The key under which pytest-xdist's workers receive the directory of the cluster that they share."""
@@ -93,7 +98,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--minik8s-isolate",
         action="store_true",
         help="Take your kubeconfig, a pod's variables and the endpoints of your store out of the environment, before "
-        "any conftest.py or test is imported.",
+        "any conftest.py or test is imported. Any other option of minik8s does that, too. Without one, it happens as "
+        "soon as a test with a fixture of minik8s is found.",
+    )
+    group.addoption(
+        "--minik8s-no-isolate",
+        action="store_true",
+        help="Let imports, and tests without a fixture of minik8s, use your own clusters and stores.",
     )
     group.addoption(
         "--minik8s-use", metavar="NAME", help="Use a cluster that `minik8s up` started, and leave it running."
@@ -122,16 +133,31 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Isolate the whole run (`--minik8s-isolate`)."""
-    if not early_config.known_args_namespace.minik8s_isolate:
-        return
-    from minik8s.testing.isolated_environment import isolate_environment
+    """Isolate the run before any conftest.py is imported, if the project has an option of minik8s."""
+    options = early_config.known_args_namespace
+    if options.minik8s_isolate and options.minik8s_no_isolate:
+        raise pytest.UsageError("--minik8s-isolate cannot be used with --minik8s-no-isolate")
+    if _has_our_option(early_config, options):
+        _isolate_run(early_config)
 
-    try:
-        early_config.stash[_REMOVED], early_config.stash[_PLACEHOLDERS] = isolate_environment()
-    except OSError as error:
-        raise pytest.UsageError(f"--minik8s-isolate cannot create its placeholders: {error}") from None
-    _update_official_clients(pytest.MonkeyPatch())  # Another plugin may have imported them.
+
+def pytest_collect_file(file_path: "Path", parent: pytest.Collector) -> None:
+    """Isolate the run before the files of a folder are imported, if one of them names a fixture of ours."""
+    from minik8s.testing.project_signs import names_fixture
+
+    patterns = ["conftest.py", *parent.config.getini("python_files")]
+    is_undecided = _PLACEHOLDERS not in parent.config.stash and _may_isolate_run(parent.config)
+    if is_undecided and any(map(file_path.match, patterns)) and names_fixture(file_path):
+        _isolate_run(parent.config)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_make_collect_report(collector: pytest.Collector) -> Iterator[None]:
+    """Isolate the run if a test uses a fixture of ours in any other way, even if that test is not selected."""
+    outcome = yield
+    nodes = outcome.get_result().result  # type: ignore[attr-defined]
+    if any(_our_fixtures(node) for node in nodes if isinstance(node, pytest.Item)):
+        _isolate_run(collector.config)
 
 
 def pytest_report_header(config: pytest.Config) -> list[str]:
@@ -154,6 +180,8 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError(
             "--minik8s-isolate comes too late, because a conftest.py loads the plugin: add `-p minik8s.testing.plugin`"
         )
+    if _has_our_option(config, config.option):  # A conftest.py may have loaded the plugin.
+        _isolate_run(config)
     config.stash[_ENVIRONMENTS] = [dict(os.environ)]
     if removed := getattr(config, "workerinput", {}).get(_REMOVED_VARIABLES, config.stash.get(_REMOVED, {})):
         config.stash[_ENVIRONMENTS].append(os.environ | removed)
@@ -351,6 +379,38 @@ def _record_ineffective_requests(item: pytest.Item, phase: str, cluster: "FaultI
         injection.faults_without_hits.clear()
 
 
+def _has_our_option(config: pytest.Config, options: "Namespace") -> bool:
+    """Whether the command line or the configuration file has a setting of this plugin."""
+    has_flag = any(value for name, value in vars(options).items() if name.startswith("minik8s_"))
+    in_file = config._inicfg if hasattr(config, "_inicfg") else config.inicfg  # pytest 9 has renamed it.
+    return has_flag or any(name.startswith("minik8s_") for name in [*in_file, *(options.override_ini or ())])
+
+
+def _may_isolate_run(config: pytest.Config) -> bool:
+    """Whether the user has left the isolation on."""
+    # Before pytest has parsed the whole command line, only the second namespace has the flags.
+    namespaces = (config.option, config.known_args_namespace)
+    flags = {name for namespace in namespaces for name, value in vars(namespace).items() if value}
+    is_off = "minik8s_no_isolate" in flags or "*" in config.getini("minik8s_allow_servers")
+    return "minik8s_isolate" in flags or not is_off
+
+
+def _isolate_run(config: pytest.Config) -> None:
+    """Take the user's clusters out of the environment for the rest of the run, and turn the guard on for all tests."""
+    if _PLACEHOLDERS in config.stash or not _may_isolate_run(config):
+        return
+    from minik8s.testing.isolated_environment import isolate_environment
+
+    config.stash.setdefault(_ENVIRONMENTS, []).append(dict(os.environ))
+    try:
+        config.stash[_REMOVED], config.stash[_PLACEHOLDERS] = isolate_environment(
+            config.getini("minik8s_allow_servers")
+        )
+    except OSError as error:
+        pytest.exit(f"minik8s cannot isolate the tests: {error}", pytest.ExitCode.USAGE_ERROR)
+    _update_official_clients(pytest.MonkeyPatch())  # They may have been imported already.
+
+
 def _our_fixtures(item: pytest.Item) -> set[str]:
     """Return those of our fixtures that a test uses, and that need isolation."""
     fixtures = set()
@@ -382,11 +442,14 @@ def _note_use(config: pytest.Config, fixture: str) -> None:
 def _must_hide_kubeconfig(config: pytest.Config) -> bool:
     """Whether $KUBECONFIG is as the user has it, and not as a fixture has set it."""
     user_values = [environment.get("KUBECONFIG") for environment in config.stash.get(_ENVIRONMENTS, [])]
-    return os.environ.get("KUBECONFIG") in user_values and not config.getini("minik8s_allow_servers")
+    is_hidden = _PLACEHOLDERS in config.stash or not config.getini("minik8s_allow_servers")
+    return is_hidden and os.environ.get("KUBECONFIG") in user_values
 
 
 def _isolate(config: pytest.Config, fixtures: set[str]) -> None:
     """Set the isolation that a test with these fixtures needs."""
+    if _PLACEHOLDERS in config.stash:
+        fixtures = fixtures | {_WHOLE_RUN}
     if _ISOLATION not in config.stash:
         if not fixtures or sys.platform != "linux" or "*" in config.getini("minik8s_allow_servers"):
             return
