@@ -80,7 +80,7 @@ def start_cluster(
         for attempt in range(1, _ATTEMPTS + 1):
             cluster = resolve_settings(directory, settings, promises=promises)
             if previous is None:
-                _prepare_first_start(cluster, directory, fill_store)
+                _prepare_first_start(cluster, directory, fill_store, wait_s)
             launcher = ClusterLauncher(cluster, directory, progress, stores=settings.stores)
             try:
                 return launcher, launcher.start(wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor)
@@ -88,7 +88,8 @@ def start_cluster(
                 if previous and not is_running(directory) and restore_settings(previous, directory):
                     progress.print_line(f"cluster {cluster.name} keeps its earlier settings, as it did not start")
                 may_retry = previous is None and attempt < _ATTEMPTS and isinstance(error, StartupError)
-                if not may_retry or are_addresses_still_free(cluster):
+                # An external store would keep the keys of this try.
+                if not may_retry or cluster.has_external_store or are_addresses_still_free(cluster):
                     raise
                 progress.print_line(
                     "another program took an address of the new cluster; trying again with other addresses"
@@ -98,17 +99,27 @@ def start_cluster(
     raise AssertionError("the last try returns or raises")
 
 
-def _prepare_first_start(cluster: Cluster, directory: Path, fill_store: Callable[[Cluster, Path], None] | None) -> None:
+def _prepare_first_start(
+    cluster: Cluster, directory: Path, fill_store: Callable[[Cluster, Path], None] | None, wait_s: float
+) -> None:
     """If this fails, the cluster is deleted. Otherwise it would keep a wrong address, or start empty the next time."""
     try:
         if cluster.advertise_address and not is_local_address(cluster.advertise_address):
             raise StartupError(f"--advertise-address {cluster.advertise_address}: this machine does not have it")
+        _claim_external_store(cluster, directory, wait_s, is_new=True)
         if fill_store:
             fill_store(cluster, directory)
     except BaseException:
         with lock_data_directory(directory.parent):
             deletion.delete_contents(directory)
         raise
+
+
+def _claim_external_store(cluster: Cluster, directory: Path, wait_s: float, *, is_new: bool) -> None:
+    if cluster.has_external_store:
+        from minik8s.cluster.startup.store_owner import claim_store  # It speaks to the store, which takes gRPC.
+
+        claim_store(cluster, directory, wait_s, is_new=is_new)
 
 
 def _describe_size(cluster: Cluster) -> str:
@@ -207,6 +218,7 @@ class ClusterLauncher:
         try:
             certificates = self._renew_certificates()
             certificates.issue_all()
+            _claim_external_store(cluster, directory, wait_s, is_new=False)
             self._check_membership()
             if cluster.others:
                 from minik8s.cluster.machines import returning_node  # It takes the typed client.

@@ -23,7 +23,16 @@ END = b"/registry0"  # the first key after ROOT: "0" is the character after "/"
 # The prefixes of the keys that are not rewound. Nodes are stored as "minions".
 KEPT = tuple(
     ROOT + name
-    for name in (b"minions/", b"csinodes/", b"leases/", b"events/", b"masterleases/", b"compact", b"write_fence")
+    for name in (
+        b"minions/",
+        b"csinodes/",
+        b"leases/",
+        b"events/",
+        b"masterleases/",
+        b"compact",
+        b"write_fence",
+        b"cluster_owner",
+    )
 )
 _TIMEOUT_S = 60.0
 """How long the store may take for a response: many clusters of tests can share a busy machine."""

@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.main import main
-from minik8s.cli.options.extra_config import extra_config, resolve_extra_config
+from minik8s.cli.options.extra_config import extra_config, parse_extra_config, resolve_extra_config
 from minik8s.cluster import launch
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
@@ -24,7 +24,6 @@ def command(extra_config: dict[str, str] | None) -> None:
     ("given", "meant"),
     [
         ([], None),
-        ([""], {}),
         (["kubelet.node-labels=a=b", "dns.ttl=5"], {"kubelet.node-labels": "a=b", "dns.ttl": "5"}),
     ],
 )
@@ -87,4 +86,18 @@ def test_relative_path_is_resolved_unless_it_means_a_file_of_the_cluster(
     monkeypatch.chdir(tmp_path)
     (tmp_path / "policy.yaml").touch()
     resolved = resolve_extra_config({place: value}, tmp_path / "data/a", {"apiserver.audit-log-path": "saved.log"})
-    assert resolved == {place: str(tmp_path / value) if is_resolved else value}
+    assert resolved[place] == (str(tmp_path / value) if is_resolved else value)
+
+
+@pytest.mark.parametrize(
+    ("values", "result"),
+    [
+        (("apiserver.log-level=debug",), {"apiserver.event-ttl": "2h", "apiserver.log-level": "debug"}),
+        (("apiserver.event-ttl=3h",), {"apiserver.event-ttl": "3h"}),
+        (("", "apiserver.log-level=debug"), {"apiserver.log-level": "debug"}),
+        (("",), {}),
+    ],
+)
+def test_earlier_settings_stay_unless_an_empty_value_removes_them(tmp_path, values, result):
+    given = parse_extra_config(None, None, values)
+    assert resolve_extra_config(given, tmp_path, {"apiserver.event-ttl": "2h"}) == result

@@ -20,8 +20,9 @@ _flags = option_group(
     click.option(
         "--store-endpoints",
         metavar="URL,…",
-        help="Client URLs of an existing etcd, such as https://etcd.example:2379, separated by commas. No other "
-        "cluster may use this etcd. The cluster then has no store members of its own, and `minik8s down --delete` "
+        help="Client URLs of an existing etcd, such as https://etcd.example:2379, separated by commas. One with "
+        "the keys of another cluster is refused. The cluster then has no store members of its own, and "
+        "`minik8s down --delete` "
         "does not delete the data there. You can change the URLs while the cluster is stopped, and must then repeat "
         "the flags for certificates. Refused for an existing cluster that has store members.  [default: the cluster "
         "runs store members; an existing cluster keeps its URLs]",

@@ -13,11 +13,16 @@ from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.cluster.directory.ownership import is_name_of_clusters
 from minik8s.cluster.plan.tasks import COMMANDS
 
+_REMOVE_ALL = ""
+
 
 def parse_extra_config(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> dict[str, str] | None:
-    """Returns COMPONENT.FLAG → value; None if the flag was not given."""
+    """Returns COMPONENT.FLAG → value, for `resolve_extra_config`; None if the flag was not given."""
     flags = {}
-    for text in filter(None, values):
+    for text in values:
+        if text == _REMOVE_ALL:
+            flags[_REMOVE_ALL] = ""
+            continue
         key, has_value, value = text.partition("=")
         component, dot, flag = key.partition(".")
         if not (has_value and dot and flag) or component not in COMMANDS:
@@ -29,12 +34,15 @@ def parse_extra_config(ctx: click.Context, param: click.Parameter, values: tuple
 def resolve_extra_config(
     given: Mapping[str, str], directory: Path, saved: Mapping[str, str], *, is_simulated: bool = False
 ) -> dict[str, str]:
-    """Checks the flags as their components will, and returns them with absolute paths. Raises click.ClickException.
+    """Returns the `saved` flags of the cluster in `directory`, changed by the `given` ones.
 
-    `saved` are the flags that the cluster in `directory` has now. Simulated nodes get the flags of kubelets.
+    These are checked as their components will, and get absolute paths. Raises click.ClickException.
+    Simulated nodes get the flags of kubelets.
     """
-    resolved = {}
+    resolved = {} if _REMOVE_ALL in given else dict(saved)
     for key, value in given.items():
+        if key == _REMOVE_ALL:
+            continue
         component, _, flag = key.partition(".")
         try:
             option = _find_option("nodes" if is_simulated and component == "kubelet" else component, flag)
@@ -97,7 +105,7 @@ def _extra_config_option(addition: str = "") -> Callable[[F], F]:
         metavar="COMPONENT.FLAG=VALUE",
         help="Set a flag of a component on this machine, such as apiserver.event-ttl=2h. `minik8s COMPONENT --help` "
         "lists the flags; those that take no value cannot be set. Paths may be relative. May be repeated. Later "
-        "starts keep these settings, until you give --extra-config again, which replaces all of them; '' removes them. "
+        "starts keep these settings, also if they set further flags; '' removes all earlier settings. "
         f"To change them, run `minik8s down` first.{addition}  [default: keep the existing settings]",
     )
 
