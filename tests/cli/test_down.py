@@ -2,7 +2,6 @@
 
 import os
 import shutil
-from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -10,7 +9,6 @@ from click.testing import CliRunner, Result
 
 from minik8s.cli import down
 from minik8s.cli.main import main
-from minik8s.cluster.directory.latest_start import record_latest_start
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.processes.supervisor_state import read_state
 from tests.cluster.factories import running, wanted
@@ -64,36 +62,9 @@ def test_target_of_a_linked_kubeconfig_stays_with_its_owner(home: Path) -> None:
     assert (home / "config").stat().st_uid == owner
 
 
-@pytest.mark.parametrize(
-    ("latest", "is_running", "is_deleted"),
-    [("", True, False), ("b", True, False), ("a", False, False), ("a", True, True)],
-)
-def test_without_a_name_only_the_running_cluster_that_was_started_last_is_deleted(
-    home: Path, latest: str, is_running: bool, is_deleted: bool
-) -> None:
-    if latest:
-        record_latest_start(home / latest)
-    with running(home / "a") if is_running else nullcontext():
-        done = CliRunner().invoke(down.command, ["--data-dir", str(home), "--delete"])
-    assert (home / "a").exists() != is_deleted
-    assert (f"minik8s down --name a --data-dir {home} --delete" in done.output) != is_deleted
-
-
-def test_repeated_deletion_does_not_go_on_to_another_cluster(home: Path) -> None:
-    resolve_settings(home / "default", wanted("default", kubeconfig=str(home / "config")))
-    record_latest_start(home / "a")
-    with running(home / "a"):
-        codes = [CliRunner().invoke(down.command, ["--data-dir", str(home), "--delete"]).exit_code for _ in range(2)]
-    assert codes == [0, 1]
-    assert (home / "a/cluster.json").exists()
-
-
-def test_deletion_after_a_refused_start_takes_no_other_cluster(home: Path) -> None:
-    record_latest_start(home / "a")
-    with running(home / "a"):
-        for line in (["up", "--nodes", "-1"], ["down", "--delete"], ["leave"]):
-            assert CliRunner().invoke(main, [*line, "--data-dir", str(home)]).exit_code == 1
-    assert (home / "a/cluster.json").exists()
+def test_only_cluster_is_deleted_without_a_name(home: Path) -> None:
+    assert CliRunner().invoke(down.command, ["--data-dir", str(home), "--delete"]).exit_code == 0
+    assert not (home / "a").exists()
 
 
 def test_deletion_of_a_copied_directory_leaves_the_original_cluster_running(home: Path) -> None:

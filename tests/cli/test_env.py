@@ -1,14 +1,19 @@
 """`minik8s env`: the variables of a cluster, and their form for a shell."""
 
+import json
 import os
 import subprocess
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.env import cluster_env_variables, command, render_shell_exports
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ExternalStore, save_cluster
+from minik8s.cluster.directory.requested_settings import resolve_settings
+from minik8s.kubectl.connection import kubeconfig
+from tests.cluster.factories import running, wanted
 
 PORTS = {"apiserver-0/rest": 1, "apiserver-0/grpc": 2}
 STORE = ExternalStore(endpoints=["http://127.0.0.1:3"])
@@ -31,3 +36,20 @@ def test_env_command_fails_for_a_stopped_cluster(tmp_path: Path) -> None:
         1,
         f"Error: cluster a is not running: minik8s up --name a --data-dir {tmp_path}\n",
     )
+
+
+@pytest.mark.parametrize("current", ["production", "minik8s-a"], ids=["other context", "namesake"])
+def test_kubeconfig_selects_only_the_cluster_if_the_file_of_the_user_selects_another(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, current: str
+) -> None:
+    (tmp_path / "config").write_text(f"current-context: {current}")
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    cluster = resolve_settings(tmp_path / "a", wanted())
+    ClusterCertificates(cluster, tmp_path / "a/pki").issue_all()
+    with running(tmp_path / "a"):
+        result = CliRunner().invoke(command, ["--data-dir", str(tmp_path), "--json"])
+
+    selected = kubeconfig.read_file(Path(json.loads(result.output)["KUBECONFIG"]))
+    assert selected["current-context"] == "minik8s-a"
+    assert [entry["cluster"]["server"] for entry in selected["clusters"]] == [cluster.api_url]
+    assert (tmp_path / "config").read_text() == f"current-context: {current}"

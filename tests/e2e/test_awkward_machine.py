@@ -98,9 +98,10 @@ def test_container_of_another_user_reads_its_files(machine: AwkwardMachine, engi
 
 
 def test_simulated_pod_runs_and_a_read_only_kubeconfig_stays(machine: AwkwardMachine) -> None:
-    output = machine.run(f"mkdir .kube; echo '# mine' >.kube/config; chmod 400 .kube/config; {UP} --engine fake")
+    machine.run(f"mkdir .kube; echo '# mine' >.kube/config; chmod 400 .kube/config; ! {UP} --engine fake")
+    output = machine.run(f"{UP} --engine fake --kubeconfig other.yaml")
     assert "warning: HTTPS_PROXY is set" in output
-    export = output.partition("To use this cluster: ")[2].partition("\n")[0]
+    export = 'eval "$(minik8s env)"'
     machine.run(
         f"({export}\nminik8s kubectl run web --image=web; minik8s kubectl wait pod/web --for=condition=Ready)\n"
         "minik8s history pod/web; minik8s down"

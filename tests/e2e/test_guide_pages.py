@@ -93,8 +93,16 @@ _PAGES = [
     Page(
         "operations",
         given=_ETCD,
-        typed={"`up` with a higher number in `--nodes`": "`minik8s up --name c --nodes 3`"},
-        inline=("minik8s down", "minik8s up --name c --nodes 3", "minik8s clusters", "minik8s down --delete"),
+        typed={
+            "`up` with a higher number in `--nodes`": "`minik8s up --name c --nodes 3`",
+            "`minik8s down --delete`": "`minik8s down --name c --delete`",
+        },
+        inline=(
+            "minik8s down --name c",
+            "minik8s up --name c --nodes 3",
+            "minik8s clusters",
+            "minik8s down --name c --delete",
+        ),
         ports=("2379", "2380"),
         then="test ! -e .local/share/minik8s/c\nminik8s status --name small",
     ),

@@ -10,8 +10,7 @@ from typing import NoReturn
 
 import click
 
-from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.empty_selection import refuse_empty_selection
+from minik8s.cli.options.cluster_selection import cluster_flags, require_name_among_several, select_cluster_directory
 from minik8s.cli.options.option_types import DURATION, FILE, exit_with_message_on_error
 from minik8s.cluster.backups import backup, bound_claims
 from minik8s.cluster.backups.archive import ArchiveError
@@ -141,8 +140,8 @@ def command(
         raise click.UsageError(f"--every and --keep need a directory, but {file} is not one")
     if every_s == 0:
         raise click.UsageError("--every must be longer than 0s")
-    if keep:
-        refuse_empty_selection(name)
+    with exit_with_message_on_error(*BACKUP_ERRORS):
+        require_name_among_several(name, data_dir)
 
     # Chosen once: a later backup must not be that of a cluster with another name.
     directory = functools.cache(lambda: select_cluster_directory(name, data_dir))

@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from minik8s.api.syntax.duration import human_duration
-from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory, warn_of_other_context
+from minik8s.cli.options.cluster_selection import cluster_flags, require_name_among_several, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import certificate_renewal
@@ -101,8 +101,8 @@ def renew(name: str | None, data_dir: Path | None, names: tuple[str, ...], due: 
     minik8s certs renew apiserver admin
     """
     with exit_with_message_on_error(ClusterError, kubeconfig.KubeconfigError):
+        require_name_among_several(name, data_dir)
         directory = select_cluster_directory(name, data_dir)
-        warn_of_other_context(name, directory)
         check_user(directory)
         pki = directory / "pki"
         renewable = [cert.name for cert in list_certificates(pki) if cert.renewed_by == _RENEWED_BY_US]

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane, warn_of_other_context
+from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.cluster_lock import lock_cluster
@@ -41,7 +41,6 @@ def command(name: str | None, data_dir: Path | None, later: str | None, step_s: 
     with exit_with_message_on_error(FaultError, ClusterError):
         cluster, directory = select_control_plane(name, data_dir)
         if later:
-            warn_of_other_context(name, directory)
             by_s = DURATION.convert(later.removeprefix("+"), None, None)
             with lock_cluster(directory, _OTHER_COMMAND_S):
                 clock_skip.advance_clock(cluster, directory, by_s, step_s or 0.0)

@@ -6,19 +6,15 @@ import click
 
 from minik8s.cli.options.cluster_selection import (
     DEFAULT,
-    cluster_flags_of_deletion,
-    confirm_other_context,
+    cluster_flags,
+    require_name_among_several,
     select_cluster_directory,
-    select_cluster_to_delete,
-    warn_of_other_context,
 )
-from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.access_errors import why_unreadable
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
 from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else, lock_cluster
-from minik8s.cluster.directory.latest_start import forget_latest_start
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
@@ -32,7 +28,7 @@ _OTHER_COMMAND_S = 120.0  # how long to wait for another command that holds the 
 
 
 @click.command()
-@cluster_flags_of_deletion
+@cluster_flags
 @click.option(
     "--delete",
     is_flag=True,
@@ -51,11 +47,9 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
     minik8s down
     minik8s down --name b --delete
     """
-    if delete:
-        refuse_empty_selection(name)
     progress = StartupProgress()
     with exit_with_message_on_error(ClusterError, KubeconfigError):
-        directory = _prepare_deletion(name, data_dir) if delete else _prepare_stop(name, data_dir)
+        directory = _prepare_deletion(name, data_dir) if delete else select_cluster_directory(name, data_dir)
 
         # A command that waits for the cluster gives up when that stops.
         with lock_cluster(
@@ -64,26 +58,17 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
             creates_files=False,
             while_waiting=lambda: is_running(directory) and stop_cluster(directory),
         ):
-            # If the command is repeated without a name, it must not go on to another cluster.
-            forget_latest_start(directory.parent, None if delete and not name else directory.name)
             outcome = _stop(directory, progress, delete=delete)
     progress.print_line(f"{outcome} ({progress.elapsed_s:.2f} s)")
 
 
-def _prepare_stop(name: str | None, data_dir: Path | None) -> Path:
-    """Returns the directory of the cluster to stop."""
-    directory = select_cluster_directory(name, data_dir)
-    warn_of_other_context(name, directory)
-    return directory
-
-
 def _prepare_deletion(name: str | None, data_dir: Path | None) -> Path:
-    """Returns the directory of the cluster to delete, or of the remains of one, after any confirmation."""
+    """Returns the directory of the cluster to delete, or of the remains of one."""
+    require_name_among_several(name, data_dir)
     directory = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
     if not _has_remains(directory, name):
-        directory = select_cluster_to_delete(name, data_dir, "down --delete")
+        directory = select_cluster_directory(name, data_dir)
     check_runs_nowhere_else(directory)
-    confirm_other_context(name, directory, f"Delete cluster {directory.name} with its objects and volumes?")
     skip_grace_periods(directory)
     return directory
 

@@ -11,10 +11,10 @@ from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.processes.other_machines import not_running_error
 from minik8s.cluster.processes.supervisor_state import is_running
-from minik8s.kit.process.advice import advised_command
 from minik8s.kubectl.connection import kubeconfig
 
 
@@ -27,7 +27,7 @@ def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
     """Print the endpoints and certificates of a running cluster as environment variables.
 
     \b
-    KUBECONFIG                    the file with the cluster's context, which is in MINIK8S_CONTEXT
+    KUBECONFIG                    a file whose current context is the cluster's, which is in MINIK8S_CONTEXT
     MINIK8S_REST_ENDPOINT         the URL of the Kubernetes API
     MINIK8S_GRPC_ENDPOINT(S)      HOST:PORT of the same API over gRPC: the first server, or all
     MINIK8S_CACERT, _CERT, _KEY   the CA of the API, and the administrator's certificate
@@ -45,13 +45,8 @@ def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
             raise ClusterError(f"{directory} is a node: run this command on a machine of the control plane")
         if not is_running(directory):
             raise ClusterError(not_running_error(cluster.name, directory))
-        file = kubeconfig_path(cluster, directory).absolute()
-        values = cluster_env_variables(
-            cluster, ClusterCertificates(cluster, directory / "pki"), _kubeconfig_env_value(file)
-        )
-        if kubeconfig.read_file(file).get("current-context") != cluster.context:
-            remedy = f"{advised_command(directory, 'up')} selects it"
-            click.echo(f"Warning: {cluster.context} is not the current context of {file}: {remedy}", err=True)
+        certificates = ClusterCertificates(cluster, directory / "pki")
+        values = cluster_env_variables(cluster, certificates, _selecting_kubeconfig(cluster, directory, certificates))
     if as_json:
         click.echo(json.dumps({variable: value for variable, value in values.items() if value}, indent=2))
     else:
@@ -87,7 +82,18 @@ def render_shell_exports(values: dict[str, str]) -> str:
     )
 
 
-def _kubeconfig_env_value(file: Path) -> str:
-    """Returns the value for KUBECONFIG. A list of files that begins with the cluster's file is kept."""
-    current = os.environ.get("KUBECONFIG", "")
-    return current if current and kubeconfig.user_kubeconfig_path() == file else str(file)
+def _selecting_kubeconfig(cluster: Cluster, directory: Path, certificates: ClusterCertificates) -> str:
+    """Returns a value for KUBECONFIG with which kubectl uses the cluster.
+
+    If the user's file selects another cluster, it is left out, so that kubectl cannot fall back on it when this one
+    is deleted. Otherwise a list of files that begins with it is kept.
+    """
+    file = kubeconfig_path(cluster, directory).absolute()
+    is_current = kubeconfig.read_file(file).get("current-context") == cluster.context
+    if is_current and ClusterContext.read(cluster, directory).has_name(file):
+        current = os.environ.get("KUBECONFIG", "")
+        return current if current and kubeconfig.user_kubeconfig_path() == file else str(file)
+    own_file = directory / "kubeconfig"
+    entries = kubeconfig.admin_kubeconfig(cluster.context, cluster.api_url, certificates.admin_identity())
+    kubeconfig.add_entries(own_file, entries)
+    return str(own_file)

@@ -15,11 +15,10 @@ from minik8s.cli.fault_announcement import announce
 from minik8s.cli.fault_api import command as api
 from minik8s.cli.options.cluster_selection import (
     cluster_flags,
+    require_name_among_several,
     running_components,
     select_control_plane,
-    warn_of_other_context,
 )
-from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error, option_group
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.directory.other_users import check_user
@@ -106,9 +105,8 @@ def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
         subcommand = click.get_current_context().command
         with _unwind_on_termination(), exit_with_message_on_error(FaultError, ClusterError):
             if subcommand is damage:
-                refuse_empty_selection(name)
+                require_name_among_several(name, data_dir)
             cluster, directory = select_control_plane(name, data_dir)
-            warn_of_other_context(name, directory)
             check_user(directory)
             if subcommand is not resume:  # No component recovers on a full disk, but a paused one can continue.
                 _check_before_fault(cluster, directory, arguments.get("target"))

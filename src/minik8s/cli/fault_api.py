@@ -9,7 +9,7 @@ import click
 from minik8s.api.fault_injection.faults import KINDS, Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.cli.fault_announcement import announce
-from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane, warn_of_other_context
+from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cli.options.request import request_filter_flags
 from minik8s.cluster.directory.cluster import ClusterError
@@ -95,7 +95,6 @@ def command(
 
     with exit_with_message_on_error(FaultError, ClusterError, ValueError):
         cluster, directory = select_control_plane(name, data_dir)
-        warn_of_other_context(name, directory)
         with inject_api_fault(cluster, directory, Fault(kind, meant, **numbers)) as fault:
             try:
                 with suppress(KeyboardInterrupt):

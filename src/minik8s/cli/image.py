@@ -18,12 +18,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.options.cluster_selection import (
+    AmbiguousClusterError,
     cluster_flags,
-    confirm_other_context,
+    require_name_among_several,
     select_cluster_directory,
-    warn_of_other_context,
 )
-from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.registry import image_limit_flags, registry_flags
 from minik8s.cluster.directory.cluster import ClusterError, image_pool_directory, load_cluster
 from minik8s.cluster.directory.other_users import check_user
@@ -80,9 +79,9 @@ def _accessible_directory(name: str | None, data_dir: Path | None, root: Path | 
     For a rootless cluster, it runs the whole command again in the cluster's user namespace, and exits.
     """
     subcommand = click.get_current_context().command
-    if subcommand in (remove, prune):
-        refuse_empty_selection(name)
     try:
+        if subcommand in (remove, prune) and not root:
+            require_name_among_several(name, data_dir)
         directory = root or _cluster_directory(name, data_dir)
         check_user(directory, creates_files=subcommand is not list_images)
         if os.getuid() != 0 and (cluster := load_cluster(directory)) and cluster.is_rootless:
@@ -127,13 +126,10 @@ def _cluster_directory(name: str | None, data_dir: Path | None) -> Path:
     hint = "use a cluster made with minik8s up --engine oci, or a runtime's --root"
     try:
         directory = select_cluster_directory(name, data_dir)
+    except AmbiguousClusterError:
+        raise
     except ClusterError as error:
         raise ClusterError(f"{error}: {hint}") from error
-    subcommand = click.get_current_context().command
-    if subcommand in (remove, prune):
-        confirm_other_context(name, directory, f"Remove images of cluster {directory.name}?")
-    elif subcommand is not list_images:
-        warn_of_other_context(name, directory)
     cluster = load_cluster(directory)
     if cluster is not None and cluster.engine == "fake":
         raise ClusterError(f"cluster {cluster.name} has simulated pods and no images: {hint}")

@@ -22,7 +22,7 @@ from minik8s.cluster.directory import certificate_renewal, deletion, node_record
 from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.cluster import RECORD, ClusterError, default_data_directory
 from minik8s.cluster.directory.cluster_lock import lock_cluster
-from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
+from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected
 from minik8s.cluster.directory.node_record import NodeRecord
 from minik8s.cluster.directory.relocation import adapt_to_place
 from minik8s.cluster.machines import node_components
@@ -175,10 +175,11 @@ def command(
     ):
         _check_machine_can_join()
         directory = (data_dir or default_data_directory()).absolute() / name
-        forget_other_start(directory)
         if extra_config:
             record = node_record.load(directory)
             extra_config = resolve_extra_config(extra_config, directory, record.extra_config if record else {})
+        if control_plane:
+            check_context_can_be_selected(str(kubeconfig_file or ""), None)
         lock.enter_context(lock_cluster(directory, wait_s, may_create=True))
         if (directory / RECORD).exists():
             raise ClusterError(
@@ -263,7 +264,6 @@ class _Joiner(msgspec.Struct, frozen=True, kw_only=True):
             cluster = control_plane_membership.join_control_plane(
                 request, credentials, certificate_key, self.progress, self.wait_s
             )
-        record_latest_start(self.directory)
         if is_node:
             control_plane_membership.join_as_node(cluster, self.directory, credentials, self.wait_s)
             self.progress.print_line(f"node {cluster.machine} is Ready after {self.progress.elapsed_s:.2f} s")
@@ -291,7 +291,6 @@ class _Joiner(msgspec.Struct, frozen=True, kw_only=True):
             update_pod_range(self.directory, self.wait_s)
             record = node_record.load(self.directory) or record
         self._start_node(record)
-        record_latest_start(self.directory)
         return record
 
     def _has_expired_certificate(self) -> bool:

@@ -6,18 +6,16 @@ import click
 
 from minik8s.cli.options.cluster_selection import (
     DEFAULT,
-    cluster_flags_of_deletion,
-    confirm_other_context,
-    select_cluster_to_delete,
+    cluster_flags,
+    require_name_among_several,
+    select_cluster_directory,
 )
-from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.access_errors import why_unreadable
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
-from minik8s.cluster.directory.latest_start import forget_latest_start
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.startup.progress import StartupProgress
@@ -26,7 +24,7 @@ from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
 
 @click.command()
-@cluster_flags_of_deletion
+@cluster_flags
 def command(name: str | None, data_dir: Path | None) -> None:
     """Remove this machine from a cluster that continues on others, and delete its data, except for volumes.
 
@@ -36,16 +34,14 @@ def command(name: str | None, data_dir: Path | None) -> None:
     minik8s kubectl drain NODE --ignore-daemonsets
     minik8s leave
     """
-    refuse_empty_selection(name)
     progress = StartupProgress()
     with exit_with_message_on_error(ClusterError, StartupError, KubeconfigError):
+        require_name_among_several(name, data_dir)
         directory = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
         if not _is_partly_deleted(directory, name):
-            directory = select_cluster_to_delete(name, data_dir, "leave")
-            confirm_other_context(name, directory, f"Leave cluster {directory.name}, and delete its data here?")
+            directory = select_cluster_directory(name, data_dir)
         with lock_cluster(directory):
             _leave(directory, progress)
-        forget_latest_start(directory.parent, name)
 
 
 def _is_partly_deleted(directory: Path, name: str | None) -> bool:

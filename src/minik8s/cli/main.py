@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from minik8s.cli.options.command_words import remember_command_words
+
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
@@ -100,6 +102,7 @@ class _LazyGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
+        remember_command_words(ctx, args)
         name = args[0]
         is_unknown = name not in COMMANDS and not name.startswith("-")
         if is_unknown and not ctx.resilient_parsing:

@@ -4,8 +4,7 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.cluster_selection import cluster_flags_of_removal, select_cluster_to_shrink
-from minik8s.cli.options.empty_selection import refuse_empty_selection
+from minik8s.cli.options.cluster_selection import cluster_flags, require_name_among_several, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
@@ -13,7 +12,7 @@ from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 
 @click.command()
 @click.argument("machine")
-@cluster_flags_of_removal
+@cluster_flags
 @click.option(
     "--force",
     is_flag=True,
@@ -30,8 +29,8 @@ def command(machine: str, name: str | None, data_dir: Path | None, force: bool) 
     minik8s remove-machine 192.0.2.1
     """
     with exit_with_message_on_error(ClusterError):
-        refuse_empty_selection(name)
-        directory = select_cluster_to_shrink(name, data_dir, f"remove-machine {machine}{' --force' if force else ''}")
+        require_name_among_several(name, data_dir)
+        directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(

@@ -6,19 +6,18 @@ import click
 
 from minik8s.cli.backup import BACKUP_ERRORS, exiting_on_signals, read_passphrase_file
 from minik8s.cli.options.cluster_selection import (
-    confirm_other_context,
     explicit_name,
     new_data_dir_flag,
     new_kubeconfig_flag,
+    require_name_among_several,
 )
-from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.option_types import FILE, exit_with_message_on_error
 from minik8s.cluster import force_new_cluster, launch
 from minik8s.cluster.backups import restore_notes
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
-from minik8s.cluster.directory.cluster import check_name_and_size, default_data_directory
+from minik8s.cluster.directory.cluster import check_name_and_size, default_data_directory, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
-from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
+from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
@@ -101,8 +100,6 @@ def command(
     """
     from minik8s.store.backups import restore_member_data
 
-    if store_only:
-        refuse_empty_selection(name)
     progress = StartupProgress()
     is_name_chosen = explicit_name() is not None
     notes: list[str] = []
@@ -114,14 +111,14 @@ def command(
     with exit_with_message_on_error(*BACKUP_ERRORS, StartupError, KubeconfigError):
         directory = (data_dir or default_data_directory()).absolute() / name
         if store_only:
-            confirm_other_context(explicit_name(), directory, f"Replace the objects of cluster {name}?")
-        forget_other_start(directory)
+            require_name_among_several(explicit_name(), data_dir)
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
         options = RestoreOptions(
             advertise_address=advertise_address,
             kubeconfig=str(kubeconfig_file.absolute()) if kubeconfig_file else "",
             forget_nodes=forget_nodes,
         )
+        check_context_can_be_selected(options.kubeconfig, load_cluster(directory))
 
         with lock_cluster(directory, may_create=True), exiting_on_signals():
             replaced = None
@@ -137,7 +134,6 @@ def command(
 
             settings = RequestedSettings(name=name, kubeconfig=options.kubeconfig)
             launcher, _ = launch.start_cluster(directory, settings, progress, wait_s, follow_parent=False)
-            record_latest_start(directory)
             if replaced:
                 force_new_cluster.delete_lost_machines(replaced, launcher.cluster, directory)
                 notes += replaced.machine_notes()
@@ -155,7 +151,9 @@ def _replace_store(
     from minik8s.store.backups.restore_member_data import check_backup, create_from_backup
 
     if not backup_formats.is_store_snapshot(file):
-        summary, replaced = restore_store(file, directory, options, check_backup, create_from_backup, passphrase)
+        summary, replaced = restore_store(
+            file, directory, options, check_backup, create_from_backup, passphrase, is_named=explicit_name() is not None
+        )
         return f"{summary.cluster} as of {summary.made}", replaced
 
     mvcc = read_snapshot(file).machine.space.mvcc

@@ -7,7 +7,12 @@ from pathlib import Path
 import click
 import msgspec
 
-from minik8s.cli.options.cluster_selection import cluster_flags, new_kubeconfig_flag, select_cluster_directory
+from minik8s.cli.options.cluster_selection import (
+    cluster_flags,
+    new_kubeconfig_flag,
+    require_name_among_several,
+    select_cluster_directory,
+)
 from minik8s.cli.options.empty_selection import DATA_DIRECTORY, refuse_empty_selection
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
@@ -26,8 +31,7 @@ from minik8s.cluster.directory.cluster import (
 from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else, lock_cluster
 from minik8s.cluster.directory.deletion import delete_files
-from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
-from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
+from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected, kubeconfig_path
 from minik8s.cluster.faults.clock_skip import record_inherited_time
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.other_machines import runs_elsewhere_error
@@ -88,6 +92,7 @@ def save_snapshot(snapshot_name: str, name: str | None, data_dir: Path | None) -
 
     progress = StartupProgress()
     with exit_with_message_on_error(StoreCallError, *_ERRORS):
+        require_name_among_several(name, data_dir)
         directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None or not is_running(directory):
@@ -168,9 +173,9 @@ def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconf
     progress = StartupProgress()
     with exit_with_message_on_error(*_ERRORS):
         directory = (data_dir or default_data_directory()).absolute() / name
-        forget_other_start(directory)
         source, saved = _load_snapshot(snapshot_name, data_dir)
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
+        check_context_can_be_selected(str(kubeconfig_file or ""), None)
         with lock_data_directory(source.parent):
             if not is_running(source):  # The machine was restarted.
                 check_runs_nowhere_else(source)
@@ -190,7 +195,6 @@ def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconf
                 stop_cluster(directory)
                 delete_files(directory)
                 raise
-        record_latest_start(directory)
     progress.print_line(f"ready in {progress.elapsed_s:.2f} s: context {cluster.context} in {file}")
 
 

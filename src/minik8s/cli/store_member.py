@@ -6,7 +6,6 @@ happens automatically.
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,11 +13,11 @@ import click
 from click.core import ParameterSource
 
 from minik8s.cli.options.cluster_selection import (
+    AmbiguousClusterError,
     complete_cluster_name,
+    require_name_among_several,
     running_components,
     select_cluster_directory,
-    select_cluster_to_shrink,
-    warn_of_other_context,
 )
 from minik8s.cli.options.empty_selection import DATA_DIRECTORY, refuse_empty_selection
 from minik8s.cli.options.option_types import exit_with_message_on_error, option_group
@@ -89,9 +88,8 @@ _cluster_flags_of_remove = option_group(
         "cluster",
         shell_complete=complete_cluster_name,
         help="Cluster of `minik8s up` on this machine whose store loses the member. --endpoints is then ignored.  "
-        "[default: the store at --endpoints or $ETCDCTL_ENDPOINTS; otherwise the cluster that `minik8s status` shows "
-        "without --name, if it has this member, or else 127.0.0.1:2379. Of several clusters, only `default` or the one "
-        "that you have started last is taken]",
+        "[default: the store at --endpoints or $ETCDCTL_ENDPOINTS; otherwise the only cluster if it has this member, "
+        "or else 127.0.0.1:2379. With several clusters, one of these flags is required]",
     ),
     _CLUSTER_DATA_DIR,
 )
@@ -259,7 +257,7 @@ def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path |
     "cluster",
     shell_complete=complete_cluster_name,
     help="Cluster of `minik8s up` on this machine that has the member. Refused with --member-dir.  [default: the "
-    "cluster of $ETCDCTL_ENDPOINTS, or else the one that `minik8s status` shows]",
+    "cluster of $ETCDCTL_ENDPOINTS, or else the only one]",
 )
 @click.option(
     "--data-dir",
@@ -363,6 +361,8 @@ def _running_cluster() -> Path | None:
     try:
         directory = select_cluster_directory(None, None)
         return directory if load_cluster(directory) and is_running(directory) else None
+    except AmbiguousClusterError as error:
+        raise click.ClickException(f"{error}. For a store that you started yourself, pass --endpoints") from error
     except ClusterError:
         return None
 
@@ -374,13 +374,10 @@ def _selected_cluster_directory(name: str | None, data_dir: Path | None) -> Path
         raise click.ClickException(
             "ETCDCTL_ENDPOINTS names no cluster of `minik8s up` on this machine: unset it, or pass --name"
         )
-    try:
-        directory = select_cluster_directory(name, data_dir)
-    except ClusterError as error:
-        raise click.ClickException(str(error)) from error
-    if click.get_current_context().command.name != "list":
-        warn_of_other_context(name, directory)
-    return directory
+    with exit_with_message_on_error(ClusterError):
+        if click.get_current_context().command is repair:
+            require_name_among_several(name, data_dir)
+        return select_cluster_directory(name, data_dir)
 
 
 def _find_member_cluster(member: str, name: str | None, data_dir: Path | None) -> Path | None:
@@ -388,19 +385,19 @@ def _find_member_cluster(member: str, name: str | None, data_dir: Path | None) -
 
     Raises ClusterError.
     """
-    select = partial(select_cluster_to_shrink, name, data_dir, f"store member remove {member}")
     if name or data_dir:
-        return select()
+        require_name_among_several(name, data_dir)
+        return select_cluster_directory(name, data_dir)
     if click.get_current_context().get_parameter_source("endpoints") is not ParameterSource.DEFAULT:
         return None
+    if not _etcdctl_addresses():
+        require_name_among_several(None, None)
     try:
         directory = _find_etcdctl_cluster() if _etcdctl_addresses() else select_cluster_directory(None, None)
         cluster = load_cluster(directory) if directory else None
     except ClusterError:
         return None
-    if cluster is None or member not in cluster.store_names:
-        return None
-    return directory if _etcdctl_addresses() else select()
+    return directory if cluster and member in cluster.store_names else None
 
 
 def _etcdctl_addresses() -> set[str]:

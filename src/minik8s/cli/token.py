@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory, warn_of_other_context
+from minik8s.cli.options.cluster_selection import cluster_flags, require_name_among_several, select_cluster_directory
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cluster.clients.api import API_FAILURES, ApiClient
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -44,9 +44,9 @@ def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
 def _find_joinable_cluster(name: str | None, data_dir: Path | None) -> tuple[Cluster, ClusterCertificates]:
     """Returns the cluster that machines can join, and its certificates."""
     with exit_with_message_on_error(ClusterError):
-        directory = select_cluster_directory(name, data_dir)
         if click.get_current_context().command is not list_tokens:
-            warn_of_other_context(name, directory)
+            require_name_among_several(name, data_dir)
+        directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
     if cluster is None or not cluster.advertise_address:
         error = "does not accept other machines" if cluster else "is on another machine"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane, warn_of_other_context
+from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
@@ -57,7 +57,6 @@ def command(name: str | None, data_dir: Path | None, port: int, kubeconfig: str,
     """
     with exit_with_message_on_error(ClusterError, OSError):
         cluster, directory = select_control_plane(name, data_dir)
-        warn_of_other_context(name, directory)
         try:
             access, namespace = _load_context_credentials(cluster, directory, kubeconfig, context)
         except CommandError as error:

@@ -13,11 +13,10 @@ import msgspec
 from minik8s.api import releases
 from minik8s.cli.options.cluster_selection import (
     complete_cluster_name,
-    confirm_other_context,
     explicit_name,
     new_data_dir_flag,
+    require_name_among_several,
 )
-from minik8s.cli.options.empty_selection import refuse_empty_selection
 from minik8s.cli.options.external_store import external_store_flags
 from minik8s.cli.options.extra_config import extra_config, resolve_extra_config
 from minik8s.cli.options.feature_gates import feature_gates_flag
@@ -36,7 +35,7 @@ from minik8s.cluster.directory.cluster import (
     load_cluster,
 )
 from minik8s.cluster.directory.cluster_lock import lock_cluster
-from minik8s.cluster.directory.latest_start import forget_other_start, record_latest_start
+from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected
 from minik8s.cluster.directory.requested_settings import (
     IP_FAMILIES,
     POD_LIFECYCLES,
@@ -379,10 +378,9 @@ def command(
     ):
         directory = (data_dir or default_data_directory()).absolute() / name
         if force_new_cluster:
-            refuse_empty_selection(name)
-            confirm_other_context(explicit_name(), directory, f"Rebuild the store of cluster {name} from one member?")
-        forget_other_start(directory)
+            require_name_among_several(explicit_name(), data_dir)
         existing = load_cluster(directory)
+        check_context_can_be_selected(settings.kubeconfig, existing)
         is_new_copy = bool(dump or source_context)
 
         engine = None if is_new_copy else requested_engine(engine, existing)
@@ -457,7 +455,6 @@ class _Startup(msgspec.Struct, frozen=True, kw_only=True):
             self.progress.print_line(lost_quorum)
         background_note = ", in the background" if self.is_in_foreground else ""
         self.progress.print_line(f"cluster {self.settings.name} is already running{background_note}")
-        record_latest_start(self.directory)
         launcher.ensure_ready(self.wait_s)
         if self.installs_gateway_api:
             launcher.install_gateway_api(self.wait_s)
@@ -470,7 +467,6 @@ class _Startup(msgspec.Struct, frozen=True, kw_only=True):
             launcher, supervisor = start(
                 self.directory, self.settings, self.progress, self.wait_s, follow_parent=self.is_in_foreground
             )
-            record_latest_start(self.directory)
             if rebuilt_store:
                 _remove_lost_machines(rebuilt_store, launcher.cluster, self.directory, self.progress)
             if self.installs_gateway_api:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory, warn_of_other_context
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.cluster_lock import lock_cluster
@@ -39,7 +39,6 @@ def command(name: str | None, data_dir: Path | None, wait_s: float) -> None:
     progress = StartupProgress()
     with exit_with_message_on_error(ClusterError, StartupError, KubeconfigError):
         directory = select_cluster_directory(name, data_dir)
-        warn_of_other_context(name, directory)
         with lock_cluster(directory, _OTHER_COMMAND_S):
             upgrade_cluster(directory, progress, wait_s)
     progress.print_line(

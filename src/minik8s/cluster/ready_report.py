@@ -70,10 +70,7 @@ def _next_steps(cluster: Cluster, directory: Path, kubeconfig_file: Path) -> Ite
     requested = requested_kubeconfig_path(cluster)
     quoted = shlex.quote(str(kubeconfig_file))
     if kubeconfig_file != requested:
-        yield (
-            f"warning: {requested} is read-only, and keeps its current context. To use this cluster: "
-            f"export KUBECONFIG={quoted}"
-        )
+        yield f"{requested} cannot take a context. To use this cluster: export KUBECONFIG={quoted}"
     flag = f" --kubeconfig {quoted}" if cluster.kubeconfig or kubeconfig_file != requested else ""
     kubectl = "kubectl" if shutil.which("kubectl") else "minik8s kubectl"
     commands = [advised_command(directory, command, is_short=True) for command in ("status", "down")]

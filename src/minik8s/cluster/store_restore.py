@@ -34,11 +34,18 @@ WriteMembers = Callable[[BinaryIO, Sequence[Path], Sequence[Selector], int], Non
 
 
 def restore_store(
-    file: Path, directory: Path, options: RestoreOptions, check: Check, write_members: WriteMembers, passphrase: str
+    file: Path,
+    directory: Path,
+    options: RestoreOptions,
+    check: Check,
+    write_members: WriteMembers,
+    passphrase: str,
+    *,
+    is_named: bool = True,
 ) -> tuple[BackupSummary, ForceNewClusterResult]:
     """Stop the cluster in a locked directory, and give it the store of a backup. `up` can then start it.
 
-    Raises ClusterError, ArchiveError, OSError.
+    Unless the user has named the cluster, the backup must have its name. Raises ClusterError, ArchiveError, OSError.
     """
     cluster = _load_cluster_with_store(directory)
     with file.open("rb") as source:
@@ -49,6 +56,11 @@ def restore_store(
                 f"{file} is the backup of another cluster than the one in {directory}, and nothing was changed. That "
                 f"cluster was called {backup.cluster.name}: select it with --name and --data-dir. If it is gone, "
                 "restore it without --store-only, under a free --name"
+            )
+        if not is_named and backup.cluster.name != directory.name:
+            raise ClusterError(
+                f"{file} is a backup of the cluster {backup.cluster.name}, and nothing was changed. To replace the "
+                f"objects of {directory.name} by it, add --name {directory.name}"
             )
         summary = verify_backup(file, check, passphrase)
         store = next(part for name, part in backup.parts if name == contents.STORE)

@@ -10,11 +10,8 @@ from click.testing import CliRunner
 
 from minik8s.cli.main import main
 from minik8s.cli.options.cluster_selection import select_cluster_directory
-from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory.cluster import ClusterError
-from minik8s.cluster.directory.latest_start import record_latest_start
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
-from minik8s.cluster.replicas import StoreReplicas
 
 
 @pytest.fixture
@@ -38,8 +35,8 @@ def context(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         (["default"], "", "default"),
         (["a"], "", "a"),
         (["a"], "somewhere-else", "a"),
-        (["a", "b"], "minik8s-b", "b"),
-        (["a", "b", "default"], "minik8s-b", "default"),
+        (["a", "default"], "minik8s-default", "default"),
+        (["a", "default"], "production", "default"),
     ],
 )
 def test_default_cluster_is_selected_without_a_name(
@@ -55,7 +52,7 @@ def test_default_cluster_is_selected_without_a_name(
     ("there", "name", "said"),
     [
         ([], None, r"cluster default does not exist in .* \(existing clusters: none\)$"),
-        (["a", "b"], None, r"\(existing clusters: a, b\): select one with --name$"),
+        (["a", "b"], None, r"\(a, b\): select one with --name$"),
         (["a", "b"], "c", r"cluster c does not exist in .* \(existing clusters: a, b\)$"),
     ],
 )
@@ -82,51 +79,58 @@ def test_clusters_are_listed(data: Path, context: Path) -> None:
     ]
 
 
-@pytest.mark.parametrize("line", ["store member remove store-0", "remove-machine 192.0.2.2"])
 @pytest.mark.parametrize(
-    ("other", "latest", "is_taken"), [("a", "", True), ("b", "a", True), ("b", "b", False), ("b", "", False)]
+    "line",
+    [
+        "down --delete",
+        "leave",
+        "remove-machine 192.0.2.2 --force",
+        "store member remove store-0",
+        "store member repair store-0",
+        "image remove web",
+        "image prune",
+        "restore config --store-only",
+        "up --force-new-cluster",
+        "fault damage store-0",
+        "certs renew",
+        "token create",
+        "backup file --passphrase-file config",
+        "snapshot save saved",
+    ],
 )
-def test_member_is_removed_without_a_name_only_from_the_only_or_the_latest_cluster(
-    data: Path, context: Path, monkeypatch: pytest.MonkeyPatch, line: str, other: str, latest: str, is_taken: bool
+def test_command_that_destroys_replaces_or_exports_needs_a_name_among_several_clusters(
+    data: Path, context: Path, monkeypatch: pytest.MonkeyPatch, line: str
+) -> None:
+    monkeypatch.chdir(context.parent)
+    context.write_text(yaml.safe_dump({"current-context": "minik8s-default"}))
+    for name in ("default", "b"):
+        resolve_settings(data / name, RequestedSettings(name=name))
+
+    done = CliRunner().invoke(main, [*line.split(), "--data-dir", str(data)])
+
+    assert done.exit_code == 1
+    offered = [sorted(command.split()) for command in done.output.splitlines()[1:]]
+    assert offered == [sorted(f"minik8s {line} --name {name} --data-dir {data}".split()) for name in ("b", "default")]
+
+
+@pytest.mark.parametrize("line", ["fault kill store-0", "down", "clock +1h", "status", "env", "store member add"])
+def test_other_command_does_not_take_default_while_kubectl_uses_another_local_cluster(
+    data: Path, context: Path, line: str
+) -> None:
+    context.write_text(yaml.safe_dump({"current-context": "minik8s-b"}))
+    for name in ("default", "b"):
+        resolve_settings(data / name, RequestedSettings(name=name))
+    done = CliRunner().invoke(main, [*line.split(), "--data-dir", str(data)])
+    assert done.exit_code == 1
+    assert "select one with --name. kubectl uses b" in done.output
+
+
+@pytest.mark.parametrize("line", ["store member list", "store member remove store-0"])
+def test_ambiguous_cluster_does_not_lead_to_the_store_at_the_usual_port(
+    data: Path, context: Path, monkeypatch: pytest.MonkeyPatch, line: str
 ) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(data))
     monkeypatch.delenv("ETCDCTL_ENDPOINTS", raising=False)
-    context.write_text(yaml.safe_dump({"current-context": "minik8s-a"}))
-    for name in {"a", other}:
+    for name in ("a", "b"):
         resolve_settings(data / "minik8s" / name, RequestedSettings(name=name))
-    if latest:
-        record_latest_start(data / "minik8s" / latest)
-    changed = []
-    monkeypatch.setattr(StoreReplicas, "remove", lambda self, member: changed.append(self.cluster.name))
-    monkeypatch.setattr(
-        control_plane_membership, "remove_lost_machine", lambda cluster, *_, force: changed.append(cluster.name)
-    )
-    done = CliRunner().invoke(main, line.split())
-    assert changed == (["a"] if is_taken else [])
-    assert (f"minik8s {line} --name b" in done.output) != is_taken
-
-
-@pytest.mark.parametrize(
-    ("line", "current", "is_warned"),
-    [
-        ("fault kill store-0", "minik8s-b", True),
-        ("fault api error", "minik8s-b", True),
-        ("down", "minik8s-b", True),
-        ("down --delete", "minik8s-b", True),
-        ("clock +1h", "minik8s-b", True),
-        ("token create", "minik8s-b", True),
-        ("store member add", "minik8s-b", True),
-        ("down --name default", "minik8s-b", False),
-        ("down", "minik8s-default", False),
-        ("down", "b", False),
-        ("token list", "minik8s-b", False),
-    ],
-)
-def test_change_of_a_cluster_warns_if_kubectl_uses_another_local_one(
-    data: Path, context: Path, line: str, current: str, is_warned: bool
-) -> None:
-    context.write_text(yaml.safe_dump({"current-context": current}))
-    for name in ("default", "b"):
-        resolve_settings(data / name, RequestedSettings(name=name))
-    output = CliRunner().invoke(main, [*line.split(), "--data-dir", str(data)]).output
-    assert output.count("works on cluster default, but kubectl uses cluster") == is_warned
+    assert "there are several clusters" in CliRunner().invoke(main, line.split()).output

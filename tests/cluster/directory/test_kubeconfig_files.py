@@ -2,6 +2,10 @@
 
 import subprocess
 
+import pytest
+from click.testing import CliRunner
+
+from minik8s.cli.main import main
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from tests.helpers.root import needs_sys_admin
@@ -18,3 +22,15 @@ def test_kubeconfig_that_is_mounted_as_a_file_is_left_alone(tmp_path):
         assert kubeconfig_path(cluster, tmp_path / "a") == tmp_path / "a/kubeconfig"
     finally:
         subprocess.run(["umount", "-n", file], check=True)
+
+
+@pytest.mark.parametrize("line", ["up", "up --kubeconfig config", "restore config"])
+def test_start_with_a_read_only_kubeconfig_is_refused_before_anything_is_created(tmp_path, monkeypatch, line):
+    (tmp_path / "config").write_text("current-context: production")
+    (tmp_path / "config").chmod(0o400)
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    monkeypatch.chdir(tmp_path)
+    done = CliRunner().invoke(main, [*line.split(), "--data-dir", "data"])
+    assert done.exit_code == 1
+    assert "config is read-only, so kubectl would stay on its current context" in done.output
+    assert not (tmp_path / "data").exists()

@@ -28,7 +28,7 @@ from minik8s.cluster.directory.cluster import (
 from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kind_names import cluster_name_for_kind
-from minik8s.cluster.directory.latest_start import forget_latest_start, forget_other_start, record_latest_start
+from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected
 from minik8s.cluster.directory.ownership import read_deleted_record
 from minik8s.cluster.launch import start_cluster
 from minik8s.cluster.startup.progress import StartupProgress
@@ -88,7 +88,7 @@ def create_cluster(plan: KindClusterPlan, progress: StartupProgress, *, wait_s: 
     name = plan.settings.kind_name
     directory = cluster_directory(name)
     kubeconfig_file = Path(plan.settings.kubeconfig)
-    forget_other_start(directory)
+    check_context_can_be_selected(plan.settings.kubeconfig, None)
     with lock_cluster(directory, _LOCK_TIMEOUT_S, may_create=True):
         if existing := load_cluster(directory):
             _check_was_created_by_kind(existing, name)
@@ -96,7 +96,6 @@ def create_cluster(plan: KindClusterPlan, progress: StartupProgress, *, wait_s: 
         _create_mount_sources(plan)
         try:
             launcher, _ = start_cluster(directory, plan.settings, progress, wait_s, follow_parent=False)
-            # The start only warns of a read-only file, but the suite would go on with another cluster's context.
             export_context(name, kubeconfig_file, progress)
             api = admin_api(launcher.cluster, directory)
             for node_name, node in zip(launcher.cluster.registered_names, plan.nodes, strict=True):
@@ -108,7 +107,6 @@ def create_cluster(plan: KindClusterPlan, progress: StartupProgress, *, wait_s: 
                 progress.print_line("deleting the cluster, whose creation has failed; --retain keeps it with its logs")
                 delete_cluster(name, kubeconfig_file, progress)
             raise
-        record_latest_start(directory)
 
 
 def delete_cluster(name: str, kubeconfig_file: Path, progress: StartupProgress) -> None:
@@ -130,7 +128,6 @@ def delete_cluster(name: str, kubeconfig_file: Path, progress: StartupProgress) 
             context.remove(files, is_everywhere=True)
         except kubeconfig.KubeconfigError as error:
             progress.print_line(f"warning: a kubeconfig may still have the cluster's context: {error}")
-        forget_latest_start(directory.parent, directory.name)
         ClusterTeardown(cluster, directory).run(delete=True, report=progress.print_line)
     for file in existing_files:
         # minik8s deletes a kubeconfig that is empty, but suites expect to delete it themselves.

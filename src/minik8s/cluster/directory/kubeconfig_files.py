@@ -4,9 +4,23 @@ import os
 import stat
 from pathlib import Path
 
-from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.kubectl.connection.kubeconfig import user_kubeconfig_path
 from minik8s.node.kubelet.volumes.mount_points import is_mount_point
+
+
+def check_context_can_be_selected(requested: str, existing: Cluster | None) -> None:
+    """Raise ClusterError if kubectl would stay on its present cluster after a start with this --kubeconfig.
+
+    A device such as /dev/null selects no cluster. Raises KubeconfigError if there is no home directory.
+    """
+    named = requested or (existing.kubeconfig if existing else "")
+    file = Path(named) if named else user_kubeconfig_path()
+    if is_read_only(file) and not file.is_char_device():
+        raise ClusterError(
+            f"{file} is read-only, so kubectl would stay on its current context, and nothing was changed. Give "
+            "--kubeconfig FILE, or set KUBECONFIG to a file that can be written"
+        )
 
 
 def kubeconfig_path(cluster: Cluster, directory: Path) -> Path:
