@@ -7,13 +7,15 @@ import yaml
 from click.testing import CliRunner, Result
 
 from minik8s.cli.sweep import command
-from minik8s.cli.sweep_config_file import NAME
 from minik8s.tools.sweep.observation.differences import Difference
 from minik8s.tools.sweep.sweep import Sweep
 from minik8s.tools.sweep.verdict.findings import Finding
 from minik8s.tools.sweep.verdict.results import SweepResult
 
 MANIFEST = "{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {password: correct-horse}}"
+
+
+NAME = "minik8s-sweep.yaml"
 
 
 @pytest.fixture(autouse=True)
@@ -53,7 +55,7 @@ def test_accept_flag_records_findings_with_a_reason_in_the_sweep_file(sweeps: li
     sweep("--accept", "only in tests")
     sweep()
     assert sweeps[1].exemptions.accepted == {"crashed": "known", "errors": "only in tests"}
-    assert yaml.safe_load(Path(NAME).read_text()).keys() == {"program", "checks", "accepted"}
+    assert yaml.safe_load(Path(NAME).read_text()).keys() == {"program", "accepted"}
 
 
 @pytest.mark.parametrize(
@@ -97,11 +99,11 @@ def test_the_words_of_a_program_stay_as_they_are_written(encoding: str, sweeps: 
 
 def test_arguments_keep_their_text_and_other_flags_their_values(sweeps: list[Sweep]) -> None:
     words = ["echo", "1.30", "0644", "off", "false", "12:30", "2024-01-02", "http://web/?a=1", ".inf"]
-    Path(NAME).write_text(f"program: [{', '.join(words)}]\nstrict: yes\nchecks: 0x2")
+    Path(NAME).write_text(f"program: [{', '.join(words)}]\nstrict: yes\nclusters: 0x2")
     sweep("--save")
     sweep()
     assert [started.scenario.programs for started in sweeps] == [[words]] * 2
-    assert {(started.is_strict, started.checks_version) for started in sweeps} == {(True, 2)}
+    assert {(started.is_strict, started.clusters) for started in sweeps} == {(True, 2)}
 
 
 def test_a_named_file_must_exist() -> None:
@@ -116,11 +118,16 @@ def test_secret_values_are_redacted_in_text_json_and_junit_output(flags: list[st
         assert "correct-horse" not in text
 
 
-@pytest.mark.parametrize(("text", "version"), [(None, 2), ("apply: web.yaml", 1), ("checks: 2", 2), ("checks: 3", 3)])
-def test_the_file_keeps_the_version_of_its_checks(text: str | None, version: int, sweeps: list[Sweep]) -> None:
-    if text:
-        Path(NAME).write_text(text)
-    sweep("--save", "--strict", "--", "true")
-    sweep()
-    assert [(started.checks_version, started.is_strict) for started in sweeps] == [(version, True)] * 2
-    assert yaml.safe_load(Path(NAME).read_text())["checks"] == version
+@pytest.mark.parametrize("line", ["", "checks: 1", "checks: 2", "checks: 3"])
+def test_file_of_any_version_of_the_checks_opens_with_its_accepted_findings(line: str, sweeps: list[Sweep]) -> None:
+    saved = {"program": ["true"], "accepted": [{"id": "left:Secret:home", "reason": "It must stay."}]}
+    Path(NAME).write_text(f"{line}\n{yaml.safe_dump(saved)}")
+    sweep("--save", "--checks=3")
+    assert [started.exemptions.accepted for started in sweeps] == [{"left:Secret:home": "It must stay."}]
+    assert yaml.safe_load(Path(NAME).read_text()) == saved
+
+
+@pytest.mark.parametrize("version", [1, 2, 4])
+def test_other_versions_of_the_checks_are_refused(version: int) -> None:
+    result = sweep(f"--checks={version}", "--", "true")
+    assert result.exit_code == 2 and "the only version is 3" in result.output

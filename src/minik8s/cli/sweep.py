@@ -21,7 +21,7 @@ from minik8s.cli.verdict_command import INTERRUPTED, check_verdict_flags, exit_c
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.tools.install.manifest_repair import ANY_VALUE
 from minik8s.tools.install.stream_copies import StreamCopies, is_stream
-from minik8s.tools.sweep.observation.check import CHECKS_VERSION, DEFAULT_CHECKS_VERSION
+from minik8s.tools.sweep.observation.check import CHECKS_VERSION
 
 if TYPE_CHECKING:
     from minik8s.cli.sweep_programs import ProjectUnderTest
@@ -42,14 +42,9 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     return int(match[1]), int(match[2])
 
 
-def _choose_checks(file: SweepConfigFile, version: int | None) -> int:
-    """Return the version of the checks, and note it for --save."""
-    if not version and file.path.exists():
-        click.echo(f"it has no version of the checks: add `checks: {CHECKS_VERSION}` to fail only on proof", err=True)
-        version = 1
-    version = version or DEFAULT_CHECKS_VERSION
-    file.values["checks"] = version
-    return version
+def _require_current_checks(context: click.Context, parameter: click.Parameter, version: int | None) -> None:
+    if version not in (None, CHECKS_VERSION):
+        raise click.BadParameter(f"the only version is {CHECKS_VERSION}: remove this flag")
 
 
 def _with_copied_streams(install: InstallFlags) -> InstallFlags:
@@ -221,13 +216,11 @@ def _with_copied_streams(install: InstallFlags) -> InstallFlags:
 )
 @click.option(
     "--checks",
-    type=click.IntRange(1, CHECKS_VERSION),
+    type=int,
+    callback=_require_current_checks,
+    expose_value=False,
     metavar="VERSION",
-    help="Version of the checks that can fail the sweep. Checks of a newer version report questions, which do not "
-    "fail the sweep. Version 1 has the checks of release 0.2.0, and also fails on their questions. "
-    "Version 3 also fails on an exception that the undisturbed runs survive, "
-    "and is incomplete if less than a tenth of the disturbances is tried. --save records it.  "
-    f"[default: {DEFAULT_CHECKS_VERSION}; 1 with a file that has none]",
+    help=f"Version of the checks. A sweep refuses every other version than its own.  [default: {CHECKS_VERSION}]",
 )
 @verdict_flags("sweep", noun="sweep", test_case="disturbance")
 @click.argument("program", nargs=-1, type=click.UNPROCESSED)
@@ -252,7 +245,6 @@ def command(
     budget_s: float | None,
     shard: tuple[int, int],
     is_strict: bool,
-    checks: int | None,
     file: SweepConfigFile,
     save: bool,
     accept: str | None,
@@ -299,7 +291,6 @@ def command(
         ),
     ):
         check_verdict_flags(file, save, accept)
-        checks_version = _choose_checks(file, checks)
         sweep_disturbance_flags.check_disturbance_flags(
             kinds, only, has_changes=has_changes, has_upgrade=upgrade_from is not None
         )
@@ -337,7 +328,6 @@ def command(
             secrets=secrets_in([*given, *project.steps]),
             report=progress.print,
             is_strict=is_strict,
-            checks_version=checks_version,
             begun_s=progress.begun_s,
         )
         _note_limitations(sweep, scenario, project)

@@ -32,6 +32,7 @@ _COMMAND_LINE_ONLY = (
     "shard",
     "budget",
     "event",
+    "checks",
 )
 """Flags that select a part of a sweep or its output. They are not saved, and are not allowed in the file."""
 _CHART_VALUE_FLAGS = ("set", "set-string", "set-json", "set-literal")
@@ -56,6 +57,7 @@ class SweepConfigFile:
         parameters = {_flag_name(parameter): parameter for parameter in command.params}
         self._parameters = {key: parameter for key, parameter in parameters.items() if key not in _COMMAND_LINE_ONLY}
         self.values = self._read_document() if self.path.exists() else {}
+        self.values.pop("checks", None)  # Releases up to 0.10.0 have saved the version of their checks.
         self.accepted = self._parse_accepted_findings(self.values.pop(_ACCEPTED, None) or [])
         for key, value in self.values.items():
             self._check_flag_value(key, value)

@@ -10,7 +10,6 @@ from click.testing import CliRunner
 from minik8s.cli.options.option_types import (
     DURATION,
     POSITIVE_DURATION,
-    SECONDS,
     exit_with_message_on_error,
     parse_key_value_pairs,
     parse_named_addresses,
@@ -27,12 +26,6 @@ def test_intervals_cannot_be_zero() -> None:
     assert POSITIVE_DURATION.convert("1ms", None, None) == 0.001
     with pytest.raises(click.BadParameter, match="longer than 0s"):
         POSITIVE_DURATION.convert("0s", None, None)
-
-
-def test_seconds_flag_accepts_a_number_or_a_go_duration() -> None:
-    assert [SECONDS.convert(text, None, None) for text in ("300", "2.5", "5m")] == [300, 2.5, 300]
-    with pytest.raises(click.BadParameter, match="is not a duration"):
-        SECONDS.convert("-1", None, None)
 
 
 def test_key_value_pairs_are_parsed() -> None:

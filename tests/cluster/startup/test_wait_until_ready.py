@@ -11,8 +11,9 @@ from typing import Any
 import msgspec
 import pytest
 
+from minik8s.api.apiregistration_v1 import APISERVICES
 from minik8s.cluster.addons.default_objects import delete_obsolete_metrics_objects
-from minik8s.cluster.addons.metrics_roles import APISERVICE, APISERVICES, PATH
+from minik8s.cluster.addons.metrics_roles import APISERVICE, PATH
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState
 from minik8s.cluster.startup import wait_until_ready
@@ -43,15 +44,15 @@ class Api:
             raise ConnectionRefusedError
         return {
             "items": [self._metrics]
-            if self._metrics and path.startswith(APISERVICES)
+            if self._metrics and path.startswith(APISERVICES.path())
             else []
-            if path.startswith(APISERVICES)
+            if path.startswith(APISERVICES.path())
             else [{}]
         }
 
     def delete(self, path: str) -> None:
         self.deleted.append(path)
-        if path.startswith(APISERVICES):
+        if path.startswith(APISERVICES.path()):
             self._metrics = None
 
     def create(self, path: str, document: dict[str, Any]) -> None:
@@ -193,7 +194,7 @@ def test_only_the_apiservice_of_the_built_in_metrics_server_is_removed() -> None
     assert delete_obsolete_metrics_objects(ours, small_cluster()) and delete_obsolete_metrics_objects(
         another, small_cluster()
     )
-    assert f"{APISERVICES}/{APISERVICE}" in ours.deleted
+    assert f"{APISERVICES.path()}/{APISERVICE}" in ours.deleted
     assert another.deleted == []
 
 

@@ -8,7 +8,6 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from minik8s.tools.install import cert_manager
 from minik8s.tools.install.cert_manager import with_issued_certificates
 from minik8s.tools.install.certificate_issuing import IssuedCertificate, issue_certificate
 from minik8s.tools.install.errors import InstallError
@@ -103,14 +102,3 @@ def test_a_service_that_asks_openshift_for_a_certificate_gets_one() -> None:
         b"a.b.svc a.b.svc.cluster.local",
     )
     assert injected["webhooks"][0]["clientConfig"]["caBundle"] == "Y2E="
-
-
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_the_released_function_takes_the_callbacks_of_its_releases() -> None:
-    def issue_for_hosts(name: str, hosts: list[str]) -> tuple[bytes, bytes, bytes]:
-        assert name == "greeter-system.webhook-server-cert"
-        return " ".join(hosts).encode(), b"key", b"ca"
-
-    expected = with_issued_certificates(DOCUMENTS, "default", issue)
-    assert cert_manager.with_certificates(DOCUMENTS, "default", issue_for_hosts) == expected
-    assert cert_manager.with_certificates(DOCUMENTS, "default", issue) == expected

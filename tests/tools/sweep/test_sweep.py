@@ -510,15 +510,11 @@ def test_one_crash_after_different_disturbances_is_one_finding() -> None:
     assert [(each.disturbance, each.alike) for each in swept(program).findings] == [(SLOW, [LOST])]
 
 
-@pytest.mark.parametrize(
-    ("settings", "fails"),
-    [({}, False), ({"is_strict": True}, False), ({"checks_version": 1}, False), ({"checks_version": 3}, True)],
-)
-def test_an_exception_of_every_run_is_named_and_fails_only_the_newest_checks(settings: Any, fails: bool) -> None:
+def test_an_exception_of_every_run_is_named_and_fails_the_sweep() -> None:
     traces = [StackTrace("TypeError: no number", "notes.py:7"), StackTrace("ApiError: 409", "notes.py:9")]
-    result = swept(lambda *_: replace(outcome(), stack_traces=traces), **settings)
+    result = swept(lambda *_: replace(outcome(), stack_traces=traces))
     assert sentences(result) == ["Without any disturbance, the program crashes at notes.py:7: TypeError: no number."]
-    assert (bool(result.findings), result.is_complete) == (fails, True)
+    assert result.findings and result.is_complete
 
 
 @pytest.mark.parametrize("settings", [{}, {"budget_s": 3600}])
@@ -560,14 +556,11 @@ def test_an_announced_retry_is_not_waited_for_and_its_suspicion_says_so(monkeypa
     ]
 
 
-@pytest.mark.parametrize(
-    ("runs", "settings", "is_complete"),
-    [(1, {}, True), (1, {"checks_version": 3}, False), (2, {"checks_version": 3}, True)],
-)
-def test_all_reports_give_the_share_and_the_newest_checks_need_a_tenth(
-    monkeypatch: pytest.MonkeyPatch, runs: int, settings: Any, is_complete: bool
+@pytest.mark.parametrize(("runs", "is_complete"), [(1, False), (2, True)])
+def test_all_reports_give_the_share_and_a_complete_sweep_needs_a_tenth(
+    monkeypatch: pytest.MonkeyPatch, runs: int, is_complete: bool
 ) -> None:
-    result, _ = swept_until_the_budget_ends(monkeypatch, runs, pending_retry_s=60, **settings)
+    result, _ = swept_until_the_budget_ends(monkeypatch, runs, pending_retry_s=60)
     share = f"{runs} of {result.planned}"
     assert 10 < result.planned <= 20
     assert result.is_complete == is_complete

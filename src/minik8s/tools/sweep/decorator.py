@@ -13,7 +13,7 @@ from minik8s.testing.cluster_handle import KubectlError
 from minik8s.tools.harness.secret_redaction import secrets_in
 from minik8s.tools.install.errors import InstallError
 from minik8s.tools.sweep import known_findings
-from minik8s.tools.sweep.observation.check import CHECKS_VERSION, DEFAULT_CHECKS_VERSION
+from minik8s.tools.sweep.observation.check import CHECKS_VERSION
 from minik8s.tools.sweep.observation.differences import Exemptions
 from minik8s.tools.sweep.reports.text import format_report
 from minik8s.tools.sweep.setup.scenario import Scenario
@@ -36,7 +36,7 @@ def sweep(
     ignore: str | Sequence[str] = (),
     accepted: Mapping[str, str] | None = None,
     strict: bool = False,
-    checks: int = DEFAULT_CHECKS_VERSION,
+    checks: int = CHECKS_VERSION,
 ) -> Callable[[Test], Test]:
     """Repeat a test with one disturbance of `program` at a time. The test fails if one of them breaks the program.
 
@@ -48,10 +48,10 @@ def sweep(
     The test gets a small cluster in which the program runs. Its assertions count, and so do the objects at the end:
     they must be as in undisturbed runs. `only` repeats single disturbances, as a report names them. `ignore`
     is as `--ignore` of the command. `accepted` has the ID of each finding that does not fail the test, with the reason.
-    With `strict`, questions fail the test, too. `checks` is the version of the checks, as `--checks` of the command.
+    With `strict`, questions fail the test, too. `checks` is the version of the checks, which can only be 3.
     """
-    if not 1 <= checks <= CHECKS_VERSION:
-        raise ValueError(f"checks must be from 1 to {CHECKS_VERSION}, and not {checks}")
+    if checks != CHECKS_VERSION:
+        raise ValueError(f"checks must be {CHECKS_VERSION}, and not {checks}: remove the argument")
     exemptions = Exemptions([ignore] if isinstance(ignore, str) else ignore, accepted or {})
 
     def decorate(test: Test) -> Test:
@@ -82,7 +82,6 @@ def sweep(
                 report=print,
                 exemptions=exemptions,
                 is_strict=strict,
-                checks_version=checks,
                 runs_file=known_findings.baseline_cache_path(findings_file),
                 secrets=secrets_in(scenario.given),
             )

@@ -19,7 +19,6 @@ from minik8s.tools.sweep.disturbances.catalog import are_similar, describe_cause
 from minik8s.tools.sweep.disturbances.disturbance import Disturbance
 from minik8s.tools.sweep.disturbances.faults_during_recovery import RecoveryFaultPlanner
 from minik8s.tools.sweep.disturbances.spec_plan import FIELD_UPDATED, SPEC_KINDS
-from minik8s.tools.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.tools.sweep.observation.differences import Difference, main_difference
 from minik8s.tools.sweep.observation.outcomes import RunOutcome
 from minik8s.tools.sweep.runs.cluster_pool import ClusterPool
@@ -257,7 +256,7 @@ class DisturbanceRunner:
             return False
         if not trial.outcome.pending_retry_s:
             return True
-        return self.policy.fails_on(trial.disturbance, main_difference(trial.differences).check, Doubt.SLOW_RETRY)
+        return self.policy.fails_on(trial.disturbance, Doubt.SLOW_RETRY)
 
     def _own_differences(self, trial: ReproductionTrial, by_chance: int) -> list[Difference] | None:
         """Return the differences that the disturbance itself has caused; None while an aged run has yet to tell.
@@ -286,7 +285,7 @@ class DisturbanceRunner:
             ):
                 self._announced.add(effect)
                 doubt = self._finding_of(trial, differences).doubt
-                fails = self.policy.fails_on(trial.disturbance, main_difference(differences).check, doubt)
+                fails = self.policy.fails_on(trial.disturbance, doubt)
                 sentence = f"if {describe_cause(trial.disturbance)}, {describe_effect(differences)}"
                 self.report(f"{'Confirmed' if fails else 'Question'}: {sentence}")
 
@@ -298,11 +297,10 @@ class DisturbanceRunner:
         ]
         for suspicion in result.suspicions:
             disturbance = suspicion.disturbance
-            check = main_difference(suspicion.differences).check
-            if disturbance and self.policy.fails_on(disturbance, check, Doubt.SLOW_RETRY):
+            if disturbance and self.policy.fails_on(disturbance, Doubt.SLOW_RETRY):
                 text = f"the time did not suffice to confirm that {describe_effect(suspicion.differences)}"
                 result.add_not_tried(disturbance.id, text)
-        races_fail = self.policy.fails_on(None, DifferenceKind.MISSING, Doubt.INTENT)
+        races_fail = self.policy.fails_on(None, Doubt.INTENT)
         if races_fail and any(not (attempt.disturbance or attempt.age) for attempt in unfinished):
             result.add_not_tried(_PATIENT_RUNS, "the budget did not suffice")
         elif self._race_error and not self._patient_runs:

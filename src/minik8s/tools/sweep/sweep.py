@@ -32,7 +32,6 @@ from minik8s.tools.sweep.disturbances.catalog import (
 from minik8s.tools.sweep.disturbances.disturbance import CHANGED, KINDS, Disturbance, writes_as_disturbance_targets
 from minik8s.tools.sweep.disturbances.faults_during_recovery import SECOND_FAULT, RecoveryFaultPlanner
 from minik8s.tools.sweep.disturbances.spec_plan import SPEC_KINDS
-from minik8s.tools.sweep.observation.check import DEFAULT_CHECKS_VERSION
 from minik8s.tools.sweep.observation.differences import Exemptions
 from minik8s.tools.sweep.observation.end_state_problems import UNFINISHED
 from minik8s.tools.sweep.observation.outcomes import RunOutcome
@@ -55,7 +54,7 @@ from minik8s.tools.sweep.verdict.common_causes import group_by_cause
 from minik8s.tools.sweep.verdict.findings import Finding, describe_effect
 from minik8s.tools.sweep.verdict.lasting_mistakes import lasting_mistakes
 from minik8s.tools.sweep.verdict.proof import FailurePolicy
-from minik8s.tools.sweep.verdict.results import MINIMUM_SHARE_SINCE, SweepResult
+from minik8s.tools.sweep.verdict.results import SweepResult
 from minik8s.tools.sweep.verdict.schedule import Shard
 
 _ALREADY_FOUND = "the undisturbed runs have this finding, too"
@@ -96,8 +95,6 @@ class Sweep:
     """With a budget, the disturbances begin after this time although a run still waits for a problem to pass."""
     is_strict: bool = False
     """Whether questions fail the sweep, too."""
-    checks_version: int = DEFAULT_CHECKS_VERSION
-    """Newer checks only ask."""
     begun_s: float = field(default_factory=monotonic)
     """When the budget has begun."""
     result: SweepResult = field(default_factory=SweepResult, init=False)
@@ -267,7 +264,7 @@ class Sweep:
         result = self.result
         if not (has_plan or result.not_tried):
             result.add_not_tried("all disturbances", "the program makes no request that can be disturbed")
-        if self.checks_version >= MINIMUM_SHARE_SINCE and result.is_barely_tried and result.is_complete:
+        if result.is_barely_tried and result.is_complete:
             why = "less than a tenth was tried: raise --budget, or divide the sweep with --shard"
             result.add_not_tried("most disturbances", why)
         if self._is_full_sweep and result.is_complete and not result.over_budget:
@@ -283,7 +280,7 @@ class Sweep:
     @property
     def _policy(self) -> FailurePolicy:
         """All disturbances of `only` are named, whichever kinds they have."""
-        return FailurePolicy(self.is_strict, ALL_KINDS if self.only else self.kinds, self.checks_version)
+        return FailurePolicy(self.is_strict, ALL_KINDS if self.only else self.kinds)
 
     @property
     def _is_full_sweep(self) -> bool:
@@ -420,7 +417,6 @@ class Sweep:
             has_previous_release=bool(self.scenario.previous_release),
             has_simulated_pods=self.scenario.engine == "fake",
             samples=self.scenario.samples,
-            checks_version=self.checks_version,
         )
 
     def _base_objects(self, pool: ClusterPool, read: Callable[[SweepCluster], list[Document]]) -> list[Document]:

@@ -12,7 +12,6 @@ from minik8s.api.documents import Document, name_of, namespace_of, phase_of
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.tools.harness.changes import resource_of
 from minik8s.tools.install.sample_references import has_name_within_value
-from minik8s.tools.sweep.observation.check import DEFAULT_CHECKS_VERSION
 from minik8s.tools.sweep.observation.comparable_objects import NamePatterns, ObjectId, object_id, values_in_most_runs
 from minik8s.tools.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready
 from minik8s.tools.sweep.observation.outcomes import RunOutcome
@@ -37,7 +36,6 @@ class UndisturbedRuns:
     has_simulated_pods: bool = True
     samples: Sequence[Document] = ()
     """Further custom resources of the repository. They need not be valid."""
-    checks_version: int = DEFAULT_CHECKS_VERSION
 
     @cached_property
     def manifest_objects(self) -> list[Document]:

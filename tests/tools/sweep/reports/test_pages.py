@@ -1,12 +1,9 @@
 """The pages of `minik8s sweep --report`."""
 
 import json
-import pkgutil
 import re
 from pathlib import Path
 from typing import Any
-
-import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.tools.sweep.disturbances.catalog import parse_disturbance
@@ -53,11 +50,3 @@ def test_finding_page_focuses_on_the_cause_and_compares_with_an_undisturbed_run(
     assert data["title"] == "minik8s sweep: python web.py"
     assert re.search(r"create configmaps: no response +≠ create configmaps: 201", data["summary"])
     assert "password <hidden>" in data["summary"]
-
-
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_the_released_class_still_writes_a_page_for_each_finding(tmp_path: Path) -> None:
-    pages = pkgutil.resolve_name("minik8s.cli.sweep_pages:SweepPages")(tmp_path / "a.html")
-    found = build_finding(LOST, EXTRA, RunOutcome(requests=[CREATE], timeline=encode(TIMELINE)), 3, 3)
-    (page,) = pages.write([found], ["minik8s", "sweep"])
-    assert found.cause_and_effect_sentence in data_of(page)["summary"]

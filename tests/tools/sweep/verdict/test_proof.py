@@ -57,24 +57,19 @@ def test_only_what_no_intent_explains_is_a_proof(
 
 
 @pytest.mark.parametrize(
-    ("policy", "kind", "check", "doubt", "fails"),
+    ("policy", "kind", "doubt", "fails"),
     [
-        (FailurePolicy(), "stripped", "panicked", None, True),
-        (FailurePolicy(), "deleted", "unrepaired", Doubt.INTENT, False),
-        (FailurePolicy(is_strict=True), "deleted", "unrepaired", Doubt.INTENT, True),
-        (FailurePolicy(kinds=["deleted"]), "deleted", "unrepaired", Doubt.INTENT, True),
-        (FailurePolicy(kinds=["others"]), "deleted", "unrepaired", Doubt.INTENT, True),
-        (FailurePolicy(kinds=["lost"]), "lost", "missing", Doubt.SLOW_RETRY, True),
-        (FailurePolicy(kinds=["requests"]), "lost", "missing", Doubt.SLOW_RETRY, False),
-        (FailurePolicy(version=1), "deleted", "unrepaired", Doubt.INTENT, True),
-        (FailurePolicy(version=1), "stripped", "panicked", None, False),
-        (FailurePolicy(version=1), "lost", "unapplied", None, False),
+        (FailurePolicy(), "stripped", None, True),
+        (FailurePolicy(), "deleted", Doubt.INTENT, False),
+        (FailurePolicy(is_strict=True), "deleted", Doubt.INTENT, True),
+        (FailurePolicy(kinds=["deleted"]), "deleted", Doubt.INTENT, True),
+        (FailurePolicy(kinds=["others"]), "deleted", Doubt.INTENT, True),
+        (FailurePolicy(kinds=["lost"]), "lost", Doubt.SLOW_RETRY, True),
+        (FailurePolicy(kinds=["requests"]), "lost", Doubt.SLOW_RETRY, False),
     ],
 )
-def test_flags_and_the_version_decide_what_fails(
-    policy: FailurePolicy, kind: str, check: str, doubt: Doubt | None, fails: bool
-) -> None:
-    assert policy.fails_on(Disturbance(kind), CHECKS[check], doubt) is fails
+def test_flags_decide_what_fails(policy: FailurePolicy, kind: str, doubt: Doubt | None, fails: bool) -> None:
+    assert policy.fails_on(Disturbance(kind), doubt) is fails
 
 
 def slow_to_retry(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:

@@ -7,7 +7,7 @@ from minik8s.tools.sweep.observation.differences import Difference
 from minik8s.tools.sweep.observation.outcomes import RunOutcome
 from minik8s.tools.sweep.undisturbed_runs import UndisturbedRuns
 
-CHECK = Check("unhealthy", "the program does not recover: {message}", Basis.STANDSTILL, Trait.STANDS_ALONE, since=2)
+CHECK = Check("unhealthy", "the program does not recover: {message}", Basis.STANDSTILL, Trait.STANDS_ALONE)
 
 
 def find(run: RunOutcome, undisturbed: UndisturbedRuns) -> Iterator[Difference]:

@@ -13,7 +13,7 @@ from minik8s.tools.sweep.observation.end_state_problems import is_custom_resourc
 from minik8s.tools.sweep.observation.outcomes import RunOutcome
 from minik8s.tools.sweep.undisturbed_runs import UndisturbedRuns
 
-CHECK = Check("left", DifferenceKind.LEFT.sentence, Basis.INTENT, Trait.AT_DELETION | Trait.ONE_FOR_ALL, since=2)
+CHECK = Check("left", DifferenceKind.LEFT.sentence, Basis.INTENT, Trait.AT_DELETION | Trait.ONE_FOR_ALL)
 _WITH_DATA = ("PersistentVolumeClaim", "PersistentVolume", "Secret", "Job", "Namespace", "CustomResourceDefinition")
 
 

@@ -15,7 +15,6 @@ CHECK = Check(
     "`{path}` of {object} has the same item {actual} times",
     Basis.INTENT,
     Trait.FIELD | Trait.PATH_IN_ID | Trait.STANDS_ALONE | Trait.AS_WRITTEN,
-    since=2,
 )
 _EQUAL_ITEMS_MAX = 2
 

@@ -14,7 +14,6 @@ CHECK = Check(
     "`{path}` of {object} is written by the program, but the API server drops it as an unknown field",
     Basis.INTENT,
     Trait.FIELD | Trait.PATH_IN_ID | Trait.STANDS_ALONE | Trait.AS_WRITTEN,
-    since=2,
 )
 _OF_FRAMEWORKS = re.compile(r"(^|\.)metadata\.|^status(\.kopf\b.*)?$")
 

@@ -107,9 +107,8 @@ class AdmissionMutationInjection(ExternalChangeInjection):
         """Return the policies with their bindings."""
         if self.disturbance.kind == "sidecar":
             container = f'{{"name": "{MARK}", "image": "{MARK}"}}'
-            # Service meshes put their proxy first, so that it starts first. Version 1 of the checks appends it.
-            position = "0" if self.run.undisturbed.checks_version > 1 else "-"
-            patch = f'[JSONPatch{{op: "add", path: "/spec/containers/{position}", value: {container}}}]'
+            # Service meshes put their proxy first, so that it starts first.
+            patch = f'[JSONPatch{{op: "add", path: "/spec/containers/0", value: {container}}}]'
             return mutating_policy("sidecar", ["pods"], [patch])
         if self.disturbance.kind == "defaulted":
             return [*mutating_policy("pods", ["pods"], [_toleration_patch_cel("spec")]), *self._template_policies()]

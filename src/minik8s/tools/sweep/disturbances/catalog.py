@@ -106,15 +106,6 @@ GROUPS = {
 }
 _SELECTED_BY = {**GROUPS, "changed": GROUPS["spec"], **dict.fromkeys(SPEC_KINDS, SPEC_KINDS)}
 """Only a run shows which kind of a generated spec has a problem. Those specs also change numbers and switches."""
-FIRST_VERSIONS = dict.fromkeys(
-    (
-        *("stripped", "annotated", "rollout-restarted", "applied-late", "deleted-first", "second-resource"),
-        *("different-namesake", "different-neighbor", "pod-failed", "update-failed", "update-killed"),
-        *(*GROUPS["status"], "created", "updated-to", "field-updated"),
-    ),
-    2,
-)
-"""The first version of the checks that has a kind, unless that is 1."""
 _WRITE_FAULTS = ("lost", "error", "killed")
 PROVING_KINDS = (*_WRITE_FAULTS, "conflict", "long-name", "namespace-deleted", "foreground-deletion")
 """The kinds that prove bugs most often. With a budget, they come first."""

@@ -5,9 +5,7 @@ from enum import Enum, Flag, auto
 from typing import NamedTuple, Self
 
 CHECKS_VERSION = 3
-"""The version of the newest checks. Release 0.2.0 has version 1. A release that adds a check takes the next number."""
-DEFAULT_CHECKS_VERSION = 2
-"""The version of a sweep that names none. It stays, so that an upgrade of minik8s changes no exit code."""
+"""The only version of the checks, which `--checks` and the decorator can name."""
 
 
 class Basis(Enum):
@@ -69,8 +67,6 @@ class Check(str):
     sentence: str | Callable[[SentenceParts], str]
     basis: Basis
     traits: Trait
-    since: int
-    """The first version of the checks that has it."""
 
     def __new__(
         cls,
@@ -78,14 +74,11 @@ class Check(str):
         sentence: str | Callable[[SentenceParts], str],
         basis: Basis,
         traits: Trait = Trait.NONE,
-        *,
-        since: int = 1,
     ) -> Self:
         check = super().__new__(cls, name)
         check.sentence = sentence
         check.basis = basis
         check.traits = traits
-        check.since = since
         return check
 
     def describe(self, parts: SentenceParts) -> str:

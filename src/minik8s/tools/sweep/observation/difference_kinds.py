@@ -82,7 +82,7 @@ class DifferenceKind:
     REWRITTEN = Check("rewritten", "`{path}` of {object} is rewritten", Basis.INTENT, Trait.FIELD)
     OUTDATED = Check("outdated", _describe_change, Basis.DIFFERENCE, Trait.FIELD | Trait.PATH_IN_ID | Trait.RETRY_MENDS)
     UNAPPLIED = Check(
-        "unapplied", "the pods of {object} {message}", Basis.DIFFERENCE, Trait.STANDS_ALONE | Trait.RETRY_MENDS, since=2
+        "unapplied", "the pods of {object} {message}", Basis.DIFFERENCE, Trait.STANDS_ALONE | Trait.RETRY_MENDS
     )
     REVIVED = Check(
         "revived",
@@ -102,9 +102,8 @@ class DifferenceKind:
         "the status of {object} says {expected} although {message}",
         Basis.INTENT,
         Trait.PATH_IN_ID | Trait.STANDS_ALONE,
-        since=2,
     )
-    SILENT = Check("silent", "no status, event or log shows the failure", Basis.INTENT, Trait.STANDS_ALONE, since=2)
+    SILENT = Check("silent", "no status, event or log shows the failure", Basis.INTENT, Trait.STANDS_ALONE)
     STUCK = Check(
         "stuck", _describe_stuck, Basis.STANDSTILL, Trait.STANDS_ALONE | Trait.AT_DELETION | Trait.RETRY_MENDS
     )
@@ -115,15 +114,13 @@ class DifferenceKind:
         Trait.PATH_IN_ID | Trait.STANDS_ALONE,
     )
     ERRORS = Check("errors", "the program logs an error again and again: {message}", Basis.INTENT, Trait.STANDS_ALONE)
-    BLOCKED = Check("blocked", "the program fails with an error of its own making: {message}", Basis.INTENT, since=2)
+    BLOCKED = Check("blocked", "the program fails with an error of its own making: {message}", Basis.INTENT)
     WAITING = Check("waiting", "the program waits for an answer of its pods: {message}", Basis.LIMIT)
-    NEEDS = Check(
-        "needs", "the program needs something that the test cluster does not have: {message}", Basis.LIMIT, since=2
-    )
+    NEEDS = Check("needs", "the program needs something that the test cluster does not have: {message}", Basis.LIMIT)
     UNREADY = Check("unready", "{object} does not become ready: {message}", Basis.LIMIT)
     READ_ONLY = Check("read-only", "the program {actual}", Basis.LIMIT)
     RECREATED = Check("recreated", "{object} is deleted and created again", Basis.DIFFERENCE, Trait.WHOLE_RUN)
-    LOST = Check("lost", "{object} of the first resource is deleted", Basis.INTENT, since=2)
+    LOST = Check("lost", "{object} of the first resource is deleted", Basis.INTENT)
     MISSING = Check("missing", _describe_missing, Basis.DIFFERENCE, Trait.RETRY_MENDS)
     EXTRA = Check("extra", _describe_extra, Basis.DIFFERENCE, Trait.RETRY_MENDS)
     CHANGED = Check("changed", _describe_change, Basis.DIFFERENCE, Trait.FIELD | Trait.PATH_IN_ID | Trait.RETRY_MENDS)
@@ -138,14 +135,12 @@ class DifferenceKind:
         "`{path}` of {object} {message}",
         Basis.INTENT,
         Trait.PATH_IN_ID | Trait.STANDS_ALONE | Trait.AS_WRITTEN,
-        since=2,
     )
     DROPPED = Check(
         "dropped",
         "`{path}` of {object} {message}",
         Basis.INTENT,
         Trait.FIELD | Trait.PATH_IN_ID | Trait.STANDS_ALONE | Trait.NAMES_MISTAKE,
-        since=2,
     )
     LEFT = Check("left", "{object} is left after the deletion", Basis.DIFFERENCE, Trait.AT_DELETION | Trait.RETRY_MENDS)
     ENDLESS = Check("endless", _describe_endless, Basis.STANDSTILL, Trait.STANDS_ALONE)
@@ -154,32 +149,25 @@ class DifferenceKind:
         "the program overwrites `{path}` of {object}, which loses {message}",
         Basis.INTENT,
         Trait.FIELD | Trait.PATH_IN_ID,
-        since=2,
     )
     UNREPORTED = Check(
         "unreported",
         "the status of {object} does not show the failure, although it has {message} for that",
         Basis.INTENT,
-        since=2,
     )
     REPORTED = Check(
         "reported", "the program does not reach the usual state, and reports this in {object}: {message}", Basis.REMARK
     )
-    LOGGED = Check("logged", "only the log shows the failure, and no status or event", Basis.REMARK, since=2)
+    LOGGED = Check("logged", "only the log shows the failure, and no status or event", Basis.REMARK)
     ABANDONED = Check("abandoned", "{object} is not repaired {message}", Basis.REMARK)
     REVERTED = Check(
         "reverted",
         "the program reverts `{path}` of {object}, which loses {message}",
         Basis.REMARK,
         Trait.FIELD,
-        since=2,
     )
     ROLLED = Check("rolled", "the pods of {object} are replaced{message}", Basis.REMARK)
     EXCHANGED = Check("exchanged", "{object} gets the address of another one", Basis.REMARK)
 
 
 CHECKS: dict[str, Check] = {check: check for check in vars(DifferenceKind).values() if isinstance(check, Check)}
-SURVIVED_PANIC = Check("panicked", _describe_panic, Basis.FAILURE, DifferenceKind.PANICKED.traits, since=2)
-"""A crash after which the objects end as usual."""
-USUAL_EXCEPTION = Check("panicked", _describe_panic, Basis.FAILURE, DifferenceKind.PANICKED.traits, since=3)
-"""An exception such as `TypeError` that the undisturbed runs have, and recover from."""

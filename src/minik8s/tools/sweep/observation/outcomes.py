@@ -32,7 +32,7 @@ from minik8s.tools.sweep.observation.comparable_objects import (
     template_hash_of,
     values_in_most_runs,
 )
-from minik8s.tools.sweep.observation.difference_kinds import SURVIVED_PANIC, DifferenceKind
+from minik8s.tools.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.tools.sweep.observation.differences import (
     Difference,
     Exemptions,
@@ -312,7 +312,7 @@ class Baseline:
             mistakes = [trace for trace in mistakes if not trace.message.startswith("KeyError")]
         if mistakes and not run.has_simulated_exec:
             message, place, _ = mistakes[0]
-            return [Difference(SURVIVED_PANIC, path=place, actual=message, error=message), *differences]
+            return [Difference(DifferenceKind.PANICKED, path=place, actual=message, error=message), *differences]
         return self.exemptions.without_ignored(run.checked) + differences
 
     def _extra_creations(self, run: RunOutcome, differences: Sequence[Difference]) -> list[Difference]:

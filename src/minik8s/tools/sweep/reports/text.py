@@ -15,7 +15,7 @@ from minik8s.tools.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.tools.sweep.observation.differences import REMARKS, Difference, main_difference, root_cause_sort_key
 from minik8s.tools.sweep.verdict.common_causes import group_by_cause, group_questions, is_missing_permission, numbered
 from minik8s.tools.sweep.verdict.findings import Finding, describe_difference, shorten_line, step_text
-from minik8s.tools.sweep.verdict.results import MINIMUM_SHARE_SINCE, SweepResult
+from minik8s.tools.sweep.verdict.results import SweepResult
 
 _ERRORS_MAX = 3
 _SKIPPED_KINDS_MAX = 2
@@ -148,8 +148,6 @@ def share_lines(result: SweepResult) -> list[str]:
         kinds = list(dict.fromkeys(disturbance.kind for disturbance in result.over_budget))
         more = f" and {len(kinds) - _SKIPPED_KINDS_MAX} more" if len(kinds) > _SKIPPED_KINDS_MAX else ""
         share += f"; skipped some of the kinds {', '.join(kinds[:_SKIPPED_KINDS_MAX])}{more}"
-    if result.is_barely_tried and result.is_complete:
-        return [f"with --checks {MINIMUM_SHARE_SINCE}, a sweep that tries less than a tenth is incomplete", share]
     return [share]
 
 

@@ -10,7 +10,7 @@ from minik8s.api.documents import Document, namespace_of
 from minik8s.tools.harness.failures import is_refused
 from minik8s.tools.harness.stack_traces import StackTrace
 from minik8s.tools.sweep.observation.comparable_objects import most_common, qualified_name, values_in_most_runs
-from minik8s.tools.sweep.observation.difference_kinds import SURVIVED_PANIC, USUAL_EXCEPTION, DifferenceKind
+from minik8s.tools.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.tools.sweep.observation.differences import Difference
 from minik8s.tools.sweep.observation.end_state_problems import (
     custom_resources,
@@ -63,8 +63,7 @@ def survived_panics(runs: Sequence[RunOutcome], problems: Sequence[Finding]) -> 
         sightings = [(traces[place], run) for traces, run in zip(crashes_per_run, runs, strict=True) if place in traces]
         trace, run = sightings[-1]
         if place not in reported_places:
-            check = SURVIVED_PANIC if trace.is_panic else USUAL_EXCEPTION
-            crash = Difference(check, path=place, actual=trace.message, error=trace.message)
+            crash = Difference(DifferenceKind.PANICKED, path=place, actual=trace.message, error=trace.message)
             findings.append(
                 Finding(None, [crash], last_requests(run), seen=len(sightings), runs=len(runs), outcome=run)
             )

@@ -6,11 +6,11 @@ from enum import Enum
 from http import HTTPStatus
 from typing import NamedTuple
 
-from minik8s.tools.sweep.disturbances.catalog import FIRST_VERSIONS, INJECTIONS, expand_disturbance_kinds
+from minik8s.tools.sweep.disturbances.catalog import INJECTIONS, expand_disturbance_kinds
 from minik8s.tools.sweep.disturbances.disturbance import Disturbance
 from minik8s.tools.sweep.disturbances.faults_during_recovery import SECOND_FAULT
 from minik8s.tools.sweep.disturbances.injection import Nature
-from minik8s.tools.sweep.observation.check import DEFAULT_CHECKS_VERSION, Basis, Check, Trait
+from minik8s.tools.sweep.observation.check import Basis, Trait
 from minik8s.tools.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.tools.sweep.observation.differences import Difference, is_harmful, main_difference
 from minik8s.tools.sweep.observation.outcomes import RunOutcome
@@ -31,7 +31,6 @@ class Doubt(Enum):
     GENERATED_SPEC = "The generated spec may make no sense."
     TEST_CLUSTER = "The test cluster may lack something that a real one has."
     AGE = "An undisturbed run of the same age changes, too."
-    NEWER_CHECK = "Its check is newer than the version of the checks that this sweep has: see --checks."
 
 
 def doubt_about(disturbance: Disturbance | None, differences: Sequence[Difference], run: RunOutcome) -> Doubt | None:
@@ -57,23 +56,15 @@ class FailurePolicy(NamedTuple):
     is_strict: bool = False
     kinds: Collection[str] = ()
     """The kinds and groups that the user has asked for."""
-    version: int = DEFAULT_CHECKS_VERSION
 
-    def fails_on(self, disturbance: Disturbance | None, check: Check, doubt: Doubt | None) -> bool:
+    def fails_on(self, disturbance: Disturbance | None, doubt: Doubt | None) -> bool:
         """Whether a problem fails the sweep."""
-        if check.since > max(self.version, DEFAULT_CHECKS_VERSION):  # Not even a strict sweep has asked for it.
-            return False
         kinds = {disturbance.kind} if disturbance else set()
         if disturbance and disturbance.then:
             kinds.add(SECOND_FAULT)
         # To narrow a sweep to a group says nothing about how soon the program tries again.
         named = self.kinds if doubt is Doubt.SLOW_RETRY else expand_disturbance_kinds(self.kinds)
-        if self.is_strict or not kinds.isdisjoint(named):
-            return True
-        needed_version = max([check.since, *(FIRST_VERSIONS.get(kind, 1) for kind in kinds)])
-        if needed_version > self.version:
-            return False
-        return doubt is None or self.version == 1  # Version 1 has no questions.
+        return doubt is None or self.is_strict or not kinds.isdisjoint(named)
 
 
 def _doubt_about_standstill(main: Difference, run: RunOutcome) -> Doubt | None:

@@ -203,7 +203,7 @@ class ReproductionTracker:
             group.trials.append(trial)
 
     def _would_fail(self, trial: ReproductionTrial) -> bool:
-        return self._policy.fails_on(trial.disturbance, main_difference(trial.differences).check, trial.doubt)
+        return self._policy.fails_on(trial.disturbance, trial.doubt)
 
     def _judge_trial(self, trial: ReproductionTrial) -> bool:
         """Decide about a disturbance when all its repetitions have ended. Returns whether it is a cause."""

@@ -4,13 +4,9 @@ from dataclasses import dataclass, field
 
 from minik8s.tools.harness.skipped_checks import SkippedCheck
 from minik8s.tools.sweep.disturbances.disturbance import Disturbance
-from minik8s.tools.sweep.observation.differences import main_difference
 from minik8s.tools.sweep.observation.outcomes import RunOutcome
 from minik8s.tools.sweep.verdict.findings import Finding
-from minik8s.tools.sweep.verdict.proof import Doubt, FailurePolicy, doubt_about
-
-MINIMUM_SHARE_SINCE = 3
-"""From this version of the checks on, a sweep that `is_barely_tried` is incomplete."""
+from minik8s.tools.sweep.verdict.proof import FailurePolicy, doubt_about
 
 
 @dataclass
@@ -64,10 +60,9 @@ class SweepResult:
     def add_problem(self, problem: Finding, policy: FailurePolicy) -> None:
         """Add a problem to the findings or to the questions."""
         problem.doubt = problem.doubt or doubt_about(problem.disturbance, problem.differences, problem.outcome)
-        if policy.fails_on(problem.disturbance, main_difference(problem.differences).check, problem.doubt):
+        if policy.fails_on(problem.disturbance, problem.doubt):
             self.findings.append(problem)
         else:
-            problem.doubt = problem.doubt or Doubt.NEWER_CHECK
             self.questions.append(problem)
 
     def add_not_tried(self, name: str, reason: str) -> None:
