@@ -30,6 +30,7 @@ from minik8s.control.apiserver.storage.members_file import MembersFile
 from minik8s.control.apiserver.storage.store import EtcdConfig, EtcdStore, Store, parse_endpoints
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data import ids
+from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.net.proxies import settings_from_environment
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -255,14 +256,9 @@ def _order_endpoints(endpoints: tuple[str, ...], rng: Random, *, prefers_first_h
     """Shuffles the endpoints, so that several API servers use different store members."""
     shuffled = rng.sample(endpoints, len(endpoints))
     if prefers_first_host:
-        first_host = _host_of(endpoints[0])
-        shuffled.sort(key=lambda endpoint: _host_of(endpoint) != first_host)
+        first_host = split_host_port(endpoints[0])[0]
+        shuffled.sort(key=lambda endpoint: split_host_port(endpoint)[0] != first_host)
     return tuple(shuffled)
-
-
-def _host_of(endpoint: str) -> str:
-    host, _, _ = endpoint.rpartition(":")
-    return host
 
 
 @click.command(cls=ComponentCommand, upstream="kube-apiserver")

@@ -34,6 +34,7 @@ from minik8s.cluster.startup.machine_network import overlap_warning
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.kit.machine.facts import collect_machine_facts
+from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.process.advice import advised_command, advised_deletion
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
@@ -340,11 +341,12 @@ def _check_machine_can_join() -> None:
 
 
 def _build_join_credentials(endpoint: str, token: str, pins: tuple[str, ...], *, unpinned: bool) -> JoinCredentials:
-    host, _, port = endpoint.rpartition(":")
-    if not host or not port.isdecimal() or not 0 < int(port) < 65536:
+    try:
+        split_host_port(endpoint)
+    except ValueError:
         raise click.UsageError(
             "HOST:PORT of an API server is missing: `minik8s token create --print-join-command` prints it"
-        )
+        ) from None
     if not token:
         raise click.UsageError("--token is missing")
     if not pins and not unpinned:
@@ -384,9 +386,8 @@ def _is_ipv4(address: str) -> bool:
 
 def _source_address_for(endpoint: str) -> str:
     """Returns the address from which this machine reaches the endpoint. It sends no packets."""
-    host, _, port = endpoint.rpartition(":")
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
-        probe.connect((host, int(port)))
+        probe.connect(split_host_port(endpoint))
         address: str = probe.getsockname()[0]
         return address
 

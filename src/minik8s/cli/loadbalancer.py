@@ -9,6 +9,7 @@ from minik8s.cli.options.option_types import FILE
 from minik8s.cluster.loadbalancer.apiservers import Address
 from minik8s.cluster.loadbalancer.balancer import ApiServerBalancer, LoadBalancerConfig
 from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.process.run import Component
 
 
@@ -21,10 +22,10 @@ def _parse_backend(text: str) -> tuple[Address, Address | None]:
 
 
 def _parse_host_port(text: str) -> Address:
-    host, colon, port = text.strip().rpartition(":")
-    if not (colon and host and port.isdecimal() and 0 < int(port) < 65536):
-        raise click.BadParameter(f"{text!r} is not HOST:PORT")
-    return host, int(port)
+    try:
+        return split_host_port(text.strip())
+    except ValueError:
+        raise click.BadParameter(f"{text!r} is not HOST:PORT") from None
 
 
 @click.command()

@@ -13,6 +13,7 @@ from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.option_types import PORT
 from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.data import ids
+from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 
@@ -227,11 +228,11 @@ def _parse_forward_flag(text: str, sources: IPv4Network | None = None) -> "tuple
     from minik8s.node.endpoints.slices import ServiceEndpoint
     from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 
-    addresses = [address.rpartition(":") for address in text.split("=")]
-    if len(addresses) != 2 or not all(ip and port.isdecimal() for ip, _, port in addresses):
-        raise click.BadParameter(f"{text!r} is not IP:PORT=IP:PORT", param_hint="--forward")
-    (ip, _, port), (target_ip, _, target_port) = addresses
-    endpoints = (ServiceEndpoint(target_ip, int(target_port)),)
+    try:
+        (ip, port), target = map(split_host_port, text.split("="))
+    except ValueError:
+        raise click.BadParameter(f"{text!r} is not IP:PORT=IP:PORT", param_hint="--forward") from None
+    endpoints = (ServiceEndpoint(*target),)
     # The rule is external, as the address may have other uses. The other ports of a cluster IP would be refused.
     rule = FrontendRule(text, endpoints, sources=(sources,) if sources else (), is_external=True, hides_client=True)
-    return ServiceFrontend(ip, int(port)), rule
+    return ServiceFrontend(ip, port), rule

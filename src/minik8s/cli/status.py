@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 import msgspec
 
+from minik8s.api.syntax.duration import human_duration
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
@@ -68,7 +69,7 @@ def _component_row(component: ComponentStatus) -> tuple[str, ...]:
         str(component.port or "-"),
         str(component.grpc_port or "-"),
         str(component.restarts),
-        _format_age(component.uptime_s),
+        human_duration(component.uptime_s),
         f"{component.rss_kib // 1024} MiB",
         f"{component.pss_kib // 1024} MiB",
         textwrap.shorten(component.health, _HEALTH_WIDTH, placeholder=" ..."),
@@ -80,14 +81,6 @@ def _member_row(member: StoreMemberStatus) -> tuple[str, ...]:
         return member.name, "unreachable", "-", "-", "-", "-"
     role = "leader" if member.is_leader else "follower"
     return member.name, role, str(member.term), str(member.revision), str(member.index), member.version
-
-
-def _format_age(seconds: float) -> str:
-    whole = int(seconds)
-    for size, unit in ((86400, "d"), (3600, "h"), (60, "m")):
-        if whole >= size:
-            return f"{whole // size}{unit}"
-    return f"{whole}s"
 
 
 @click.command()

@@ -1,16 +1,17 @@
 """`minik8s verify`: checks a recorded history of store calls, and says who has made which mistake."""
 
-import codecs
+import io
 import itertools
 import json
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import TYPE_CHECKING
 
 import click
 
 from minik8s.cli.options.option_types import DURATION
 from minik8s.cli.store_client import with_store_target
+from minik8s.kit.data.text_encoding import as_utf8
 
 if TYPE_CHECKING:
     from minik8s.store.client.settings import StoreTarget
@@ -76,7 +77,7 @@ def command(target: "StoreTarget", history: Path, as_json: bool, watch_timeout: 
 
     try:
         with click.open_file(str(history), "rb") as file:
-            lines = _lines_in_utf_8(file)
+            lines: Iterator[bytes] = io.BytesIO(as_utf8(file.read()))
             head = []
             for line in lines:
                 head.append(line)
@@ -97,14 +98,6 @@ def command(target: "StoreTarget", history: Path, as_json: bool, watch_timeout: 
     except (OSError, ValueError) as error:  # The file or the store's credentials cannot be used, which is no verdict.
         raise click.UsageError(str(error)) from error
     raise SystemExit(code)
-
-
-def _lines_in_utf_8(file: IO[bytes]) -> Iterator[bytes]:
-    """Return the lines of a file, which an editor or PowerShell may have saved with a byte order mark, or as UTF-16."""
-    first = file.readline()
-    if first.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return iter((first + file.read()).decode("utf-16").encode().splitlines(keepends=True))
-    return itertools.chain([first.removeprefix(codecs.BOM_UTF8)], file)
 
 
 def _judge_run(

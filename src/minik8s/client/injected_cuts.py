@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator
 from minik8s.api import errors
 from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.client.transport import Transport, WatchStream
+from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.process.injected_faults import ProcessFaults
 from minik8s.kit.process.network_fault_files import Address, connection_delays
 
@@ -83,9 +84,4 @@ class _CuttableWatch:
 
 @functools.cache
 def _parse_addresses(servers: str) -> list[Address]:
-    addresses = []
-    for server in servers.split(","):
-        if server.strip():
-            host, _, port = server.strip().rpartition(":")
-            addresses.append((host, int(port)))
-    return addresses
+    return [split_host_port(server.strip()) for server in servers.split(",") if server.strip()]

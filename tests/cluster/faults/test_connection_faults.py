@@ -64,7 +64,7 @@ def test_cut_of_a_node_follows_its_kubelet_to_another_port(fields: dict) -> None
 def test_api_server_is_cut_off_from_all_endpoints_of_an_external_store() -> None:
     cluster = replace(CLUSTER, store=ExternalStore(endpoints=["http://Etcd:1/", "http://[::1]:2"]))
     outgoing, _ = connections_between(cluster, ["apiserver-0"], store_ends(cluster), "both")
-    assert outgoing.destinations == {("Etcd", 1), ("::1", 2)}
+    assert outgoing.destinations == {("etcd", 1), ("::1", 2)}
 
 
 @pytest.mark.parametrize(("target", "peers"), [("store-1", "store"), ("apiserver-0", "store"), ("scheduler", "all")])

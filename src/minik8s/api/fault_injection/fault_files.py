@@ -18,7 +18,7 @@ import msgspec
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestSummary, summarize_request
 from minik8s.api.request import Request
-from minik8s.kit.process.file_locks import hold_shared_lock, is_locked
+from minik8s.kit.process.file_locks import is_locked, publish_locked_file
 
 _SUFFIX = ".json"
 _REQUESTS_SUFFIX = ".requests"
@@ -122,23 +122,18 @@ def activate_fault(fault: Fault, folder: Path, name: str) -> Iterator[FaultFile]
     text = msgspec.json.encode(fault)
     msgspec.json.decode(text, type=Fault)  # It raises the error that an API server would get.
     folder.mkdir(mode=0o700, exist_ok=True)
-    _delete_stale_files(folder)
+    _delete_stale_requests(folder)
     fault_file = FaultFile(folder / f"{name}{_SUFFIX}", fault)
-    unfinished_path = fault_file.path.with_suffix(".new")
-    with hold_shared_lock(unfinished_path):
-        unfinished_path.write_bytes(text)
-        fault_file.requests.touch(mode=0o600)
-        unfinished_path.rename(fault_file.path)  # Renamed last, so that API servers only see complete and locked files.
-        try:
+    fault_file.requests.touch(mode=0o600)
+    try:
+        with publish_locked_file(fault_file.path, text):
             yield fault_file
-        finally:
-            fault_file.path.unlink(missing_ok=True)
-            fault_file.close()
+    finally:
+        fault_file.close()
 
 
-def _delete_stale_files(folder: Path) -> None:
-    """Deletes files that killed processes have left."""
+def _delete_stale_requests(folder: Path) -> None:
+    """Deletes the lists of requests that killed processes have left."""
     for path in folder.glob(f"*{_SUFFIX}"):
         if not is_locked(path):
-            path.unlink(missing_ok=True)
             path.with_suffix(_REQUESTS_SUFFIX).unlink(missing_ok=True)

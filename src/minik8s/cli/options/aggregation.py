@@ -10,6 +10,7 @@ import click
 from minik8s.cli.options.option_types import FILE, option_group
 from minik8s.cluster.directory.certificates import METRICS_SERVER_NAME
 from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.net.canonical_address import split_host_port
 
 if TYPE_CHECKING:
     from minik8s.control.apiserver.aggregation.default_backends import DefaultBackend
@@ -94,10 +95,13 @@ def default_backends_from_flags(flags: dict[str, Any]) -> dict[str, "DefaultBack
     ca_file = flags.pop("metrics_server_ca_file")
     if address is None and ca_file is None:
         return {}
-    host, _, port = (address or "").rpartition(":")
-    if not host or not port.isdigit() or ca_file is None:
+    if address is None or ca_file is None:
         raise click.UsageError("--metrics-server HOST:PORT and --metrics-server-ca-file must be used together")
-    return {_METRICS: DefaultBackend(host, int(port), METRICS_SERVER_NAME, ca_file)}
+    try:
+        host, port = split_host_port(address)
+    except ValueError:
+        raise click.UsageError(f"--metrics-server: {address!r} is not HOST:PORT") from None
+    return {_METRICS: DefaultBackend(host, port, METRICS_SERVER_NAME, ca_file)}
 
 
 def extension_auth_configmap(flags: Mapping[str, Any], client_ca_file: Path | None) -> dict[str, str]:

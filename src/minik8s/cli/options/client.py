@@ -9,6 +9,7 @@ from minik8s.cli.options.component import ComponentGroup
 from minik8s.cli.options.option_types import option_group
 from minik8s.client.in_flight import IN_FLIGHT_MAX
 from minik8s.kit.crypto import tls
+from minik8s.kit.net.canonical_address import split_host_port
 
 if TYPE_CHECKING:
     from minik8s.client.transport_grpc import GrpcTransport
@@ -80,9 +81,10 @@ def _parse_servers(text: str) -> list[str]:
     """Returns the addresses in the value of --server. Raises click.UsageError."""
     servers = [address.strip() for address in text.split(",") if address.strip()]
     for address in servers:
-        host, _, port = address.rpartition(":")
-        if not host or not port.isdigit():
-            raise click.UsageError(f"--server: {address!r} is not HOST:PORT")
+        try:
+            split_host_port(address)
+        except ValueError:
+            raise click.UsageError(f"--server: {address!r} is not HOST:PORT") from None
     if not servers:
         raise click.UsageError("--server: no address given")
     return servers

@@ -16,6 +16,7 @@ from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.other_users import check_user
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.other_machines import runs_elsewhere_error
+from minik8s.kit.process.file_locks import try_to_lock
 from minik8s.kit.time.clock import SystemClock
 
 _POLL_S = 0.05
@@ -55,7 +56,7 @@ def lock_cluster(
                 yield
                 return
             # The command that had the lock may have deleted the directory.
-            if _try_lock(descriptor) and _is_still_there(directory, status):
+            if try_to_lock(descriptor) and _is_still_there(directory, status):
                 _held.add(holder)
                 try:
                     check_runs_nowhere_else(directory)
@@ -91,14 +92,6 @@ def _create_directory(directory: Path) -> bool:
         directory.mkdir(mode=0o700)
         return True
     return False
-
-
-def _try_lock(descriptor: int) -> bool:
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 def _is_still_there(directory: Path, status: os.stat_result) -> bool:

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable
 
 from minik8s.cluster.directory.cluster import KUBELET_PORT, KUBELETS, Cluster
+from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.process.network_fault_files import Address, AffectedConnections
 
 ALL = "all"
@@ -67,5 +68,4 @@ def _kubelet_port(cluster: Cluster) -> int:
 
 def _endpoint_address(url: str) -> Address:
     """Return the address of a URL, with the host spelled as an API server passes it to its event loop."""
-    host, _, port = url.partition("://")[2].rstrip("/").rpartition(":")
-    return host.strip("[]"), int(port)
+    return split_host_port(url.partition("://")[2].rstrip("/"))

@@ -37,6 +37,7 @@ from minik8s.cluster.faults.targets import (
 from minik8s.cluster.processes.leftover_resources import find_container_processes
 from minik8s.cluster.processes.process_identity import Process
 from minik8s.cluster.processes.supervisor_state import TaskState
+from minik8s.kit.process.file_locks import try_to_lock
 from minik8s.kit.process.network_fault_files import (
     InjectedFault,
 )
@@ -168,7 +169,7 @@ class TargetResolver:
                 descriptor = os.open(self._directory / "logs", os.O_RDONLY)
                 stack.callback(os.close, descriptor)
                 stack.callback(fcntl.flock, descriptor, fcntl.LOCK_UN)  # A forked child would keep the lock.
-                wait_until(lambda: _try_to_lock(descriptor), "another program that injects a fault into the leader")
+                wait_until(lambda: try_to_lock(descriptor), "another program that injects a fault into the leader")
             yield
 
     def _separate_processes(self, target: str, tasks: list[TaskState]) -> bool:
@@ -234,11 +235,3 @@ class TargetResolver:
         if target in self.simulated_nodes or target in self._states.named_clients():
             return AffectedComponents([target], [], target, are_components=False, roles=target)
         return self.resolve(target)
-
-
-def _try_to_lock(descriptor: int) -> bool:
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True

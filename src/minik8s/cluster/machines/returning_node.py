@@ -17,6 +17,7 @@ from minik8s.cluster.loadbalancer.apiservers import load_cached_addresses
 from minik8s.cluster.machines.node_components import write_cni_config
 from minik8s.cluster.machines.token_discovery import register_node_again
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.net.canonical_address import split_host_port
 
 _REQUEST_TIMEOUT_S = 2.0
 
@@ -60,7 +61,7 @@ def _api_urls(joined: node_record.NodeRecord, directory: Path) -> list[str]:
     servers = servers or [server.partition("/")[0] for server in joined.apiservers]  # HOST:PORT/GRPCPORT
     # The addresses within the cluster's network have no routes yet.
     network = IPv4Network(joined.terms.network)
-    reachable = [server for server in servers if ip_address(server.rpartition(":")[0]) not in network]
+    reachable = [server for server in servers if ip_address(split_host_port(server)[0]) not in network]
     return [joined.url, *(f"https://{server}" for server in reachable)]
 
 

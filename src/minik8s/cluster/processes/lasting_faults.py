@@ -13,7 +13,6 @@ import msgspec
 
 from minik8s.cluster.processes.component_locks import (
     api_faults_directory,
-    hold_shared_lock,
     injected_faults_directory,
     is_locked,
     lasting_faults_directory,
@@ -21,6 +20,7 @@ from minik8s.cluster.processes.component_locks import (
 )
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.data import ids
+from minik8s.kit.process.file_locks import publish_locked_file
 from minik8s.kit.time.clock import MachineClock
 
 
@@ -55,12 +55,14 @@ def hold_fault(directory: Path, description: str, components: Sequence[str] = ()
         description=description, components=list(components), pid=os.getpid(), at_s=MachineClock().now_s()
     )
     with contextlib.ExitStack() as stack:
-        path = None
+        path = lasting_faults_directory(directory) / f"{ids.random_name_suffix(ids.system_random(), 8)}.json"
+        is_published = False
         with contextlib.suppress(OSError):
-            path = stack.enter_context(_publish(lasting_faults_directory(directory), fault))
+            stack.enter_context(publish_locked_file(path, msgspec.json.encode(fault)))
+            is_published = True
 
         def has_cluster_stopped() -> bool:
-            is_deleted = path is not None and not path.exists()
+            is_deleted = is_published and not path.exists()
             return is_deleted or not has_supervisor(directory)
 
         yield has_cluster_stopped
@@ -89,23 +91,3 @@ def end_lasting_faults(directory: Path) -> None:
             with contextlib.suppress(OSError):  # Its program may have just ended it.
                 if is_locked(path):  # Only a locked file has an effect.
                     path.unlink()
-
-
-@contextlib.contextmanager
-def _publish(folder: Path, fault: LastingFault) -> Iterator[Path]:
-    """Keep the locked file of a fault during the block. Raises OSError."""
-    folder.mkdir(mode=0o700, exist_ok=True)
-    for other in folder.glob("*.json"):
-        if not is_locked(other):  # Its program was killed.
-            other.unlink(missing_ok=True)
-
-    path = folder / f"{ids.random_name_suffix(ids.system_random(), 8)}.json"
-    draft = path.with_suffix(".new")
-    with hold_shared_lock(draft):
-        try:
-            draft.write_bytes(msgspec.json.encode(fault))
-            draft.rename(path)
-            yield path
-        finally:
-            draft.unlink(missing_ok=True)
-            path.unlink(missing_ok=True)

@@ -4,7 +4,6 @@ Process IDs mean nothing there, but the supervisor's lock does. A state of anoth
 leaves one, too.
 """
 
-import fcntl
 import time
 from pathlib import Path
 
@@ -12,6 +11,7 @@ from minik8s.cluster.processes.leftover_resources import find_supervisors
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.process.advice import advised_command
+from minik8s.kit.process.file_locks import is_locked
 
 # A process of this machine can keep the lock for a moment after it has ended, until all its threads have.
 _LOOKS = 10
@@ -39,12 +39,9 @@ def not_running_error(name: str, directory: Path) -> str:
 
 def _is_lock_held(directory: Path) -> bool:
     try:
-        with (directory / LOCK_FILE).open("rb") as file:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)  # It is shared, so that two who ask do not see each other.
-            fcntl.flock(file, fcntl.LOCK_UN)  # A forked child would keep it.
-    except OSError as error:
-        return isinstance(error, BlockingIOError)
-    return False
+        return is_locked(directory / LOCK_FILE, exclusively=True)
+    except OSError:
+        return False
 
 
 def _has_local_supervisor(directory: Path) -> bool:

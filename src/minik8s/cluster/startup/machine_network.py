@@ -7,6 +7,7 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.machine import firewall, routes
 from minik8s.kit.machine.firewall import BLOCKED_BY_FIREWALL
+from minik8s.kit.net.canonical_address import split_host_port
 
 
 def routed_ranges(cluster: Cluster) -> list[str]:
@@ -57,8 +58,7 @@ def firewall_error(cluster: Cluster, directory: Path) -> str | None:
         if node_namespace.samefile("/proc/self/ns/net"):  # It has just been forked.
             return None
         for server in cluster.api_servers.split(","):
-            host, _, port = server.rpartition(":")
-            if firewall.is_blocked((host, int(port)), node_namespace):
+            if firewall.is_blocked(split_host_port(server), node_namespace):
                 return f"{BLOCKED_BY_FIREWALL}. Run this, and start the cluster again: {firewall.find_allow_command()}"
     except (FileNotFoundError, ProcessLookupError):  # The process has ended.
         return None

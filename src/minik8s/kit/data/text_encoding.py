@@ -1,32 +1,18 @@
-"""Converts text files of any encoding (byte-order marks, UTF-16, UTF-32, old Mac line ends) to plain UTF-8. Pure."""
+"""Converts text files of any encoding (byte-order marks, UTF-16, UTF-32, CR and CRLF) to plain UTF-8. Pure."""
 
 import codecs
-import re
-
-_MARKS = (  # The order matters: the UTF-32 mark begins with the UTF-16 mark.
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
-_CARRIAGE_RETURN = re.compile(rb"\r(?!\n)")
+import json
 
 
 def as_utf8(data: bytes) -> bytes:
-    """Returns the text as UTF-8 without a byte-order mark. A single carriage return becomes a line feed."""
-    for mark, encoding in _MARKS:
-        if data.startswith(mark):
-            data = _recode_to_utf8(data[len(mark) :], encoding)
-            break
-    else:
-        if b"\0" in data[:2]:  # UTF-16 without a mark: the first character is an ASCII one.
-            data = _recode_to_utf8(data, "utf-16-be" if data[:1] == b"\0" else "utf-16-le")
-    return _CARRIAGE_RETURN.sub(b"\n", data) if b"\r" in data else data
+    """Returns the text as UTF-8 without a byte-order mark, and with line feeds as its line ends.
 
-
-def _recode_to_utf8(data: bytes, encoding: str) -> bytes:
-    return data if encoding == "utf-8" else data.decode(encoding, errors="replace").encode()
+    Invalid UTF-8 stays as it is, so that `first_non_utf8_line` finds it.
+    """
+    encoding = json.detect_encoding(data)
+    if not encoding.startswith("utf-8"):
+        data = data.decode(encoding, errors="replace").encode()
+    return data.removeprefix(codecs.BOM_UTF8).replace(b"\r\n", b"\n").replace(b"\r", b"\n")
 
 
 def first_non_utf8_line(text: bytes) -> int:

@@ -16,11 +16,10 @@ _LENGTH = re.compile(rb"\r\ncontent-length:[ \t]*([0-9]+)[ \t]*(?=\r\n)", re.IGN
 def accept_repeated_lengths(connector: aiohttp.BaseConnector) -> None:
     """Changes how the connections of a connector read responses.
 
-    There is no public way to do so. An aiohttp without these private names stays as it is, and refuses such responses.
+    There is no public way to do so.
     """
     inner: Any = connector
-    if hasattr(inner, "_factory") and hasattr(inner, "_loop") and hasattr(ResponseHandler(inner._loop), "_payload"):
-        inner._factory = partial(_LengthMergingProtocol, loop=inner._loop)
+    inner._factory = partial(_LengthMergingProtocol, loop=inner._loop)
 
 
 def without_repeated_length(data: bytes) -> bytes:

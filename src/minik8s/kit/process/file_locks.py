@@ -24,16 +24,44 @@ def hold_shared_lock(path: Path) -> Iterator[None]:
         os.close(descriptor)
 
 
-def is_locked(path: Path) -> bool:
-    """Returns whether any process holds a lock on the file."""
+@contextlib.contextmanager
+def publish_locked_file(path: Path, content: bytes) -> Iterator[None]:
+    """Keeps a locked file within the context. Readers never see it incomplete or unlocked. Raises OSError.
+
+    Files of the same suffix beside it are deleted if they are not locked, as their processes were killed.
+    """
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    for other in path.parent.glob(f"*{path.suffix}"):
+        if not is_locked(other):
+            other.unlink(missing_ok=True)
+    draft = path.with_suffix(".new")
+    with hold_shared_lock(draft):
+        try:
+            draft.write_bytes(content)
+            draft.rename(path)
+            yield
+        finally:
+            draft.unlink(missing_ok=True)
+            path.unlink(missing_ok=True)
+
+
+def try_to_lock(descriptor: int, mode: int = fcntl.LOCK_EX) -> bool:
+    """Takes a lock without waiting, and returns whether that has worked."""
     try:
-        descriptor = os.open(path, os.O_RDWR)
+        fcntl.flock(descriptor, mode | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+def is_locked(path: Path, *, exclusively: bool = False) -> bool:
+    """Returns whether any process holds a lock on the file. Two who ask with `exclusively` do not see each other."""
+    try:
+        descriptor = os.open(path, os.O_RDONLY if exclusively else os.O_RDWR)
     except FileNotFoundError:
         return False
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return True
+        return not try_to_lock(descriptor, fcntl.LOCK_SH if exclusively else fcntl.LOCK_EX)
     finally:
+        fcntl.flock(descriptor, fcntl.LOCK_UN)  # A child that was forked meanwhile would keep the lock.
         os.close(descriptor)
-    return False

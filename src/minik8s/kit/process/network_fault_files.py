@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.kit.net.delayed_connection import CUT
-from minik8s.kit.process.file_locks import hold_shared_lock, is_locked
+from minik8s.kit.process.file_locks import is_locked, publish_locked_file
 
 Address = tuple[str, int]
 _PIPE_SUFFIX = ".pipe"
@@ -89,22 +89,12 @@ def read_injected_faults(directory: Path) -> list[InjectedFault]:
 @contextlib.contextmanager
 def publish_fault(directory: Path, name: str, fault: InjectedFault, notified: Collection[str]) -> Iterator[None]:
     """Keeps a fault in the directory during the block. Notifies components of its start and end. Raises OSError."""
-    directory.mkdir(mode=0o700, exist_ok=True)
-    stale_files = [path for path in directory.glob("*.json") if not is_locked(path)]
-    for stale_file in stale_files:
-        stale_file.unlink(missing_ok=True)
-
-    path = directory / f"{name}.json"
-    draft = directory / f"{name}.new"
-    with hold_shared_lock(draft):
-        draft.write_bytes(msgspec.json.encode(fault))
-        draft.rename(path)
-        try:
+    try:
+        with publish_locked_file(directory / f"{name}.json", msgspec.json.encode(fault)):
             _notify(directory, notified)
             yield
-        finally:
-            path.unlink(missing_ok=True)
-            _notify(directory, notified)
+    finally:
+        _notify(directory, notified)
 
 
 def open_notification_pipe(directory: Path, name: str) -> int:

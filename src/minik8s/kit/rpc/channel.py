@@ -24,6 +24,7 @@ from minik8s.kit.crypto import tls
 from minik8s.kit.data import ids
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.bounded_cache import BoundedCache
+from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.net.long_socket_paths import PATH_BYTES_MAX, short_path
 from minik8s.kit.rpc import headers
 from minik8s.kit.rpc.client_call import ClientCall
@@ -65,11 +66,11 @@ class Channel:
         if address.startswith(("unix:", "/")):
             self._path = address.removeprefix("unix://").removeprefix("unix:")
             # As gRPC's clients do for unix sockets, since servers reject a path as the authority.
-            host, port = "localhost", "0"
+            host, port = "localhost", 0
         else:
-            host, _, port = address.rpartition(":")
-        self._host = host.strip("[]")
-        self._port = int(port)
+            host, port = split_host_port(address)
+        self._host = host
+        self._port = port
         self._server_name = server_name or self._host
         self._identity = identity
         self._limits = limits or RpcLimits()

@@ -207,6 +207,6 @@ def _parse_columns_file(text: str) -> list[str]:
 
 def _read_template_file(path: str) -> str:
     try:
-        return as_utf8(Path(path).read_bytes()).decode(errors="replace").replace("\r\n", "\n")
+        return as_utf8(Path(path).read_bytes()).decode(errors="replace")
     except OSError as error:
         raise CommandError(f"error reading --template {path}, {error.strerror}") from error

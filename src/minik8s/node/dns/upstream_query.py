@@ -7,7 +7,7 @@ import asyncio
 import ipaddress
 from typing import NamedTuple, cast
 
-from minik8s.kit.net.canonical_address import join_host_port
+from minik8s.kit.net.canonical_address import join_host_port, split_host_port
 from minik8s.node.dns.messages import HEADER_BYTES
 
 _IS_REPLY = 0x80  # a flag in the third byte of a message, after the two of its id
@@ -26,15 +26,9 @@ class ServerAddress(NamedTuple):
 def parse_server_address(text: str) -> ServerAddress:
     """Parses `10.0.0.1`, `10.0.0.1:5353`, `2001:db8::1` or `[2001:db8::1]:5353`. Raises ValueError."""
     has_port = text.count(":") == 1 or "]" in text
-    if has_port:
-        host, _, port = text.rpartition(":")
-    else:
-        host, port = text, "53"
-    host = host.removeprefix("[").removesuffix("]")
+    host, port = split_host_port(text) if has_port else (text, 53)
     ipaddress.ip_address(host)
-    if not port.isdigit() or not 0 < int(port) < 65536:
-        raise ValueError(f"{text!r} has no port from 1 to 65535")
-    return ServerAddress(host, int(port))
+    return ServerAddress(host, port)
 
 
 async def send_query(server: ServerAddress, data: bytes, *, is_tcp: bool) -> bytes:

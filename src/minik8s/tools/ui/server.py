@@ -16,6 +16,7 @@ from aiohttp import web
 
 from minik8s.api.core_v1 import PODS
 from minik8s.cluster.faults.outage import FaultError
+from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.tools.ui.api_object_watcher import Unreachable
 from minik8s.tools.ui.fault_control import UiFaultInjector
 from minik8s.tools.ui.recorder import TimelineRecorder, WatchedCluster
@@ -38,7 +39,7 @@ _Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 def refusal_reason(headers: dict[str, str], token: str, *, host: str, expected_token: str) -> str:
     """Return why a request is refused, or "" if it is allowed. `host` is this server's address with its port."""
-    port = host.rpartition(":")[2]
+    _, port = split_host_port(host)
     hosts = {host, f"localhost:{port}"}
     if headers.get("Host") not in hosts:
         return "the request is for another host"

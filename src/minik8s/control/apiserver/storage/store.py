@@ -16,6 +16,7 @@ import contextlib
 from asyncio import sleep
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from typing import Any, Protocol
+from urllib.parse import urlsplit
 from weakref import WeakSet
 
 import msgspec
@@ -24,6 +25,7 @@ from google.protobuf.message import Message
 from minik8s.control.apiserver.storage.leader_changes import HEALTH_READ, StalledCallDetector
 from minik8s.control.apiserver.storage.members_file import MembersFile
 from minik8s.kit.crypto import tls
+from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.client_call import ClientCall
@@ -240,7 +242,7 @@ class EtcdStore:
                 "Cluster/MemberList", rpc.MemberListRequest(linearizable=is_linearizable)
             )
             for member in rpc.MemberListResponse.FromString(data).members:
-                if any(_address_host(url.partition("://")[2]) == own_host for url in member.peerURLs):
+                if any(urlsplit(url).hostname == own_host for url in member.peerURLs):
                     return False
         return True
 
@@ -422,7 +424,7 @@ def member_endpoints(members: Iterable[rpc.Member], named: Sequence[str]) -> Seq
 
 
 def _address_host(address: str) -> str:
-    return address.rpartition(":")[0]
+    return split_host_port(address)[0]
 
 
 def parse_endpoints(urls: Sequence[str]) -> tuple[tuple[str, ...], bool]:
@@ -434,4 +436,7 @@ def parse_endpoints(urls: Sequence[str]) -> tuple[tuple[str, ...], bool]:
         raise ValueError(f"store endpoints are URLs such as https://127.0.0.1:2379, not {', '.join(urls)}")
     if len(schemes) > 1:
         raise ValueError("store endpoints must be all http or all https")
-    return tuple(url.partition("://")[2].rstrip("/") for url in urls), schemes == {"https"}
+    endpoints = tuple(url.partition("://")[2].rstrip("/") for url in urls)
+    for endpoint in endpoints:
+        split_host_port(endpoint)
+    return endpoints, schemes == {"https"}

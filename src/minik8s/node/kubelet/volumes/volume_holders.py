@@ -13,6 +13,7 @@ from pathlib import Path
 
 import msgspec
 
+from minik8s.kit.process.file_locks import is_locked
 from minik8s.node.kubelet.peer_roots import peer_roots
 from minik8s.node.kubelet.volumes.claim_volumes import LINKS, claim_link
 
@@ -39,7 +40,7 @@ def find_volume_users(home: Path, volumes: Collection[str]) -> list[VolumeUser]:
             other_files = _files_of_pod(other_home) if other_home != home else []
             shared = [name for name, files in own_files.items() if any(_overlap(files, other) for other in other_files)]
             if shared:
-                is_starting = _is_locked(other_home)
+                is_starting = is_locked(other_home, exclusively=True)
                 users.append(VolumeUser(uid=other_home.name, node=node, volume=shared[0], is_starting=is_starting))
     return users
 
@@ -73,20 +74,6 @@ def announcing_start(home: Path) -> Iterator[None]:
         yield
     finally:
         os.close(descriptor)
-
-
-def _is_locked(home: Path) -> bool:
-    try:
-        descriptor = os.open(home, os.O_RDONLY)
-    except FileNotFoundError:
-        return False
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return True
-    finally:
-        os.close(descriptor)
-    return False
 
 
 def _files_of_pod(home: Path, *, with_read_only: bool = False) -> list[Path]:

@@ -10,7 +10,6 @@ import bz2
 import gzip
 import io
 import lzma
-import sys
 import zlib
 from collections.abc import Callable, Mapping
 from typing import BinaryIO, Protocol, cast
@@ -43,12 +42,9 @@ def _gzip_reader(packed: BinaryIO) -> DecompressedStream:
 
 
 def _zstd_reader(packed: BinaryIO) -> DecompressedStream:
-    # imported only if needed
-    if sys.version_info >= (3, 14):
-        from compression.zstd import ZstdError, ZstdFile
-    else:
-        from backports.zstd import ZstdError, ZstdFile
-    return _Decompressor(ZstdFile(packed), ZstdError)
+    from minik8s.kit.data.zstd import zstd  # imported only if needed
+
+    return _Decompressor(zstd.ZstdFile(packed), zstd.ZstdError)
 
 
 Magic = bytes | tuple[bytes, ...]

@@ -13,7 +13,6 @@ import lzma
 import os
 import re
 import stat
-import sys
 import tarfile
 import zipfile
 import zlib
@@ -22,13 +21,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
+from minik8s.kit.data.zstd import zstd
 from minik8s.tools.cluster_copy.errors import CopyError
 from minik8s.tools.cluster_copy.sources.limits import SourceLimits
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 _DECOMPRESSORS: dict[bytes, Callable[[IO[bytes]], Any]] = {
     b"\x1f\x8b": gzip.open,

@@ -39,7 +39,7 @@ class DumpText(NamedTuple):
 
 def decode_dump_text(data: bytes) -> DumpText:
     """Return the text of a file."""
-    data, ends_within_log = _remove_logs(as_utf8(data).replace(b"\r\n", b"\n"))
+    data, ends_within_log = _remove_logs(as_utf8(data))
     # Files that were joined have a byte-order mark each.
     text = data.decode(errors="replace").replace("\n\ufeff", "\n").rstrip(_TRAILING_FILLERS)
     text = "\n" + text  # `_MESSAGE` only matches after a line break. This one is cut off again below.
