@@ -19,7 +19,7 @@ from minik8s.cli.options.aggregation import (
 from minik8s.cli.options.apiserver_operations import operations_flags, server_config_from_flags
 from minik8s.cli.options.authentication import authentication_flags, build_authentication_config
 from minik8s.cli.options.authorization import authorization_flags, build_authorization_config
-from minik8s.cli.options.component import ComponentGroup, as_component_command
+from minik8s.cli.options.component import ComponentGroup, as_component_command, raise_open_files_limit
 from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.machine_route import current_machine_route, machine_route_flag
 from minik8s.cli.options.option_types import FILE, PORT_OR_0, option_group
@@ -275,6 +275,7 @@ def command(**flags: Any) -> Component:
       --client-ca-file pki/ca.crt --service-account-signing-key-file pki/sa.key \\
       --service-cluster-ip-range 127.3.0.0/16 --allow-loopback-endpoints
     """
+    raise_open_files_limit()
     return build_apiserver(**flags)
 
 

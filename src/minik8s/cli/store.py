@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from minik8s.cli.options.component import as_component_command, current_faults
+from minik8s.cli.options.component import as_component_command, current_faults, raise_open_files_limit
 from minik8s.cli.options.etcd_flags import VARIABLES
 from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error
 from minik8s.cli.options.unsupported_flags import ComponentCommand
@@ -415,6 +415,7 @@ def command(
     _take_name(config, cluster.peer_urls if initial_cluster else {})
     member = _build_member(config)
     tune_garbage_collector()
+    raise_open_files_limit()
     return member
 
 

@@ -109,16 +109,21 @@ RESPONSE_FORGOTTEN = EtcdErrorKind(
     "DATA_LOSS", "minik8s store: the write was applied, but its response was too large to keep"
 )
 
-# No call returns this error. The name stays for programs that import it.
-NO_USERS = EtcdErrorKind(
-    "UNIMPLEMENTED",
-    "minik8s store has no users or roles: certificates decide who can connect (--trusted-ca-file, --client-cert-auth)",
-)
-
 
 def limit_reached(things: str, count_max: int) -> EtcdError:
     """Return the error for a request that would create one too many of `things`, such as "leases"."""
     return EtcdError(EtcdErrorKind("RESOURCE_EXHAUSTED", f"minik8s store: too many {things}: the limit is {count_max}"))
+
+
+def response_too_large(bytes_max: int) -> EtcdError:
+    """Return the error for a read whose response would exceed the limit."""
+    text = f"minik8s store: the response is too large: the limit is {bytes_max} bytes. Read in pages"
+    return EtcdError(EtcdErrorKind("RESOURCE_EXHAUSTED", text))
+
+
+def response_dropped(bytes_max: int) -> EtcdError:
+    """Return the error for an applied write whose response would exceed the limit. Clients know how it begins."""
+    return EtcdError(EtcdErrorKind("RESOURCE_EXHAUSTED", f"{RESPONSE_FORGOTTEN.text}: the limit is {bytes_max} bytes"))
 
 
 def unimplemented(method: str) -> EtcdError:

@@ -33,12 +33,6 @@ def field_prefix(field: int, size_bytes: int) -> bytes:
     return _ONE_BYTE_VARINTS[field << 3 | 2] + encode_varint(size_bytes)
 
 
-# minik8s does not use this. It stays for programs that import it.
-def repeated_field(field: int, items: list[bytes]) -> bytes:
-    """Encode a repeated bytes, string or message field."""
-    return b"".join([message_field(field, data) for data in items])
-
-
 def renumber_field(field: int, framed: bytes) -> bytes:
     """Change the field number of a field that `message_field` has encoded."""
     return _ONE_BYTE_VARINTS[field << 3 | 2] + framed[1:]

@@ -68,7 +68,7 @@ ERRORS = {
     "a block without beginning": (frames.encode_frame(frames.CONTINUATION, 0, 1, b"\x83"), "PROTOCOL_ERROR"),
     "a block without end": (
         frames.encode_frame(frames.HEADERS, 0, 1, b"\x83") + frames.encode_frame(frames.CONTINUATION, 0, 1,
-                                                                                 b"\x00" * 9000) * 70,
+                                                                                 b"\x00" * 9000) * 120,
         "ENHANCE_YOUR_CALM",
     ),
     "a push": (frames.encode_frame(frames.PUSH_PROMISE, 0, 1, b"\x00" * 4), "PROTOCOL_ERROR"),

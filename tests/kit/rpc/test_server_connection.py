@@ -60,6 +60,23 @@ def test_call_beyond_max_concurrent_streams_gets_refused_stream():
     run(scenario, SMALL)
 
 
+def test_call_beyond_the_limit_of_the_server_is_refused_until_another_client_leaves():
+    async def main() -> None:
+        async with serving(RpcLimits(server_calls_max=2)) as (methods, _, port):
+            first, second = await Peer.connect(port), await Peer.connect(port)
+            first.send(first.headers(1, "Wait"), first.message(1), first.headers(3, "Wait"), first.message(3))
+            await until(lambda: methods.begun == 2)
+            second.send(second.headers(1), second.message(1))
+            refusal = await second.read(frames.RST_STREAM, frames.HEADERS)
+            assert (refusal.kind, refusal.payload[3]) == (frames.RST_STREAM, frames.ErrorCode.REFUSED_STREAM)
+            first.writer.transport.abort()
+            await until(lambda: methods.cancelled == 2)
+            second.send(second.headers(3), second.message(3))
+            assert (await second.fields(3))[":status"] == "200"
+
+    asyncio.run(main())
+
+
 def test_rapid_reset_does_not_bypass_the_call_limit():
     """Rapid reset (CVE-2023-44487): cancelled work counts until it has ended."""
 

@@ -12,7 +12,7 @@ from tests.store.raft.cores import config_of, configuration_of
 
 
 class UpperCase:
-    def apply_steps(self, command):
+    def apply_steps(self, command, *, is_awaited):
         yield from ()
         return command.upper()
 
@@ -31,6 +31,7 @@ def test_batch_can_be_interrupted_between_its_commands_and_its_results_go_to_the
     assert len(list(applier.apply_steps(5, 2, entry))) == 2
     assert calls.mock_calls == [
         call.requeue_older_term_batches(2),
+        call.is_awaited(batch),
         call.on_batch_applied(batch, [b"A", b"B", b"C"]),
         call.on_applied(5, len(entry)),
     ]

@@ -1,5 +1,9 @@
-"""The operations and comparisons of transactions."""
+"""The operations and comparisons of transactions, and the whole responses of reads and transactions."""
 
+from minik8s.store.state import long_reads, txn
+from minik8s.store.state import range as ranges
+from minik8s.store.state.response_body import BYTES_MAX, ResponseBody
+from minik8s.store.steps import finish
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 
@@ -32,3 +36,24 @@ def in_every_place(*operations: rpc.RequestOp) -> list[rpc.TxnRequest]:
     for inner in (operations, [nested(operations)], [nested([], operations, false)], [nested([nested(operations)])]):
         requests += [rpc.TxnRequest(success=inner), rpc.TxnRequest(compare=false, failure=inner)]
     return requests
+
+
+def response_steps(function, *arguments):
+    """Run the steps of a function that fills a ResponseBody, and return its bytes."""
+    body = ResponseBody(BYTES_MAX)
+    yield from function(*arguments, body)
+    return bytes(body.finish())
+
+
+def range_steps(mvcc, request: rpc.RangeRequest):
+    return response_steps(long_reads.range_steps, mvcc, request)
+
+
+def execute_range(mvcc, request: rpc.RangeRequest) -> bytes:
+    """Read a range of any size in one step."""
+    records, ending = ranges.select_records(mvcc, request)
+    return b"".join([*ranges.encode_each(records, request), ending])
+
+
+def execute_txn(space, request: rpc.TxnRequest) -> bytes:
+    return finish(response_steps(txn.txn_steps, space, space.mvcc, request))

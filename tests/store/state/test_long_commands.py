@@ -16,6 +16,7 @@ from minik8s.wire.etcd import lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.factories import scenario
 from tests.store.serving import serving
+from tests.store.state.operations import execute_txn, range_steps, response_steps
 
 ALL = {"key": b"0", "range_end": FROM_KEY}
 EXIST = {**ALL, "target": "VERSION", "result": "GREATER"}
@@ -62,7 +63,7 @@ def filled(machine: StoreStateMachine | None = None) -> StoreStateMachine:
 
 def observe(machine: StoreStateMachine) -> list[object]:
     mvcc = machine.space.mvcc
-    responses = [steps.finish(long_reads.range_steps(mvcc, read, b"")) for read in READS]
+    responses = [steps.finish(range_steps(mvcc, read)) for read in READS]
     return [*responses, mvcc.get(b"11"), mvcc.key_count, mvcc.hash_kv(), list(machine.snapshot())]
 
 
@@ -100,11 +101,11 @@ def test_read_only_transaction_reads_one_moment(monkeypatch):
         compare=[EXIST, {**EXIST, "key": b"11", "range_end": b""}, {"key": b"new"}],
         success=[{"request_range": read} for read in READS],
     )
-    expected = txn.txn(filled().space, request)
+    expected = execute_txn(filled().space, request)
     assert rpc.TxnResponse.FromString(expected).succeeded
     shorten_steps(monkeypatch)
     machine = filled()
-    reading = txn.read_only_txn_steps(machine.space, request)
+    reading = response_steps(txn.read_only_txn_steps, machine.space, request)
     next(reading)
     machine.apply(COMMANDS["transaction"])
     machine.space.mvcc.compact(machine.space.mvcc.revision)
@@ -223,6 +224,6 @@ async def test_lock_reads_a_long_queue_in_steps_and_notices_who_has_left_meanwhi
 
 @pytest.mark.parametrize("size_bytes", [1, 10, 100, 10_000])
 def test_nested_response_is_decoded_in_parts_to_the_same_message(size_bytes):
-    data, response = txn.txn(filled().space, TRANSACTION), rpc.TxnResponse()
+    data, response = execute_txn(filled().space, TRANSACTION), rpc.TxnResponse()
     protobuf_encoding.merge_in_parts(response, memoryview(data), size_bytes)
     assert response == rpc.TxnResponse.FromString(data)

@@ -9,12 +9,12 @@ from minik8s.store.services.maintenance import MaintenanceService
 from minik8s.store.state import long_reads
 from minik8s.store.state.key_versions import FROM_KEY
 from minik8s.store.state.mvcc import Mvcc
-from minik8s.store.state.range import execute_range
 from minik8s.store.steps import finish
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.factories import scenario
 from tests.store.serving import serving
 from tests.store.state.machines import delete, machine_after, put
+from tests.store.state.operations import execute_range, range_steps
 
 
 @pytest.fixture(autouse=True)
@@ -67,8 +67,8 @@ def test_range_in_steps_returns_the_keys_of_its_first_step():
             keys_only=rng.random() < 0.3,
             min_mod_revision=rng.choice([0, 0, 15]),
         )
-        expected = b"header" + execute_range(mvcc, request)
-        assert finish_among_changes(long_reads.range_steps(mvcc, request, b"header"), mvcc, rng) == expected, seed
+        expected = execute_range(mvcc, request)
+        assert finish_among_changes(range_steps(mvcc, request), mvcc, rng) == expected, seed
 
 
 def test_hash_in_steps_covers_the_versions_of_its_first_step():
@@ -120,7 +120,7 @@ def test_only_a_range_with_many_present_keys_is_read_in_steps(end, is_long):
     mvcc = ten_keys_and_then(put(b"0 is deleted"), delete(b"0 is deleted"))
     request = rpc.RangeRequest(key=b"0", range_end=end)
     assert long_reads.may_be_long(mvcc, b"0", end) is long_reads.is_long(mvcc, request) is is_long
-    assert bool(list(long_reads.range_steps(mvcc, request, b""))) is is_long
+    assert bool(list(range_steps(mvcc, request))) is is_long
     assert bool(list(long_reads.records_steps(mvcc, b"0", end))) is is_long
 
 
@@ -134,12 +134,11 @@ def test_only_the_first_page_of_a_list_at_a_past_revision_is_long():
     mvcc = ten_keys_and_then(delete(b"0", b"a"))
     first, second = (rpc.RangeRequest(key=key, range_end=b"a", limit=2, revision=11) for key in (b"0", b"2"))
     assert long_reads.is_long(mvcc, second)
-    finish(long_reads.range_steps(mvcc, first, b""))
+    finish(range_steps(mvcc, first))
     assert not long_reads.is_long(mvcc, second)
 
 
-def test_few_large_values_are_read_and_hashed_in_steps():
+def test_few_large_values_are_hashed_in_steps():
     mvcc = machine_after(put(b"a", bytes(3 << 20)), put(b"b", bytes(3 << 20))).space.mvcc
-    assert list(long_reads.range_steps(mvcc, rpc.RangeRequest(key=b"a"), b""))
     assert len(list(long_reads.hash_steps(mvcc, 3))) > 1
     assert (finish(long_reads.hash_steps(mvcc, 3)), 3) == mvcc.hash_kv()

@@ -30,7 +30,7 @@ from tests.store.state.machines import (
     summary,
     transaction,
 )
-from tests.store.state.operations import in_every_place
+from tests.store.state.operations import execute_txn, in_every_place
 
 HISTORY = (
     *(grant(7, 100), grant(8), put(b"a", b"1", 7), put(b"b", b"2", 8), put(b"c"), put(b"a", b"3", 7), delete(b"c")),
@@ -173,4 +173,4 @@ def test_each_comparison_reads_its_own_field_of_every_key_in_its_range():
         request = rpc.TxnRequest(
             compare=[{"key": key, "range_end": end, "target": target, "result": result, field: value}]
         )
-        assert rpc.TxnResponse.FromString(txn.txn(space, request)).succeeded is expected, request
+        assert rpc.TxnResponse.FromString(execute_txn(space, request)).succeeded is expected, request

@@ -4,12 +4,12 @@ import asyncio
 import random
 from operator import attrgetter
 
-from minik8s.store.state.long_reads import range_steps
-from minik8s.store.state.range import execute_range
+from minik8s.store.state.range import read_one_key
 from minik8s.store.steps import finish
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.store.serving import local_store
 from tests.store.state.machines import delete, machine_after, put
+from tests.store.state.operations import execute_range, range_steps
 
 
 def test_paginated_range_at_a_fixed_revision_ignores_concurrent_writes():
@@ -69,4 +69,5 @@ def test_each_option_applies_beside_any_other_to_one_key_and_to_short_and_long_r
             request.sort_target = rng.randrange(5)
         present = [record.key_value() for key in keys if (record := mvcc.get(key, request.revision))]
         expected = expected_response(present, request).SerializeToString()
-        assert execute_range(mvcc, request) == finish(range_steps(mvcc, request, b"")) == expected, request
+        assert execute_range(mvcc, request) == finish(range_steps(mvcc, request)) == expected, request
+        assert request.range_end or bytes(read_one_key(mvcc, request)) == expected, request

@@ -9,8 +9,16 @@ from minik8s.store.errors import (
 )
 from minik8s.store.state import txn
 from minik8s.store.state.txn import Keyspace
+from minik8s.store.steps import finish
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.store.state.operations import compare, delete, get, nested, put
+from tests.store.state.operations import (
+    compare,
+    delete,
+    execute_txn,
+    get,
+    nested,
+    put,
+)
 
 
 def space_with(**values: str) -> Keyspace:
@@ -22,7 +30,7 @@ def space_with(**values: str) -> Keyspace:
 
 
 def run(space: Keyspace, request: rpc.TxnRequest) -> rpc.TxnResponse:
-    answer = rpc.TxnResponse.FromString(txn.txn(space, request))
+    answer = rpc.TxnResponse.FromString(execute_txn(space, request))
     space.mvcc.commit()
     return answer
 
@@ -98,7 +106,7 @@ def test_key_is_attached_only_to_its_last_lease():
     run(space, rpc.TxnRequest(success=[put("a", lease=8)]))
     run(space, rpc.TxnRequest(success=[delete("b")]))
     assert (space.leases.get(7).keys, space.leases.get(8).keys) == (set(), {b"a"})
-    txn.revoke_lease(space, 8)
+    finish(txn.revoke_lease_steps(space, 8))
     assert space.mvcc.commit()
     assert space.mvcc.get(b"a") is None
 

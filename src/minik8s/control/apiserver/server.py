@@ -47,7 +47,7 @@ from minik8s.control.apiserver.storage.store import EtcdStore, Store
 from minik8s.control.apiserver.streams.kubelet_lookup import KubeletTls
 from minik8s.control.apiserver.streams.kubelet_stream_proxy import KubeletStreamProxy
 from minik8s.kit.crypto import tls
-from minik8s.kit.process import health
+from minik8s.kit.process import descriptor_reserve, health
 from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
@@ -341,9 +341,11 @@ class ApiServer:
         address = self._config.bind_address
         port = self._config.secure_port
         context = _make_tls_context(self._config, self._config.proxy_ca_file)
-        loop = asyncio.get_running_loop()
+        reserve = descriptor_reserve.DescriptorReserve(descriptor_reserve.FROM_CLIENTS)
         try:
-            self._listener = await loop.create_server(make_protocol, address, port, ssl=context, backlog=_BACKLOG)
+            self._listener = await reserve.create_server(
+                make_protocol, address, port, context=context, backlog=_BACKLOG
+            )
             _, bound_port, *_ = self._listener.sockets[0].getsockname()
             yield bound_port
         except OSError as error:

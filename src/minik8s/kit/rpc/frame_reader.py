@@ -5,10 +5,7 @@ from typing import NamedTuple
 
 from minik8s.kit.rpc import frames
 from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
-from minik8s.kit.rpc.header_cache import HEADER_LIST_BYTES_MAX
-
-_BLOCK_PER_LIST = 4
-"""The size limit of an encoded header block, as a multiple of the limit of the decoded headers."""
+from minik8s.kit.rpc.header_cache import DECODED_LIST_BYTES_MAX
 
 Frame = tuple[int, int, int, bytes]
 """Type, flags, stream ID, payload."""
@@ -33,8 +30,8 @@ class _PartialBlock(NamedTuple):
 class FrameReader:
     """Parses the HTTP/2 data that one connection receives, in chunks of any size."""
 
-    def __init__(self, list_bytes_max: int = HEADER_LIST_BYTES_MAX) -> None:
-        self._block_bytes_max = _BLOCK_PER_LIST * list_bytes_max
+    def __init__(self, list_bytes_max: int = DECODED_LIST_BYTES_MAX) -> None:
+        self._block_bytes_max = list_bytes_max  # An encoder has no reason to make headers larger.
         self.has_preface = False
         self._input = b""
         self._block: _PartialBlock | None = None

@@ -12,7 +12,9 @@ import hpack
 from minik8s.kit.data.varints import encode_varint
 from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 
-HEADER_LIST_BYTES_MAX = 128 << 10  # the limit for requests, whose metadata may have large tokens
+HEADER_LIST_BYTES_MAX = 128 << 10  # Metadata may have large tokens. A request with more fails.
+# Such a request is still decoded, as it may change the table. One that exceeds this, too, ends its connection.
+DECODED_LIST_BYTES_MAX = 1 << 20
 ANSWER_LIST_BYTES_MAX = 16 << 20  # the limit of grpc-go's clients, as error details can be large
 _REMEMBERED_BYTES_MAX = 4096  # the largest block that is cached
 _CACHE_BYTES_MAX = 8 << 20  # for one connection; enough for a thousand simulated nodes that share it
@@ -43,7 +45,7 @@ class HeaderDecoder(Generic[Meaning]):
     def __init__(
         self,
         read: Callable[[Fields], Meaning],
-        list_bytes_max: int = HEADER_LIST_BYTES_MAX,
+        list_bytes_max: int = DECODED_LIST_BYTES_MAX,
         *,
         cache_bytes_max: int = _CACHE_BYTES_MAX,
     ) -> None:

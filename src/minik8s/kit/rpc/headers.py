@@ -14,11 +14,18 @@ from urllib.parse import quote, unquote
 import msgspec
 
 from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
-from minik8s.kit.rpc.header_cache import Fields, HeaderDecoder, encode_indexed_name_field, encode_literal_field
+from minik8s.kit.rpc.header_cache import (
+    HEADER_LIST_BYTES_MAX,
+    Fields,
+    HeaderDecoder,
+    encode_indexed_name_field,
+    encode_literal_field,
+)
 from minik8s.kit.rpc.status import RpcError, StatusCode
 
 _UNITS_S = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
 _TIMEOUT_DIGITS_MAX = 8
+_FIELD_OVERHEAD_BYTES = 32  # RFC 9113 §6.5.2
 _SHORT_STRING_BYTES = 127  # Below this, one byte is the length of a string without Huffman coding.
 _PRINTABLE = "".join(chr(number) for number in range(0x20, 0x7F) if chr(number) != "%")
 
@@ -62,6 +69,7 @@ class GrpcRequestHeaders(msgspec.Struct, frozen=True):
     timeout_s: float | None
     encoding: str
     http_status: int = 200
+    is_too_large: bool = False
 
 
 def parse_request_headers(fields: Fields) -> GrpcRequestHeaders:
@@ -74,12 +82,14 @@ def parse_request_headers(fields: Fields) -> GrpcRequestHeaders:
         status = 405
     elif not values.get("content-type", "").startswith("application/grpc"):
         status = 415
+    size_bytes = sum(len(name) + len(value) + _FIELD_OVERHEAD_BYTES for name, value in fields)
     return GrpcRequestHeaders(
         path=values[":path"],
         metadata=tuple((name, value) for name, value in fields if not name.startswith(":")),
         timeout_s=_parse_timeout_s(values.get("grpc-timeout", "")),
         encoding=values.get("grpc-encoding", "identity"),
         http_status=status,
+        is_too_large=size_bytes > HEADER_LIST_BYTES_MAX,
     )
 
 
@@ -108,7 +118,9 @@ class RequestHeaderDecoder(HeaderDecoder[GrpcRequestHeaders]):
 
         head = super().decode(other_fields)
         metadata = (*head.metadata, (self._unique_name, encoded_value[1:].decode("latin-1")))
-        return GrpcRequestHeaders(head.path, metadata, head.timeout_s, head.encoding, head.http_status)
+        return GrpcRequestHeaders(
+            head.path, metadata, head.timeout_s, head.encoding, head.http_status, head.is_too_large
+        )
 
     def _may_recur(self, fields: Fields) -> bool:
         return all(name != self._unique_name for name, _ in fields)

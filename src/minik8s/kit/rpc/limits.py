@@ -12,6 +12,8 @@ class RpcLimits(msgspec.Struct, frozen=True):
     message_bytes_max: int = 4 << 20
     calls_max: int = 65_536
     """The number of concurrent calls."""
+    server_calls_max: int = 131_072
+    """The number of concurrent calls of all clients of a server together."""
     held_bytes_max: int = 256 << 20
     """The total size of incomplete requests."""
     unsent_bytes_max: int = 64 << 20

@@ -1,6 +1,7 @@
 """Splits the data of a gRPC stream into messages, each of which has a prefix with its length. Pure."""
 
 import zlib
+from collections.abc import Sized
 
 from minik8s.kit.rpc.status import RpcError, StatusCode
 
@@ -13,7 +14,7 @@ def with_length_prefix(message: bytes) -> bytes:
     return b"\x00" + len(message).to_bytes(4, "big") + message
 
 
-def length_prefix(message: bytes) -> bytes:
+def length_prefix(message: Sized) -> bytes:
     """Returns the prefix alone, for a message that is too large to be copied."""
     return b"\x00" + len(message).to_bytes(4, "big")
 

@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable
 
 import msgspec
 
+from minik8s.kit.data.pieced_bytes import PiecedBytes
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.server_call import ServerCall
@@ -15,7 +16,7 @@ log = get_logger(__name__)
 class UnaryMethod(msgspec.Struct, frozen=True):
     """A gRPC server method with one request and one response message. It raises RpcError to fail."""
 
-    call: Callable[[bytes, ServerCall], Awaitable[bytes]]
+    call: Callable[[bytes, ServerCall], Awaitable[bytes | PiecedBytes]]
 
 
 class StreamingMethod(msgspec.Struct, frozen=True):
@@ -36,7 +37,7 @@ def always_failing_method(error: RpcError) -> Method:
     """Returns a method that fails every call with this error."""
 
     async def refuse(call: ServerCall) -> None:
-        raise error
+        raise error.with_traceback(None)  # Otherwise each call would add to its traceback.
 
     return StreamingMethod(refuse)
 

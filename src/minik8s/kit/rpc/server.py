@@ -10,12 +10,13 @@ from pathlib import Path
 from socket import AF_UNIX, socket
 
 from minik8s.kit.net.long_socket_paths import short_path
+from minik8s.kit.process import descriptor_reserve
 from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.call_statistics import CallStatistics
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.methods import Resolve
-from minik8s.kit.rpc.server_connection import ReconnectPause, ServerConnection
+from minik8s.kit.rpc.server_connection import OpenCalls, ReconnectPause, ServerConnection
 
 _HANDSHAKE_TIMEOUT_S = 10.0
 _TCP_BACKLOG = 1024
@@ -47,6 +48,8 @@ class RpcServer:
         """The paths of unix sockets, and their inodes."""
         self._connections: set[ServerConnection] = set()
         self._pause = ReconnectPause()
+        self._open_calls = OpenCalls()
+        self._reserve = descriptor_reserve.DescriptorReserve(descriptor_reserve.FROM_CLIENTS)
         if context:
             # gRPC clients only offer h2. Clients that offer both, such as curl, want HTTP/1.1.
             context.set_alpn_protocols(["http/1.1", "h2"] if fallback else ["h2"])
@@ -56,12 +59,11 @@ class RpcServer:
 
         Raises StartError if the address is in use.
         """
-        loop = asyncio.get_running_loop()
         context = None if is_plain else self._context
         timeout = _HANDSHAKE_TIMEOUT_S if context else None
         try:
-            listener = await loop.create_server(
-                self._new_connection, host, port, ssl=context, ssl_handshake_timeout=timeout, backlog=_TCP_BACKLOG
+            listener = await self._reserve.create_server(
+                self._new_connection, host, port, context=context, ssl_handshake_timeout=timeout, backlog=_TCP_BACKLOG
             )
         except OSError as error:
             raise StartError(f"cannot listen on {host}:{port}: {os.strerror(error.errno or 0)}") from error
@@ -73,8 +75,8 @@ class RpcServer:
         """Serves a TCP socket that listens already, and closes it at `stop`. `is_plain` turns TLS off for it."""
         context = None if is_plain else self._context
         timeout = _HANDSHAKE_TIMEOUT_S if context else None
-        listener = await asyncio.get_running_loop().create_server(
-            self._new_connection, sock=listening, ssl=context, ssl_handshake_timeout=timeout, backlog=_TCP_BACKLOG
+        listener = await self._reserve.create_server(
+            self._new_connection, sock=listening, context=context, ssl_handshake_timeout=timeout, backlog=_TCP_BACKLOG
         )
         self._listeners.append(listener)
 
@@ -89,7 +91,7 @@ class RpcServer:
             scratch.chmod(0o600)
             inode = scratch.stat().st_ino
             server = await asyncio.get_running_loop().create_unix_server(
-                self._new_connection, sock=listening, backlog=_UNIX_BACKLOG
+                self._reserve.guard(self._new_connection), sock=listening, backlog=_UNIX_BACKLOG
             )
             scratch.replace(path)  # replaces the socket of a server that was killed, too
         except OSError as error:
@@ -118,5 +120,11 @@ class RpcServer:
 
     def _new_connection(self) -> asyncio.Protocol:
         return ServerConnection(
-            self._resolve, self._limits, self._connections, self._fallback, self._pause, self._statistics
+            self._resolve,
+            self._limits,
+            self._connections,
+            self._fallback,
+            self._pause,
+            self._statistics,
+            self._open_calls,
         )

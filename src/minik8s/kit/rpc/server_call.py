@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import Any, Protocol
 
+from minik8s.kit.data.pieced_bytes import PiecedBytes, PieceReader
 from minik8s.kit.rpc import frames, headers
 from minik8s.kit.rpc.call_statistics import CallStatistics
 from minik8s.kit.rpc.headers import GrpcRequestHeaders
@@ -18,6 +19,7 @@ from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.kit.rpc.write_buffer import WriteBuffer
 
 _PIECE_BYTES = 1 << 20  # One copy of a whole large message would hold up the event loop.
+_PIECE_BYTES_MIN = 1 << 10  # A call whose client does not read keeps this much of a large message.
 _FLUSHED_MESSAGES = 16  # A batch of more messages is sent without waiting for other calls.
 _OK = StatusCode.OK
 _CANCELLED = StatusCode.CANCELLED
@@ -84,7 +86,7 @@ class ServerCall:
         """Response messages, with their length prefixes, that wait for the windows or the network."""
         self._sent_bytes = 0
         """How many bytes of `_pending` were sent."""
-        self._large_remainder: memoryview | None = None
+        self._large_remainder: PieceReader | None = None
         """The part of a large message that follows `_pending`."""
         self._trailers = b""
         """The encoded status, once the method has ended. It is sent after the pending data."""
@@ -136,7 +138,7 @@ class ServerCall:
         self._send_message(message, *following)
         if is_alone or len(following) >= _FLUSHED_MESSAGES:
             self._write_buffer.flush()  # The client decodes them while the messages of other calls are made.
-        if self._pending or self._write_buffer.is_full:
+        if self._has_unsent_data() or self._write_buffer.is_full:
             self._write_buffer.suspend_call(self)
             self._drained = asyncio.get_running_loop().create_future()
             await self._drained
@@ -195,7 +197,7 @@ class ServerCall:
         self.unread_bytes = 0
         return message
 
-    def send_unary_response(self, message: bytes) -> None:
+    def send_unary_response(self, message: bytes | PiecedBytes) -> None:
         """Sends the response of a unary call, with the status OK."""
         self._trailers = headers.SUCCESS
         self._status = _OK
@@ -209,7 +211,7 @@ class ServerCall:
         self.close()
         self._write_buffer.send(
             self._write_buffer.header_frames(0, self.stream_id, headers.INITIAL)
-            + frames.encode_frame(frames.DATA, 0, self.stream_id, with_length_prefix(message))
+            + frames.encode_frame(frames.DATA, 0, self.stream_id, with_length_prefix(bytes(message)))
             + frames.encode_frame(frames.HEADERS, _TRAILER_FLAGS, self.stream_id, headers.SUCCESS)
         )
 
@@ -240,6 +242,10 @@ class ServerCall:
             else:
                 parts.append(self._write_buffer.header_frames(0, self.stream_id, headers.INITIAL))
 
+        if self._large_remainder and len(self._pending) <= PREFIX_BYTES:
+            self._pending += self._large_remainder.read(max(self._room_bytes(), _PIECE_BYTES_MIN))
+            if not self._large_remainder.remaining_bytes:
+                self._large_remainder = None
         if self._pending:
             data_frames, self._sent_bytes = self._write_buffer.split_into_data_frames(
                 self, self._pending, self._sent_bytes
@@ -250,11 +256,9 @@ class ServerCall:
                 self._pending = self._pending[self._sent_bytes :]
                 self._sent_bytes = 0
         if self._large_remainder and not self._pending:
-            self._pending = bytes(self._large_remainder[:_PIECE_BYTES])
-            self._large_remainder = self._large_remainder[_PIECE_BYTES:] or None
             asyncio.get_running_loop().call_soon(self.send_pending)
 
-        if self._trailers and not self._pending:
+        if self._trailers and not self._has_unsent_data():
             parts.append(self._write_buffer.header_frames(frames.END_STREAM, self.stream_id, self._trailers))
             if not self.is_half_closed:
                 # As in RFC 9113 §8.1: the response is complete, so the rest of the request is not needed.
@@ -265,7 +269,7 @@ class ServerCall:
             self._write_buffer.strikes = 0
             self._write_buffer.send(b"".join(parts))
         if self._drained and not self._drained.done():
-            if self._pending or self._write_buffer.is_full:
+            if self._has_unsent_data() or self._write_buffer.is_full:
                 self._write_buffer.suspend_call(self)
             else:
                 self._drained.set_result(None)
@@ -297,7 +301,7 @@ class ServerCall:
     def _take_window(self, size_bytes: int) -> bool:
         """Returns whether a DATA frame of this size can be sent at once. If so, the caller must send it."""
         buffer = self._write_buffer
-        if self.is_closed or self._pending or buffer.is_full:
+        if self.is_closed or self._pending or self._large_remainder or buffer.is_full:
             return False
         if size_bytes > self.window or size_bytes > buffer.window or size_bytes > frames.FRAME_BYTES_MAX:
             return False
@@ -306,21 +310,29 @@ class ServerCall:
         buffer.strikes = 0
         return True
 
-    def _send_message(self, message: bytes, *following: bytes) -> None:
+    def _has_unsent_data(self) -> bool:
+        return bool(self._pending or self._large_remainder)
+
+    def _room_bytes(self) -> int:
+        """Returns how much data can be copied and sent in one step."""
+        buffer = self._write_buffer
+        return 0 if buffer.is_full else min(self.window, buffer.window, _PIECE_BYTES)
+
+    def _send_message(self, message: bytes | PiecedBytes, *following: bytes) -> None:
         if self.is_closed:
             return
         self._statistics.sent_bytes += len(message)
         if self._large_remainder:  # The previous write was cancelled.
-            self._pending = self._pending + self._large_remainder
+            self._pending += self._large_remainder.read(self._large_remainder.remaining_bytes)
             self._large_remainder = None
         if following:
             self._statistics.sent_bytes += sum(map(len, following))
-            self._pending += b"".join(map(with_length_prefix, (message, *following)))
-        elif len(message) <= _PIECE_BYTES:
-            self._pending += with_length_prefix(message)
+            self._pending += b"".join(map(with_length_prefix, (bytes(message), *following)))
+        elif len(message) <= max(self._room_bytes(), _PIECE_BYTES_MIN):
+            self._pending += with_length_prefix(bytes(message))
         else:
             self._pending += length_prefix(message)
-            self._large_remainder = memoryview(message)
+            self._large_remainder = PieceReader(message)
         self.send_pending()
 
     async def _read_messages(self) -> AsyncIterator[bytes]:

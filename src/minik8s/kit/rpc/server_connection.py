@@ -18,7 +18,7 @@ from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 from minik8s.kit.rpc.header_cache import HEADER_LIST_BYTES_MAX
 from minik8s.kit.rpc.keepalive import KeepAlive
 from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.methods import Resolve, StreamingMethod, run_streaming, run_unary
+from minik8s.kit.rpc.methods import Resolve, StreamingMethod, always_failing_method, run_streaming, run_unary
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.kit.rpc.write_buffer import BufferedConnection, WriteBuffer
@@ -30,6 +30,9 @@ _CLOSE_AFTER_HAND_BACK_S = 1.0  # The client closes first. A reset could make it
 _CREDIT_BYTES = 1 << 30  # The window of the connection is reopened after this many bytes.
 _SIGN_OF_LIFE_S = 0.5  # between two pings to a client whose data is not being read
 _CALL_BYTES = 16 << 10  # about the memory of a call in progress, besides its request
+_REFUSE_METADATA = always_failing_method(
+    RpcError(StatusCode.RESOURCE_EXHAUSTED, f"the metadata is too large: the limit is {HEADER_LIST_BYTES_MAX} bytes")
+)
 
 
 @dataclass(slots=True)
@@ -37,6 +40,13 @@ class ReconnectPause:
     """Delays the new connections of a server that has handed back a call, so that the client prefers other servers."""
 
     until_s: float = 0.0
+
+
+@dataclass(slots=True)
+class OpenCalls:
+    """Counts the calls on all connections of a server."""
+
+    count: int = 0
 
 
 class ServerConnection(BufferedConnection):
@@ -53,7 +63,9 @@ class ServerConnection(BufferedConnection):
         fallback: Callable[[], asyncio.Protocol] | None = None,
         pause: ReconnectPause | None = None,
         statistics: CallStatistics | None = None,
+        open_calls: OpenCalls | None = None,
     ) -> None:
+        self._open_calls = open_calls or OpenCalls()
         self.statistics = statistics or CallStatistics()
         self.calls: dict[int, ServerCall] = {}
         self.closed = asyncio.Event()
@@ -169,14 +181,16 @@ class ServerConnection(BufferedConnection):
             self._handed_back.add(stream_id)
             return
         # Cancelled calls count until their methods have ended, which prevents rapid-reset attacks.
-        if self._is_going_away or max(len(self.calls), len(self._handler_tasks)) >= self.limits.calls_max:
+        is_full = max(len(self.calls), len(self._handler_tasks)) >= self.limits.calls_max
+        if self._is_going_away or is_full or self._open_calls.count >= self.limits.server_calls_max:
             self.write_buffer.send(frames.encode_rst_stream(stream_id, ErrorCode.REFUSED_STREAM))
             return
         if head.http_status != 200:
             self._send_http_error(stream_id, head.http_status)
             return
 
-        method = self._resolve(head)
+        method = _REFUSE_METADATA if head.is_too_large else self._resolve(head)
+        self._open_calls.count += 1
         call = self.calls[stream_id] = ServerCall(self, stream_id, head)
         if head.timeout_s is not None:
             call.timer = self._loop.call_later(head.timeout_s, self._on_deadline_exceeded, call)
@@ -320,6 +334,7 @@ class ServerConnection(BufferedConnection):
     def remove_call(self, call: ServerCall) -> None:
         """Removes a call that has ended."""
         if self.calls.pop(call.stream_id, None):
+            self._open_calls.count -= 1
             self._held_bytes -= call.held_bytes
             self.write_buffer.remove_stream(call.stream_id)
             if self._is_going_away and not self.calls:

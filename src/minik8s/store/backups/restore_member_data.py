@@ -135,7 +135,7 @@ def read_stopped_member(data_dir: Path, name: str) -> StoppedMemberState:
         for command, _, _ in journal.read_entries(first, journal.last_index):
             if batch := decode_batch(command):
                 for operation in batch.commands:
-                    machine.apply(operation)
+                    machine.apply(operation, is_awaited=False)
     except ValueError as error:
         raise StartError(f"{data_dir}: {error}") from error
     finally:

@@ -46,10 +46,11 @@ class EntryApplier:
         self._proposer.requeue_older_term_batches(term)
         if batch:
             results: list[object] = []
+            is_awaited = self._proposer.is_awaited(batch)
             for command in batch.commands:
                 if results:  # Other work may run between two commands.
                     yield
-                result = yield from self._machine.apply_steps(command)
+                result = yield from self._machine.apply_steps(command, is_awaited=is_awaited)
                 results.append(result)
             self._proposer.on_batch_applied(batch, results)
         elif configuration := decode_entry(entry):

@@ -123,13 +123,16 @@ class Proposer:
         else:
             self.send(peer, ProposalRefused(message.incarnation, message.sequence))
 
+    def is_awaited(self, batch: CommandBatch) -> bool:
+        """Whether callers on this member wait for the results of a batch."""
+        is_own = batch.member == self.config.name and batch.incarnation == self.incarnation
+        return is_own and batch.sequence in self._in_flight
+
     def on_batch_applied(self, batch: CommandBatch, results: Sequence[Any]) -> None:
         """Return the results of an applied entry to the callers, if it is a batch of this member."""
-        if batch.member != self.config.name or batch.incarnation != self.incarnation:
+        if not self.is_awaited(batch):
             return
-        sent = self._in_flight.pop(batch.sequence, None)
-        if sent is None:
-            return
+        sent = self._in_flight.pop(batch.sequence)
         for proposal, result in zip(sent.proposals, results, strict=True):
             self._resolve_proposal(proposal, result=result)
 

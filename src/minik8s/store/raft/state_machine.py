@@ -25,8 +25,8 @@ class ReplicatedStateMachine(Protocol):
 class SteppedStateMachine(Protocol):
     """The additional methods of a state machine whose work may take longer than a heartbeat interval."""
 
-    def apply_steps(self, command: bytes) -> Steps[Any]:
-        """Do `apply` in steps."""
+    def apply_steps(self, command: bytes, *, is_awaited: bool) -> Steps[Any]:
+        """Do `apply` in steps. Unless the command `is_awaited` on this member, its result is dropped."""
 
     def load_steps(self, stream: Iterable[bytes]) -> Steps[Callable[[], None]]:
         """Prepare `restore` in steps, which change nothing. Returns the function that completes it."""
@@ -38,7 +38,7 @@ class InOneStep:
     def __init__(self, machine: ReplicatedStateMachine) -> None:
         self._machine = machine
 
-    def apply_steps(self, command: bytes) -> Steps[Any]:
+    def apply_steps(self, command: bytes, *, is_awaited: bool) -> Steps[Any]:
         yield from ()
         return self._machine.apply(command)
 

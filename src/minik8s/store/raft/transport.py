@@ -24,6 +24,7 @@ import msgspec
 from minik8s.kit.crypto.subject import identity_of_peer
 from minik8s.kit.crypto.tls_policy import names_address
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.process import descriptor_reserve
 from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
@@ -100,13 +101,13 @@ class SocketNetwork(PeerAdmission):
     async def run(self, receiver: MessageReceiver) -> None:
         self._receiver = receiver
         server_context, self._client_context = peer_tls_contexts(self.config)
-        loop = asyncio.get_running_loop()
+        reserve = descriptor_reserve.DescriptorReserve(descriptor_reserve.FROM_PEERS)
         servers = []
         try:
             for host, port in (self.config.listen, *self.config.also_listen):
                 try:
-                    server = await loop.create_server(
-                        lambda: PeerLink(self, expected=None), host, port, ssl=server_context
+                    server = await reserve.create_server(
+                        lambda: PeerLink(self, expected=None), host, port, context=server_context
                     )
                 except OSError as error:
                     raise StartError(f"cannot listen for peers on {host}:{port}: {error.strerror}") from error

@@ -24,6 +24,7 @@ from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.errors import MemberUnavailable
 from minik8s.store.raft.life import CallKind, MemberLife
 from minik8s.store.state import txn
+from minik8s.store.state.response_body import Body
 from minik8s.wire.etcd import rpc_pb2
 
 _REPEATING_USER_AGENTS = ("grpc-go/", "grpc-c/", "grpc-java")
@@ -90,7 +91,7 @@ class HandBack:
 
         if isinstance(method, UnaryMethod):
 
-            async def serve_unary(request: bytes, call: ServerCall) -> bytes:
+            async def serve_unary(request: bytes, call: ServerCall) -> Body:
                 await hand_back_unless_served(call, request)
                 return await method.call(request, call)
 

@@ -16,8 +16,10 @@ from prometheus_client import CollectorRegistry
 
 from minik8s.kit.crypto import tls
 from minik8s.kit.crypto.tls_policy import TlsPolicy
-from minik8s.kit.process import health
+from minik8s.kit.process import descriptor_reserve, health
+from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.run import StartError
+from minik8s.kit.rpc.header_cache import HEADER_LIST_BYTES_MAX
 from minik8s.store.initial_cluster import parse_url
 from minik8s.store.services.service import VERSION, KvWatchLeaseService
 from minik8s.wire.etcd import rpc_pb2
@@ -47,12 +49,15 @@ async def serve_endpoints(
     ]
     metrics_runner = await _start_runner(web.Application(), pages)
     client_runner = await _start_runner(web.Application(client_max_size=body_bytes_max), [*pages, *gateway])
+    assert metrics_runner.server
+    reserve = descriptor_reserve.DescriptorReserve(descriptor_reserve.FROM_PEERS)
+    listeners = []
     try:
         for url in urls:
             host, port, is_secure = parse_url(url)
             try:
                 context = _tls_context(identity) if is_secure and identity else None
-                await web.TCPSite(metrics_runner, host, port, ssl_context=context).start()
+                listeners.append(await reserve.create_server(metrics_runner.server, host, port, context=context))
             except OSError as error:
                 raise StartError(
                     f"cannot listen on {url} (--listen-metrics-urls): {error.strerror or error}"
@@ -60,6 +65,7 @@ async def serve_endpoints(
         assert client_runner.server
         yield client_runner.server
     finally:
+        await close_servers(*listeners)
         await client_runner.cleanup()
         await metrics_runner.cleanup()
 
@@ -67,7 +73,7 @@ async def serve_endpoints(
 async def _start_runner(app: web.Application, routes: Sequence[web.RouteDef]) -> web.AppRunner:
     app.add_routes(routes)
     # Cancel the request when a client disconnects. Otherwise a watch would only notice this at its next event.
-    runner = web.AppRunner(app, access_log=None, handler_cancellation=True)
+    runner = web.AppRunner(app, access_log=None, handler_cancellation=True, max_field_size=HEADER_LIST_BYTES_MAX)
     await runner.setup()
     return runner
 

@@ -18,12 +18,14 @@ from aiohttp import web
 from google.protobuf import json_format
 from google.protobuf.message import Message
 
+from minik8s.kit.data.pieced_bytes import PiecedBytes
 from minik8s.kit.rpc.call_statistics import CallStatistics, MethodStatistics
 from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.methods import Resolve, StreamingMethod, UnaryMethod
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.store import protobuf_encoding
+from minik8s.store.steps import finish, is_large, join_steps
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
 
 _PACKAGES: dict[str, Any] = {"etcdserverpb": rpc_pb2, "v3lockpb": lock_pb2, "v3electionpb": election_pb2}
@@ -81,6 +83,7 @@ _METHODS = {
     "election/resign": "v3electionpb.Election/Resign",
 }
 _INLINE_BYTES_MAX = 64 << 10  # A larger response is converted in a thread, so that heartbeats go on.
+_CONVERTED_BYTES_MAX = 64 << 20  # While responses of this size are converted or sent, further large ones wait.
 _BLOB_BYTES_MAX = 32 << 10  # of a backup in one line, as in etcd. Many clients refuse lines above 64 KiB.
 _TOKENS_PER_PIECE = 5000  # A response is written in pieces of so many JSON tokens, and other tasks run in between.
 _BASE64 = re.compile("[A-Za-z0-9+/_-]*={0,2}")  # in either alphabet, such as "Zm9vYg=="
@@ -105,15 +108,38 @@ def routes(find: Resolve, statistics: CallStatistics | None = None) -> list[web.
     """Return the HTTP routes. `find` returns the method for a gRPC call."""
     statistics = statistics or CallStatistics()
     handlers = {}
+    turns = _ConversionTurns()
     for path, name in _METHODS.items():
-        handlers[path] = _JsonMethod(find, name, statistics.get(f"/{name}", statistics.others)).serve
+        handlers[path] = _JsonMethod(find, name, statistics.get(f"/{name}", statistics.others), turns).serve
     return [web.post(f"/{version}/{path}", handlers[path]) for version in ("v3", "v3beta") for path in handlers]
+
+
+class _ConversionTurns:
+    """Limits the large responses that exist as JSON at a time. One that waits takes little memory."""
+
+    def __init__(self) -> None:
+        self._taken_bytes = 0
+        self._returned = asyncio.Event()
+
+    @contextlib.asynccontextmanager
+    async def take(self, size_bytes: int) -> AsyncIterator[None]:
+        """Wait until there is room for a response of this size, and keep the room within the block."""
+        while size_bytes > _INLINE_BYTES_MAX and self._taken_bytes > _CONVERTED_BYTES_MAX:
+            self._returned.clear()
+            await self._returned.wait()
+        self._taken_bytes += size_bytes
+        try:
+            yield
+        finally:
+            self._taken_bytes -= size_bytes
+            self._returned.set()
 
 
 class _JsonMethod:
     """Serves HTTP requests with one gRPC method, whose `name` is like "etcdserverpb.KV/Range"."""
 
-    def __init__(self, find: Resolve, name: str, statistics: MethodStatistics) -> None:
+    def __init__(self, find: Resolve, name: str, statistics: MethodStatistics, turns: _ConversionTurns) -> None:
+        self._turns = turns
         self._find_method = find
         self._path = f"/{name}"
         self._statistics = statistics
@@ -148,7 +174,9 @@ class _JsonMethod:
         with self._statistics.counting():
             response = await method.call(message, cast(ServerCall, call))
         self._statistics.sent_bytes += len(response)
-        return await _respond(call.request, await _json_pieces(self._response_type, response))
+        async with self._turns.take(len(response)):
+            joined = response if isinstance(response, bytes) else await _join(response)
+            return await _respond(call.request, await _json_pieces(self._response_type, joined))
 
     async def _serve_stream(self, method: StreamingMethod, stream: "_JsonStream") -> web.StreamResponse:
         try:
@@ -281,6 +309,12 @@ async def _write_pieces(response: web.StreamResponse, pieces: list[bytes]) -> No
     for piece in pieces:
         await response.write(piece)
         await asyncio.sleep(0)  # Let other tasks run, as a write to a fast client never waits.
+
+
+async def _join(response: PiecedBytes) -> bytes:
+    if is_large(len(response)):
+        return await asyncio.to_thread(finish, join_steps(response.pieces))
+    return bytes(response)
 
 
 async def _json_pieces(message_type: type[Message], message: bytes) -> list[bytes]:

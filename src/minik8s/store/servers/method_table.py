@@ -38,6 +38,7 @@ from minik8s.store.services.membership import ClusterMembershipService
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.sessions import SessionService
 from minik8s.store.state import commands
+from minik8s.store.state.response_body import Body
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
 from minik8s.wire.grpc import health_pb2, reflection_pb2
 from minik8s.wire.minik8s import sessions_pb2
@@ -57,7 +58,7 @@ _WRITES = {
 }
 """The calls that can carry a write id, with which a retry is applied only once, and their commands."""
 
-_EncodedHandler = Callable[[bytes, Caller], Awaitable[bytes]]
+_EncodedHandler = Callable[[bytes, Caller], Awaitable[Body]]
 _TypedCalls = dict[str, tuple[type[Message], Handler]]
 """The type of the request and the handler of each call, by its name."""
 
@@ -74,10 +75,10 @@ class StoreMethodTable:
 
         # The calls for keys take and return encoded messages, for speed.
         key_calls: dict[str, _EncodedHandler] = {
-            "/etcdserverpb.KV/Range": service.range,
-            "/etcdserverpb.KV/Put": service.put,
-            "/etcdserverpb.KV/DeleteRange": service.delete_range,
-            "/etcdserverpb.KV/Txn": service.txn,
+            "/etcdserverpb.KV/Range": service.range_in_pieces,
+            "/etcdserverpb.KV/Put": service.put_in_pieces,
+            "/etcdserverpb.KV/DeleteRange": service.delete_range_in_pieces,
+            "/etcdserverpb.KV/Txn": service.txn_in_pieces,
         }
         # Each handler either takes the caller and checks its permissions, or has a guard.
         typed_calls: _TypedCalls = {
@@ -224,9 +225,9 @@ async def _serve_reflection(call: ServerCall) -> None:
 
 
 def _unary_method(
-    method: Callable[[bytes, ServerCall], Awaitable[bytes]], response_bytes_max: float = math.inf
+    method: Callable[[bytes, ServerCall], Awaitable[Body]], response_bytes_max: float = math.inf
 ) -> UnaryMethod:
-    async def serve(request: bytes, call: ServerCall) -> bytes:
+    async def serve(request: bytes, call: ServerCall) -> Body:
         try:
             return limit_size(await method(request, call), response_bytes_max)
         except EtcdError as error:

@@ -21,7 +21,6 @@ from minik8s.store.errors import (
 from minik8s.store.services.callers import ANONYMOUS, Caller
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.watch_stream import WatchStream
-from minik8s.store.state import long_reads
 from minik8s.store.state.key_versions import KeyVersion
 from minik8s.wire.etcd import election_pb2, kv_pb2, lock_pb2, rpc_pb2
 
@@ -153,7 +152,7 @@ class LockQueues:
         key, range_end = _queue_range(name)
         request = rpc_pb2.RangeRequest(key=key, range_end=range_end, sort_target="CREATE", limit=1)
         request.MergeFrom(selection)
-        encoded = await self._service.run_steps(long_reads.range_steps(self._service.mvcc, request, b""))
+        encoded = bytes(await self._service.read_range(request))
         kvs = rpc_pb2.RangeResponse.FromString(encoded).kvs
         return kvs[0] if kvs else None
 

@@ -72,7 +72,7 @@ class MaintenanceService:
             return rpc_pb2.AlarmResponse(
                 alarms=[rpc_pb2.AlarmMember(memberID=corrupt_member.ID, alarm=rpc_pb2.CORRUPT)]
             )
-        return rpc_pb2.AlarmResponse.FromString(result.body)
+        return rpc_pb2.AlarmResponse.FromString(bytes(result.body))
 
     async def hash(self, request: rpc_pb2.HashRequest) -> rpc_pb2.HashResponse:
         """Compute a hash over all data of a member: versions, compact revision, and leases."""

@@ -4,7 +4,9 @@
     write:  validate ─▶ propose ─▶ Raft ─▶ the state machine checks permissions, writes, and returns the result
 
 `servers.grpc_server` serves these calls over gRPC, and `in_process_store` in the same process. Range, Put, DeleteRange
-and Txn take and return encoded messages, for speed. A serializable read skips `read_index`, and may be out of date.
+and Txn take and return encoded messages, for speed. The methods whose names end in `in_pieces` leave a large response
+unjoined, for a server that sends it as fast as its client reads. A serializable read skips `read_index`, and may be
+out of date.
 
 The `caller` of a request matters only while authentication is enabled. Calls that take no `caller` need no permission
 for keys: the server decides who may make them.
@@ -13,9 +15,7 @@ for keys: the server decides who may make them.
 import math
 import random
 from contextlib import closing
-from typing import cast
 
-from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store import protobuf_encoding
 from minik8s.store.consensus import Consensus
@@ -29,6 +29,7 @@ from minik8s.store.errors import (
     USER_EMPTY,
     EtcdError,
     limit_reached,
+    response_too_large,
 )
 from minik8s.store.raft import errors as raft
 from minik8s.store.raft.life import Admission, CallKind
@@ -40,14 +41,12 @@ from minik8s.store.services.local_member import LocalMember
 from minik8s.store.services.service_config import ServiceConfig
 from minik8s.store.services.watch import WatchHub
 from minik8s.store.services.watch_stream import WatchStream
-from minik8s.store.state import commands, key_permissions, long_reads, txn
+from minik8s.store.state import commands, key_permissions, long_reads, response_body, txn
 from minik8s.store.state import range as ranges
 from minik8s.store.state.key_versions import FROM_KEY
+from minik8s.store.state.response_body import Body, ResponseBody
 from minik8s.store.state.state_machine import ApplyResult, StoreStateMachine
-from minik8s.store.steps import is_large, join_steps
 from minik8s.wire.etcd import rpc_pb2
-
-log = get_logger(__name__)
 
 VERSION = "3.6.4"
 """The etcd release whose API this store supports. API servers read it to find out what the store can do."""
@@ -92,9 +91,23 @@ class KvWatchLeaseService(LocalMember):
         machine.token_observers.append(self.callers.token_issued)
         self.life.listeners.append(self._end_refused_streams)
 
-    # KV: reads
+    # KV: whole responses
 
     async def range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
+        return bytes(await self.range_in_pieces(request, caller))
+
+    async def put(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
+        return bytes(await self.put_in_pieces(request, caller))
+
+    async def delete_range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
+        return bytes(await self.delete_range_in_pieces(request, caller))
+
+    async def txn(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
+        return bytes(await self.txn_in_pieces(request, caller))
+
+    # KV: reads
+
+    async def range_in_pieces(self, request: bytes, caller: Caller) -> Body:
         decoded = protobuf_encoding.decode(rpc_pb2.RangeRequest, request)
         request_validation.check_range(decoded)
         if decoded.serializable:
@@ -109,9 +122,14 @@ class KvWatchLeaseService(LocalMember):
         self.machine.alarms.check_read()
 
         header = self._encode_header(self.mvcc.revision)
-        if decoded.range_end:
-            return await self.run_steps(long_reads.range_steps(self.mvcc, decoded, header))
-        return header + ranges.execute_range(self.mvcc, decoded)
+        body = await self.read_range(decoded) if decoded.range_end else ranges.read_one_key(self.mvcc, decoded)
+        return response_body.with_header(header, body)
+
+    async def read_range(self, request: rpc_pb2.RangeRequest) -> Body:
+        """Read this member's keys without any check, and return the fields of RangeResponse after the header."""
+        body = ResponseBody(response_body.bytes_max_for(self.mvcc))
+        await self.run_steps(long_reads.range_steps(self.mvcc, request, body))
+        return _finish_read(body)
 
     async def _read_only_txn(self, request: rpc_pb2.TxnRequest, caller: Caller) -> ApplyResult:
         if txn.is_serializable(request):
@@ -130,19 +148,22 @@ class KvWatchLeaseService(LocalMember):
         body = await self._execute_read_only_txn(request)
         return ApplyResult(revision, body)
 
-    async def _execute_read_only_txn(self, request: rpc_pb2.TxnRequest) -> bytes:
+    async def _execute_read_only_txn(self, request: rpc_pb2.TxnRequest) -> Body:
         """Execute a read-only transaction at once. If that takes too long, start it again in steps.
 
         The steps need all keys to be pinned, which takes longer than most transactions do.
         """
         deadline_s = self.clock.monotonic_s() + _UNPINNED_TXN_S
-        with closing(txn.txn_steps(self.machine.space, self.mvcc, request)) as steps:
+        body = ResponseBody(response_body.bytes_max_for(self.mvcc))
+        with closing(txn.txn_steps(self.machine.space, self.mvcc, request, body)) as steps:
             try:
                 while self.clock.monotonic_s() < deadline_s:
                     next(steps)
-            except StopIteration as end:
-                return cast(bytes, end.value)
-        return await self.run_steps(txn.read_only_txn_steps(self.machine.space, request))
+            except StopIteration:
+                return _finish_read(body)
+        body = ResponseBody(body.bytes_max)
+        await self.run_steps(txn.read_only_txn_steps(self.machine.space, request, body))
+        return _finish_read(body)
 
     def _must_wait_for_turn(self, key: bytes, range_end: bytes) -> bool:
         return self.step_runner.is_busy() and long_reads.may_be_long(self.mvcc, key, range_end)
@@ -154,27 +175,39 @@ class KvWatchLeaseService(LocalMember):
 
     # KV: writes
 
-    async def put(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
+    async def put_in_pieces(self, request: bytes, caller: Caller) -> Body:
         decoded = protobuf_encoding.decode(rpc_pb2.PutRequest, request)
         request_validation.check_put(decoded)
         kept_keys = [decoded.key] if decoded.ignore_value else []
         result = await self._propose_puts(commands.PUT + request, caller, kept_keys)
-        return self._encode_response(result)
+        return self.encode_response(result)
 
-    async def delete_range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
+    async def delete_range_in_pieces(self, request: bytes, caller: Caller) -> Body:
         decoded = protobuf_encoding.decode(rpc_pb2.DeleteRangeRequest, request)
         request_validation.check_delete_range(decoded)
         result = await self.propose(commands.DELETE_RANGE + request, caller)
-        return await self.encode_large_response(result)
+        return self.encode_response(result)
 
-    async def txn(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
+    async def txn_in_pieces(self, request: bytes, caller: Caller) -> Body:
         decoded = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
         request_validation.check_txn(decoded, self.config.operations_max)
+        await self._check_visits(decoded, len(request), caller)
         if txn.is_read_only(decoded):
             result = await self._read_only_txn(decoded, caller)
         else:
             result = await self._propose_puts(commands.TXN + request, caller, txn.kept_value_keys(decoded))
-        return await self.encode_large_response(result)
+        return self.encode_response(result)
+
+    async def _check_visits(self, request: rpc_pb2.TxnRequest, size_bytes: int, caller: Caller) -> None:
+        """Raise EtcdError for a transaction that scans the same keys very often, which all writes would wait for."""
+        key_count = self.mvcc.key_count
+        visits_max = key_count + self.config.repeated_visits_max
+        if size_bytes * key_count <= visits_max or txn.count_visits(self.mvcc, request) <= visits_max:
+            return
+        await self.read_index()
+        if self.auth.is_enabled:  # The error tells how many keys there are.
+            key_permissions.check_txn(self.auth, await self.callers.user_of(caller), request)
+        raise limit_reached("keys to compare and read in one transaction", visits_max)
 
     async def compact(self, request: rpc_pb2.CompactionRequest) -> rpc_pb2.CompactionResponse:
         result = await self.propose(commands.COMPACT + request.SerializeToString())
@@ -202,14 +235,9 @@ class KvWatchLeaseService(LocalMember):
         finally:
             self._kept_bytes_in_flight -= size_bytes
 
-    def _encode_response(self, result: ApplyResult) -> bytes:
-        return self._encode_header(result.revision) + result.body
-
-    async def encode_large_response(self, result: ApplyResult) -> bytes:
-        """Encode the response to a write, in steps if it is large."""
-        if not is_large(len(result.body)):
-            return self._encode_response(result)
-        return await self.run_steps(join_steps([self._encode_header(result.revision), result.body]))
+    def encode_response(self, result: ApplyResult) -> Body:
+        """Put this member's header in front of the result of a command."""
+        return response_body.with_header(self._encode_header(result.revision), result.body)
 
     # Consensus
 
@@ -321,7 +349,7 @@ class KvWatchLeaseService(LocalMember):
         )
         identified_write = caller if isinstance(caller, IdentifiedWrite) else None
         result = await self.propose(commands.LEASE_GRANT + grant.SerializeToString(), identified_write)
-        return rpc_pb2.LeaseGrantResponse.FromString(self._encode_response(result))
+        return rpc_pb2.LeaseGrantResponse.FromString(bytes(self.encode_response(result)))
 
     async def lease_revoke(
         self, request: rpc_pb2.LeaseRevokeRequest, caller: Caller = ANONYMOUS
@@ -334,7 +362,7 @@ class KvWatchLeaseService(LocalMember):
     ) -> rpc_pb2.LeaseKeepAliveResponse:
         """Renew a lease through the log, so that any member can do it, and an old leader cannot miss it."""
         result = await self.propose(commands.LEASE_RENEW + request.SerializeToString(), caller)
-        return rpc_pb2.LeaseKeepAliveResponse.FromString(self._encode_response(result))
+        return rpc_pb2.LeaseKeepAliveResponse.FromString(bytes(self.encode_response(result)))
 
     async def lease_time_to_live(
         self, request: rpc_pb2.LeaseTimeToLiveRequest, caller: Caller = ANONYMOUS
@@ -349,3 +377,10 @@ class KvWatchLeaseService(LocalMember):
     def _new_lease_id(self) -> int:
         """Return a random positive int64."""
         return self.rng.getrandbits(62) + 1
+
+
+def _finish_read(body: ResponseBody) -> Body:
+    finished = body.finish()
+    if finished is None:
+        raise response_too_large(body.bytes_max)
+    return finished

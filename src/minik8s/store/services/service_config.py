@@ -5,6 +5,7 @@ from collections.abc import Mapping
 import msgspec
 
 from minik8s.store.services import passwords
+from minik8s.store.state import response_body
 from minik8s.wire.etcd import rpc_pb2
 
 
@@ -24,7 +25,8 @@ class ServiceConfig(msgspec.Struct, frozen=True):
     token_ttl_s: float = 300.0  # from the last use of a token
     accepts_certificate_users: bool = True  # the common name of a client certificate is the name of a user
     password_cost: int = passwords.COST
-    response_bytes_max: int = (1 << 31) - 1  # as in etcd; protobuf cannot read a larger message
+    response_bytes_max: int = response_body.BYTES_MAX
+    repeated_visits_max: int = 1_000_000  # A transaction may compare and read so many more keys than the store has.
     index_quota_bytes_min: int = 256 << 20  # The index of the versions may be as large as the quota, or as this.
     watchers_max: int = 1_000_000  # on one member
     leases_max: int = 1_000_000  # Grants that are in flight can exceed it.

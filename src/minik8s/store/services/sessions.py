@@ -13,6 +13,7 @@ from minik8s.store.raft.life import CallKind
 from minik8s.store.services.callers import CallCredentials, Caller, IdentifiedWrite
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.state import commands, sessions, snapshot, txn
+from minik8s.store.state.response_body import Body
 from minik8s.store.write_ids import METADATA_KEY, parse_write_id
 from minik8s.wire.etcd import rpc_pb2
 from minik8s.wire.minik8s import sessions_pb2
@@ -69,10 +70,10 @@ class SessionService:
     async def write_once(
         self,
         command_kind: bytes,
-        handler: Callable[[bytes, Caller], Awaitable[bytes]],
+        handler: Callable[[bytes, Caller], Awaitable[Body]],
         request: bytes,
         call: CallCredentials,
-    ) -> bytes:
+    ) -> Body:
         """Serve a call that has an id with its usual `handler`, which proposes a command of `command_kind`."""
         last_key, encoded_id = call.metadata[-1]  # Our client sends the id last.
         if last_key != METADATA_KEY:
@@ -90,7 +91,7 @@ class SessionService:
                 raise
             refusal = commands.refusal_command(error.kind)
         result = await self._service.propose(refusal, write)
-        return await self._service.encode_large_response(result)
+        return self._service.encode_response(result)
 
     def _check_releases(self) -> None:
         """Raise EtcdError if the first session must wait for an upgrade."""

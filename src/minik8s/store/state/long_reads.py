@@ -1,6 +1,6 @@
 """Reads and hashes many keys in steps. Pure.
 
-The first step pins the keys (`Mvcc.pin_range`). So the result is that of `execute_range` or `Mvcc.hash_kv` at that
+The first step pins the keys (`Mvcc.pin_range`). So the result is that of a read or a hash in one step at that
 moment, whatever is written, compacted or restored between the steps.
 """
 
@@ -13,7 +13,8 @@ from itertools import chain, islice
 from minik8s.store.state import range as ranges
 from minik8s.store.state.key_versions import FROM_KEY, KeyVersion, PinnedRange
 from minik8s.store.state.mvcc import Mvcc
-from minik8s.store.steps import Steps, in_parts, is_large, join_steps, pause_after
+from minik8s.store.state.response_body import ResponseBody
+from minik8s.store.steps import Steps, in_parts, is_large, pause_after
 from minik8s.wire.etcd import rpc_pb2
 
 Keys = Mvcc | PinnedRange
@@ -52,20 +53,22 @@ def may_be_long(mvcc: Mvcc, key: bytes = b"", end: bytes = FROM_KEY) -> bool:
     return bool(end) and mvcc.count_candidates(key, end, 0) > _KEYS_AT_ONCE_MAX
 
 
-def range_steps(keys: Keys, request: rpc_pb2.RangeRequest, header: bytes) -> Steps[bytes]:
-    """Return the RangeResponse with this header. Raises EtcdError if the revision is not available."""
-    records: Iterator[KeyVersion]
+def range_steps(keys: Keys, request: rpc_pb2.RangeRequest, body: ResponseBody) -> Steps[None]:
+    """Add the fields of RangeResponse after its header. Raises EtcdError if the revision is not available."""
     if isinstance(keys, Mvcc) and not is_long(keys, request):
         selected, ending = ranges.select_records(keys, request)
-        if not is_large(sum([len(record.framed) for record in selected])):
-            return b"".join([header, *ranges.encode_each(selected, request), ending])
-        records = iter(selected)
-    else:
-        runs, count = yield from _read_sorted_runs(keys, request)
-        records = _merge_runs(runs, request)
-        has_more = 0 < request.limit < sum(map(len, runs))
-        ending = ranges.encode_ending(more=has_more, count=count)
-    return (yield from join_steps(chain([header], ranges.encode_each(records, request), [ending])))
+        body.add_all([*ranges.encode_each(selected, request), ending])
+        return
+    runs, count = yield from _read_sorted_runs(keys, request)
+    yield from body.add_steps(ranges.encode_each(_merge_runs(runs, request), request))
+    body.add(ranges.encode_ending(more=0 < request.limit < sum(map(len, runs)), count=count))
+
+
+def count_visits(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> int:
+    """Return about how many keys a read of a range visits."""
+    count = mvcc.count_candidates(request.key, request.range_end, 0)
+    wanted_count = _wanted_count(request)
+    return count if wanted_count is None or request.revision > 0 else min(count, wanted_count)
 
 
 def records_steps(keys: Keys, key: bytes, end: bytes) -> Steps[list[KeyVersion]]:

@@ -4,10 +4,12 @@ from collections.abc import Callable, Iterable, Iterator
 from operator import attrgetter
 from typing import Any
 
+from minik8s.kit.data.pieced_bytes import PiecedBytes
 from minik8s.store import protobuf_encoding
 from minik8s.store.state.key_versions import KeyVersion
 from minik8s.store.state.mvcc import Mvcc
-from minik8s.wire.etcd import rpc_pb2
+from minik8s.store.state.response_body import JOINED_BYTES_MAX, Body
+from minik8s.wire.etcd import kv_pb2, rpc_pb2
 
 # The numbers of the fields of RangeResponse.
 _KVS_FIELD = 2
@@ -26,20 +28,27 @@ SORT_KEYS: dict[int, Callable[[KeyVersion], Any]] = {
 }
 
 
-def execute_range(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> bytes:
-    """Return the fields of RangeResponse after the header. Raises EtcdError if the revision is not available.
+def read_one_key(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> Body:
+    """Return the fields of RangeResponse after the header, for a request without a `range_end`.
 
-    `count` ignores limit and filters. `more` is True if the limit removed keys that passed the filters.
+    Raises EtcdError if the revision is not available.
     """
-    if _is_plain_get(request):
-        record = mvcc.get(request.key, mvcc.resolve_revision(request.revision))
-        return record.framed + _COUNT_OF_ONE if record else b""
-    records, ending = select_records(mvcc, request)
-    return b"".join([*encode_each(records, request), ending])
+    if not _is_plain_get(request):
+        records, ending = select_records(mvcc, request)
+        return b"".join([*encode_each(records, request), ending])
+    record = mvcc.get(request.key, mvcc.resolve_revision(request.revision))
+    if record is None:
+        return b""
+    if len(record.framed) <= JOINED_BYTES_MAX:
+        return record.framed + _COUNT_OF_ONE
+    return PiecedBytes([record.framed, _COUNT_OF_ONE], len(record.framed) + len(_COUNT_OF_ONE))
 
 
 def select_records(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> tuple[list[KeyVersion], bytes]:
-    """Return the records for `execute_range`, and the encoded fields that follow them."""
+    """Return the records of a RangeResponse, and the encoded fields that follow them.
+
+    `count` ignores limit and filters. `more` is True if the limit removed keys that passed the filters.
+    """
     if request.count_only:
         count = mvcc.count(request.key, request.range_end, revision=request.revision)
         return [], encode_ending(more=False, count=count)
@@ -109,6 +118,11 @@ def _sort_records(records: list[KeyVersion], request: rpc_pb2.RangeRequest) -> l
 
 
 def _encode_without_value(record: KeyVersion) -> bytes:
-    kv = record.key_value()
-    kv.ClearField("value")
+    kv = kv_pb2.KeyValue(
+        key=record.key,
+        create_revision=record.create_revision,
+        mod_revision=record.mod_revision,
+        version=record.version,
+        lease=record.lease,
+    )
     return protobuf_encoding.message_field(_KVS_FIELD, kv.SerializeToString())

@@ -13,6 +13,7 @@ import msgspec
 
 from minik8s.store.errors import SESSION_NOT_FOUND, WRITE_ID_REUSED, WRITE_SUPERSEDED, EtcdError, EtcdErrorKind
 from minik8s.store.state.commands import SessionOpening, WriteId
+from minik8s.store.state.response_body import Body
 
 TICK_INTERVAL_S = 60.0
 IDLE_TICKS_MAX = 10
@@ -55,6 +56,11 @@ class SessionTable:
     def __len__(self) -> int:
         return len(self._sessions)
 
+    @property
+    def kept_bytes_max(self) -> int:
+        """The size of the largest response that a session keeps."""
+        return max(self.head.large_responses_bytes_max // _LARGEST_SHARE, SMALL_RESPONSE_BYTES)
+
     def pin(self) -> list[WriteSession]:
         """Return the sessions in their order. Later commands do not change them."""
         return list(self._sessions.values())
@@ -91,18 +97,22 @@ class SessionTable:
             raise EtcdError(WRITE_ID_REUSED)
         return session
 
-    def record(self, write: WriteId, revision: int, response: bytes, error: EtcdErrorKind | None) -> None:
-        """Keep the outcome of a new write."""
+    def record(self, write: WriteId, revision: int, response: Body | None, error: EtcdErrorKind | None) -> None:
+        """Keep the outcome of a new write. `response` may be None if it is larger than `kept_bytes_max`."""
         session_id = write.session_id
         user = self._sessions[session_id].user
+        kept = bytes(response) if response is not None and len(response) <= self.kept_bytes_max else None
         self._sessions[session_id] = WriteSession(
-            session_id, user, self.head.ticks, write.number, write.checksum, revision, response, error
+            session_id, user, self.head.ticks, write.number, write.checksum, revision, kept, error
         )
         self._sessions.move_to_end(session_id)
         if session_id in self._large_sizes:
             self.large_responses_bytes -= self._large_sizes.pop(session_id)
-        if len(response) > SMALL_RESPONSE_BYTES:
-            self._keep_large_response(session_id, len(response))
+        if kept is None:
+            self._forget_oldest_responses()
+        elif len(kept) > SMALL_RESPONSE_BYTES:
+            self._count_large(session_id, len(kept))
+            self._forget_oldest_responses()
 
     def tick(self, ticks_before: int) -> None:
         """Count a tick, and end the idle sessions. A tick that two leaders have proposed counts once."""
@@ -120,14 +130,8 @@ class SessionTable:
             if session.user == user:
                 self._remove(session.id)
 
-    def _keep_large_response(self, session_id: int, size_bytes: int) -> None:
-        """Keep a large response at the cost of the oldest ones, unless it is too large."""
-        bytes_max = self.head.large_responses_bytes_max
-        if size_bytes * _LARGEST_SHARE > bytes_max:
-            self._forget_response(session_id)
-        else:
-            self._count_large(session_id, size_bytes)
-        while self.large_responses_bytes > bytes_max:
+    def _forget_oldest_responses(self) -> None:
+        while self.large_responses_bytes > self.head.large_responses_bytes_max:
             self._forget_response(next(iter(self._large_sizes)))
 
     def _count_large(self, session_id: int, size_bytes: int) -> None:

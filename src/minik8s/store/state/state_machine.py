@@ -6,6 +6,8 @@ and do not change the state: the watch hub wakes watchers, and the expiry restar
 
 A command that touches many keys is applied in `steps`. Between them, readers of keys see the state before the command.
 
+Only the member at which a client waits needs the response. The others collect as much of it as a session keeps.
+
 While authentication is enabled, the permissions of a command's user are checked when the command is applied. So a write
 is refused if it follows the loss of its permission in the log, whichever member has received it.
 """
@@ -14,23 +16,27 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import NamedTuple, Protocol, cast
 
-from minik8s.store.errors import RESPONSE_FORGOTTEN, USER_EMPTY, EtcdError
-from minik8s.store.state import commands, key_permissions, snapshot, txn
+from minik8s.store.errors import RESPONSE_FORGOTTEN, USER_EMPTY, EtcdError, response_dropped
+from minik8s.store.state import commands, key_permissions, response_body, snapshot, txn
 from minik8s.store.state.alarms import Alarms
 from minik8s.store.state.auth_store import AuthStore
 from minik8s.store.state.lease import Lease
+from minik8s.store.state.response_body import Body, ResponseBody
 from minik8s.store.state.sessions import SessionTable, WriteSession
 from minik8s.store.state.snapshot import LoadedSnapshot
 from minik8s.store.state.txn import Keyspace
 from minik8s.store.steps import Steps, finish, in_parts, pause_after
 from minik8s.wire.etcd import rpc_pb2
 
+_BodySteps = Steps[Body | None]
+"""The steps of a command. They return the body of its response, or None if that is too large."""
+
 
 class ApplyResult(NamedTuple):
     """The result of a command: the revision after it, and the fields of the response after the header."""
 
     revision: int
-    body: bytes
+    body: Body
 
 
 class StateChangeObserver(Protocol):
@@ -69,8 +75,6 @@ class StoreStateMachine:
         """These are called between two steps of a command. The argument says whether the first step has just ended."""
         self._handlers: dict[bytes, Callable[[bytes], bytes | Steps[bytes]]] = {
             commands.PUT: self._apply_put,
-            commands.DELETE_RANGE: self._apply_delete_range,
-            commands.TXN: self._apply_txn,
             commands.COMPACT: self._apply_compact,
             commands.LEASE_GRANT: self._apply_lease_grant,
             commands.LEASE_REVOKE: self._apply_lease_revoke,
@@ -87,15 +91,16 @@ class StoreStateMachine:
             commands.REFUSAL: self._apply_refusal,
         }
 
-    def apply(self, command: bytes) -> ApplyResult | EtcdError:
+    def apply(self, command: bytes, *, is_awaited: bool = True) -> ApplyResult | EtcdError:
         """Apply a command. An unknown kind of command is a bug, and must stop the member."""
-        return finish(self.apply_steps(command))
+        return finish(self.apply_steps(command, is_awaited=is_awaited))
 
-    def apply_steps(self, command: bytes) -> Steps[ApplyResult | EtcdError]:
+    def apply_steps(self, command: bytes, *, is_awaited: bool = True) -> Steps[ApplyResult | EtcdError]:
         """Apply a command in steps: unwrap it, execute it, and commit its changes as one revision.
 
         A client may send a write with an id again after a lost response. So the outcome of such a write is recorded,
         and a repetition only returns it. The caller must run all steps, unless a snapshot replaces the state.
+        Unless the command `is_awaited`, the result is of no use.
         """
         # The first byte of a command is its kind, and the rest is its payload.
         # A command may be wrapped in the name of its user, and within that in the id of its write.
@@ -110,30 +115,38 @@ class StoreStateMachine:
             if outcome := self._outcome_unless_new(write_id, user):
                 return outcome
 
+        mvcc = self.space.mvcc
+        kept_bytes_max = self.sessions.kept_bytes_max if write_id else 0
+        bytes_max = max(kept_bytes_max, response_body.bytes_max_for(mvcc)) if is_awaited else kept_bytes_max
         try:
-            body = self._execute(user, kind, payload)
-            if not isinstance(body, bytes):
-                body = yield from self._hide_between_steps(body)
+            work = self._execute(user, kind, payload, bytes_max)
+            body = work if isinstance(work, bytes) else (yield from self._hide_between_steps(work))
         except EtcdError as error:
             if write_id:
                 self.sessions.record(write_id, 0, b"", error.kind)
             return error
 
-        mvcc = self.space.mvcc
         if mvcc.commit():
             for observer in self.observers:
                 observer.revision_committed(mvcc.revision)
         if write_id:
             self.sessions.record(write_id, mvcc.revision, body, None)
-        return ApplyResult(mvcc.revision, body)
+        return response_dropped(bytes_max) if body is None else ApplyResult(mvcc.revision, body)
 
-    def _execute(self, user: str, kind: bytes, payload: bytes) -> bytes | Steps[bytes]:
+    def _execute(self, user: str, kind: bytes, payload: bytes, bytes_max: int) -> bytes | _BodySteps:
         """Return the body of the response, or for a command that may be long, the steps that lead to it."""
         self.alarms.check_command(kind, payload)
         if kind == commands.OPEN_SESSION:
             return self._open_session(user, payload)
         if self.auth.is_enabled:
-            return self._apply_as_user(user, kind, payload)
+            return self._apply_as_user(user, kind, payload, bytes_max)
+        return self._dispatch(kind, payload, bytes_max)
+
+    def _dispatch(self, kind: bytes, payload: bytes, bytes_max: int) -> bytes | _BodySteps:
+        if kind == commands.TXN:
+            return self._apply_txn(payload, ResponseBody(bytes_max))
+        if kind == commands.DELETE_RANGE:
+            return self._apply_delete_range(payload, ResponseBody(bytes_max))
         return self._handlers[kind](payload)
 
     def _outcome_unless_new(self, write_id: commands.WriteId, user: str) -> ApplyResult | EtcdError | None:
@@ -146,22 +159,22 @@ class StoreStateMachine:
             return error
         return _first_outcome(session) if session else None
 
-    def _apply_as_user(self, user: str, kind: bytes, payload: bytes) -> Steps[bytes]:
+    def _apply_as_user(self, user: str, kind: bytes, payload: bytes, bytes_max: int) -> _BodySteps:
         """Check the user's permissions, and execute the command. The check can be long, so it has steps, too."""
         yield from key_permissions.check_command_steps(self.auth, self.space.leases, user, kind, payload)
-        body = self._handlers[kind](payload)
+        body = self._dispatch(kind, payload, bytes_max)
         if isinstance(body, bytes):
             return body
         return (yield from body)
 
-    def _hide_between_steps(self, steps: Steps[bytes]) -> Steps[bytes]:
+    def _hide_between_steps(self, steps: _BodySteps) -> _BodySteps:
         """Run the steps of a command, and hide its changes from the readers that run between them."""
         is_first = True
         while True:
             try:
                 next(steps)
             except StopIteration as end:
-                return cast(bytes, end.value)
+                return cast("Body | None", end.value)
             for observer in self.step_observers:
                 observer(is_first)
             is_first = False
@@ -174,11 +187,13 @@ class StoreStateMachine:
     def _apply_put(self, payload: bytes) -> bytes:
         return txn.put(self.space, rpc_pb2.PutRequest.FromString(payload))
 
-    def _apply_delete_range(self, payload: bytes) -> Steps[bytes]:
-        return txn.delete_range_steps(self.space, rpc_pb2.DeleteRangeRequest.FromString(payload))
+    def _apply_delete_range(self, payload: bytes, body: ResponseBody) -> _BodySteps:
+        yield from txn.delete_range_steps(self.space, rpc_pb2.DeleteRangeRequest.FromString(payload), body)
+        return body.finish()
 
-    def _apply_txn(self, payload: bytes) -> Steps[bytes]:
-        return txn.txn_steps(self.space, self.space.mvcc, rpc_pb2.TxnRequest.FromString(payload))
+    def _apply_txn(self, payload: bytes, body: ResponseBody) -> _BodySteps:
+        yield from txn.txn_steps(self.space, self.space.mvcc, rpc_pb2.TxnRequest.FromString(payload), body)
+        return body.finish()
 
     def _apply_compact(self, payload: bytes) -> bytes:
         self.space.mvcc.compact(rpc_pb2.CompactionRequest.FromString(payload).revision)

@@ -1,13 +1,12 @@
 """Executes the requests that write keys: Put, DeleteRange, Txn and LeaseRevoke. Pure; `state_machine` calls it.
 
 A transaction is executed completely or not at all. Before the first write, the branches of all nested transactions are
-chosen, and everything that can fail is checked. The functions return the fields of the response after the header. The
-caller commits. Requests that can touch many keys run in `steps`.
+chosen, and everything that can fail is checked. The fields of the response after the header go to a `ResponseBody`,
+whose limit never affects a write. The caller commits. Requests that can touch many keys run in `steps`.
 """
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from itertools import chain
 
 from minik8s.store import protobuf_encoding
 from minik8s.store.errors import KEY_NOT_FOUND, EtcdError
@@ -15,7 +14,8 @@ from minik8s.store.state import long_reads
 from minik8s.store.state.key_versions import FROM_KEY, KeyVersion
 from minik8s.store.state.lease import LeaseTable
 from minik8s.store.state.mvcc import Mvcc
-from minik8s.store.steps import Steps, finish, in_parts, is_large, join_steps, pause_after, sort_steps
+from minik8s.store.state.response_body import ResponseBody
+from minik8s.store.steps import Steps, in_parts, pause_after, sort_steps
 from minik8s.wire.etcd import rpc_pb2
 
 _Request = rpc_pb2.RangeRequest | rpc_pb2.PutRequest | rpc_pb2.DeleteRangeRequest
@@ -59,23 +59,8 @@ def put(space: Keyspace, request: rpc_pb2.PutRequest) -> bytes:
     return _execute_put(space, request)
 
 
-def delete_range(space: Keyspace, request: rpc_pb2.DeleteRangeRequest) -> bytes:
+def delete_range_steps(space: Keyspace, request: rpc_pb2.DeleteRangeRequest, body: ResponseBody) -> Steps[None]:
     """Delete keys. If there are none, this succeeds and creates no revision."""
-    return finish(delete_range_steps(space, request))
-
-
-def txn(space: Keyspace, request: rpc_pb2.TxnRequest) -> bytes:
-    """Execute a transaction. Raises EtcdError before any write."""
-    return finish(txn_steps(space, space.mvcc, request))
-
-
-def revoke_lease(space: Keyspace, lease_id: int) -> None:
-    """End a lease and delete its keys, in their order. Raises EtcdError if the lease does not exist."""
-    finish(revoke_lease_steps(space, lease_id))
-
-
-def delete_range_steps(space: Keyspace, request: rpc_pb2.DeleteRangeRequest) -> Steps[bytes]:
-    """Do `delete_range` in steps."""
     records = yield from long_reads.records_steps(space.mvcc, request.key, request.range_end)
     keys: list[bytes] = []
     for part in in_parts(records):
@@ -86,15 +71,20 @@ def delete_range_steps(space: Keyspace, request: rpc_pb2.DeleteRangeRequest) -> 
         yield from pause_after(part)
     yield from space.mvcc.delete_steps(keys)
 
-    deleted = protobuf_encoding.integer_field(_DELETE_RANGE_DELETED, len(records))
-    if not request.prev_kv:
-        return deleted
-    prev_kvs = (protobuf_encoding.renumber_field(_DELETE_RANGE_PREV_KVS, record.framed) for record in records)
-    return (yield from join_steps(chain([deleted], prev_kvs)))
+    body.add(protobuf_encoding.integer_field(_DELETE_RANGE_DELETED, len(records)))
+    if request.prev_kv:
+        yield from body.add_steps(_previous_values(records))
 
 
-def txn_steps(space: Keyspace, keys: long_reads.Keys, request: rpc_pb2.TxnRequest) -> Steps[bytes]:
-    """Do `txn` in steps. It reads `keys`, which nobody else may change between the steps."""
+def _previous_values(records: list[KeyVersion]) -> Iterator[bytes]:
+    return (protobuf_encoding.renumber_field(_DELETE_RANGE_PREV_KVS, record.framed) for record in records)
+
+
+def txn_steps(space: Keyspace, keys: long_reads.Keys, request: rpc_pb2.TxnRequest, body: ResponseBody) -> Steps[None]:
+    """Execute a transaction. It reads `keys`, which nobody else may change between the steps.
+
+    Raises EtcdError before any write.
+    """
     selected: list[_Request] = []
     branch = yield from _choose_branches(keys, request, selected)
     # As in etcd, the errors of puts come before those of reads.
@@ -104,7 +94,24 @@ def txn_steps(space: Keyspace, keys: long_reads.Keys, request: rpc_pb2.TxnReques
     for operation in selected:
         if isinstance(operation, rpc_pb2.RangeRequest):
             keys.resolve_revision(operation.revision)  # It must be neither compacted nor in the future.
-    return (yield from _execute_branch(space, keys, branch))
+    yield from _execute_branch(space, keys, branch, body)
+
+
+def count_visits(mvcc: Mvcc, request: rpc_pb2.TxnRequest) -> int:
+    """Return about how many keys the comparisons and reads of ranges visit, with the costlier of the branches."""
+    compared = [compare for compare in request.compare[:] if compare.range_end]
+    visits = sum(mvcc.count_candidates(compare.key, compare.range_end, 0) for compare in compared)
+    return visits + max(_count_branch_visits(mvcc, request.success[:]), _count_branch_visits(mvcc, request.failure[:]))
+
+
+def _count_branch_visits(mvcc: Mvcc, operations: list[rpc_pb2.RequestOp]) -> int:
+    visits = 0
+    for operation in operations:
+        if operation.HasField("request_txn"):
+            visits += count_visits(mvcc, operation.request_txn)
+        elif operation.request_range.range_end:
+            visits += long_reads.count_visits(mvcc, operation.request_range)
+    return visits
 
 
 def kept_value_keys(request: rpc_pb2.TxnRequest) -> list[bytes]:
@@ -118,14 +125,14 @@ def kept_value_keys(request: rpc_pb2.TxnRequest) -> list[bytes]:
     return keys
 
 
-def read_only_txn_steps(space: Keyspace, request: rpc_pb2.TxnRequest) -> Steps[bytes]:
+def read_only_txn_steps(space: Keyspace, request: rpc_pb2.TxnRequest, body: ResponseBody) -> Steps[None]:
     """Execute a transaction that `is_read_only` on the state of the first step. Others may write between the steps."""
     with space.mvcc.pin_range(b"", FROM_KEY) as pin:
-        return (yield from txn_steps(space, pin, request))
+        yield from txn_steps(space, pin, request, body)
 
 
 def revoke_lease_steps(space: Keyspace, lease_id: int) -> Steps[None]:
-    """Do `revoke_lease` in steps."""
+    """End a lease and delete its keys, in their order. Raises EtcdError if the lease does not exist."""
     lease = space.leases.get(lease_id)
     keys = yield from sort_steps(lease.keys)
     lease.keys.clear()  # Freeing them would add to the last step, which is the longest.
@@ -181,37 +188,37 @@ def _choose_branches(
     return branch
 
 
-def _execute_branch(space: Keyspace, keys: long_reads.Keys, branch: _ChosenBranch) -> Steps[bytes]:
-    """Execute the operations, and return the fields `succeeded` and `responses` of TxnResponse."""
-    parts = [protobuf_encoding.integer_field(_TXN_SUCCEEDED, branch.succeeded)]
+def _execute_branch(space: Keyspace, keys: long_reads.Keys, branch: _ChosenBranch, body: ResponseBody) -> Steps[None]:
+    """Execute the operations, and add the fields `succeeded` and `responses` of TxnResponse."""
+    body.add(protobuf_encoding.integer_field(_TXN_SUCCEEDED, branch.succeeded))
     for operation in branch.operations:
+        place = body.reserve()
+        offset = body.size_bytes
         if isinstance(operation, rpc_pb2.PutRequest):
             field = _PUT_RESPONSE
-            body = _execute_put(space, operation)
+            body.add(_execute_put(space, operation))
         elif isinstance(operation, rpc_pb2.RangeRequest):
+            if body.is_too_large:
+                continue
             field = _RANGE_RESPONSE
-            body = yield from long_reads.range_steps(keys, operation, b"")
+            yield from long_reads.range_steps(keys, operation, body)
         elif isinstance(operation, rpc_pb2.DeleteRangeRequest):
             field = _DELETE_RANGE_RESPONSE
-            body = yield from delete_range_steps(space, operation)
+            yield from delete_range_steps(space, operation, body)
         else:
             field = _TXN_RESPONSE
-            body = yield from _execute_branch(space, keys, operation)
+            yield from _execute_branch(space, keys, operation, body)
 
         # As in etcd, a nested header has only the revision at that point, and that of a transaction is empty.
         revision = b""
         if field != _TXN_RESPONSE:
             revision = protobuf_encoding.integer_field(_HEADER_REVISION, keys.read_revision)
         header = protobuf_encoding.message_field(_HEADER, revision)
-        # The body may be large, so only the bytes in front of it are joined here.
-        start = protobuf_encoding.field_prefix(field, len(header) + len(body)) + header
-        parts += (protobuf_encoding.field_prefix(_TXN_RESPONSES, len(start) + len(body)), start, body)
+        size_bytes = body.size_bytes - offset
+        start = protobuf_encoding.field_prefix(field, len(header) + size_bytes) + header
+        body.fill(place, protobuf_encoding.field_prefix(_TXN_RESPONSES, len(start) + size_bytes) + start)
         if operation is not branch.operations[-1]:
             yield  # Many short operations are long together.
-
-    if is_large(sum(map(len, parts))):
-        return (yield from join_steps(parts))
-    return b"".join(parts)
 
 
 def _check_put(space: Keyspace, request: rpc_pb2.PutRequest) -> None:

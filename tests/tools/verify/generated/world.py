@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 
 from minik8s.store.errors import EtcdError
 from minik8s.store.state import commands
-from minik8s.store.state.range import execute_range
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
+from tests.store.state.operations import execute_range
 
 Steps = Generator[float, None, object]
 """A thread, or a part of one. It yields the seconds for which it waits."""

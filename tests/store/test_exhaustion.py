@@ -1,0 +1,135 @@
+"""A member that runs out of something refuses the newcomer, and continues."""
+
+import asyncio
+import json
+import resource
+import socket
+import tracemalloc
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+import aiohttp
+import grpc
+import pytest
+
+from minik8s.kit.crypto import tls
+from minik8s.kit.rpc import frames
+from minik8s.store.client import AsyncStoreClient, OutcomeUnknown, StoreError
+from minik8s.store.client.operations import Get, Put
+from minik8s.store.errors import EtcdError
+from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.conformance.etcd.processes import open_channel
+from tests.helpers.factories import scenario
+from tests.helpers.waiting import until
+from tests.kit.rpc.peer import Peer
+from tests.store import sessions
+from tests.store.serving import serving
+from tests.store.state import operations
+
+
+@scenario
+async def test_client_learns_that_a_write_with_too_large_a_response_was_applied():
+    async with serving() as (service, address), AsyncStoreClient(address) as client:
+        await client.put("large", bytes(1_000_000))
+        reads = [Get("large")] * 100
+        with pytest.raises(StoreError, match="the response is too large") as refusal:
+            await client.txn(success=reads)
+        assert not isinstance(refusal.value, OutcomeUnknown)
+        with pytest.raises(OutcomeUnknown, match="the write was applied"):
+            await client.txn(success=[*reads, Put("key", "")])
+        assert service.mvcc.get(b"key").version == 1
+
+
+@scenario
+async def test_too_large_a_response_is_refused_over_json():
+    async with serving() as (service, address), aiohttp.ClientSession() as session:
+        await service.put(rpc.PutRequest(key=b"abc", value=bytes(1_000_000)).SerializeToString())
+        body = json.dumps({"success": [{"request_range": {"key": "YWJj"}}] * 100})
+        async with session.post(f"http://{address}/v3/kv/txn", data=body) as response:
+            assert (response.status, (await response.json())["code"]) == (429, 8)
+
+
+@scenario
+async def test_transaction_that_scans_the_same_keys_too_often_is_refused_before_the_log():
+    service = sessions.service(repeated_visits_max=20)
+    for number in range(10):
+        await service.put(rpc.PutRequest(key=b"k%d" % number).SerializeToString())
+    compare = rpc.Compare(key=b"k", range_end=b"l", result="GREATER")
+    page = operations.get("k", range_end=b"l", count_only=True)
+    sorted_page = operations.get("k", range_end=b"l", limit=1, sort_order="DESCEND")
+    for compares, read, is_refused in ((3, page, False), (4, page, True), (3, sorted_page, True)):
+        nested = operations.nested([operations.put("a"), read], compare=[compare] * compares)
+        index = service.consensus.last_index
+        with pytest.raises(EtcdError, match="too many keys") if is_refused else ExitStack():
+            await service.txn(rpc.TxnRequest(success=[nested]).SerializeToString())
+        assert (service.consensus.last_index == index) is is_refused
+
+
+@scenario
+async def test_responses_that_a_client_does_not_read_take_little_memory():
+    request = rpc.RangeRequest(key=b"a").SerializeToString()
+    async with serving() as (service, address):
+        await service.put(rpc.PutRequest(key=b"a", value=bytes(900_000)).SerializeToString())
+        peer = await Peer.connect(int(address.rpartition(":")[2]))
+        fields = {":method": "POST", ":path": "/etcdserverpb.KV/Range", "content-type": "application/grpc"}
+        tracemalloc.start()
+        try:
+            for stream_id in range(1, 200, 2):
+                head = frames.encode_frame(frames.HEADERS, frames.END_HEADERS, stream_id, peer.encoder.encode(fields))
+                peer.send(head, peer.message(stream_id, request))
+            while (await peer.read(frames.HEADERS)).stream_id != stream_id:
+                pass
+            assert tracemalloc.get_traced_memory()[1] < 10_000_000
+        finally:
+            tracemalloc.stop()
+            peer.writer.close()
+
+
+@scenario
+async def test_large_metadata_is_served_and_too_large_metadata_fails_only_its_call():
+    request = rpc.PutRequest(key=b"a").SerializeToString()
+    async with serving() as (_, address), open_channel(address, None) as channel:
+        watch = channel.stream_stream("/etcdserverpb.Watch/Watch")()
+        await watch.write(rpc.WatchRequest(create_request={"key": b"a"}).SerializeToString())
+        await watch.read()
+        put = channel.unary_unary("/etcdserverpb.KV/Put")
+        with pytest.raises(grpc.aio.AioRpcError, match="the metadata is too large: the limit is 131072"):
+            await put(request, metadata=[("note", "x" * 200_000)])
+        await put(request, metadata=[("note", "x" * 30_000)])
+        assert rpc.WatchResponse.FromString(await watch.read()).events[0].kv.version == 1
+
+
+@contextmanager
+def open_files_limit(count):
+    before = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (count, before[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, before)
+
+
+def is_closed(connection):
+    with suppress(BlockingIOError):
+        with suppress(ConnectionResetError):
+            connection.recv(1, socket.MSG_DONTWAIT)
+        return True
+    return False
+
+
+@pytest.mark.parametrize("has_tls", [False, True])
+@scenario
+async def test_silent_connections_leave_descriptors_for_the_member(has_tls, tmp_path):
+    identity = tls.CertificateAuthority(tmp_path).issue("store", user="store", hosts=["127.0.0.1"]) if has_tls else None
+    async with serving(identity) as (_, address):
+        port = int(address.rpartition(":")[2])
+        with ExitStack() as stack:
+            clients = [stack.enter_context(socket.socket()) for _ in range(300)]
+            stack.enter_context(open_files_limit(len(list(Path("/proc/self/fd").iterdir())) + 250))
+            for client in clients:
+                client.connect(("127.0.0.1", port))
+                await asyncio.sleep(0)
+            await until(lambda: is_closed(clients[-1]), within_s=8)
+            assert not is_closed(clients[0])
+            for _ in range(100):
+                stack.enter_context(socket.socket())
