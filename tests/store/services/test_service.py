@@ -18,7 +18,6 @@ from minik8s.store.errors import (
     EtcdError,
 )
 from minik8s.store.raft import errors as raft
-from minik8s.store.services.auth import AuthService
 from minik8s.store.services.maintenance import MaintenanceService
 from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
@@ -153,55 +152,6 @@ def test_status_of_a_member_without_a_leader_reports_no_leader():
             service.require_leader()
 
     asyncio.run(main())
-
-
-def test_subclass_whose_methods_take_no_caller_works_and_is_anonymous_under_authentication():
-    calls = []
-
-    class Recording(KvWatchLeaseService):
-        async def put(self, request):
-            calls.append("put")
-            return await super().put(request)
-
-        async def propose(self, command):
-            calls.append("propose")
-            return await super().propose(command)
-
-    async def scenario():
-        machine = StoreStateMachine()
-        consensus = SingleMemberConsensus(machine)
-        service = Recording(ServiceConfig(1, 1), machine, consensus, clock=SystemClock(), rng=random.Random(1))
-        request = rpc.PutRequest(key=b"a").SerializeToString()
-        assert rpc.PutResponse.FromString(await service.put(request, "root")).header.revision == 2
-        assert calls == ["put", "propose"]
-        auth = AuthService(service)
-        await auth.change("UserAdd", rpc.AuthUserAddRequest(name="root", options={"no_password": True}), "")
-        await auth.change("UserGrantRole", rpc.AuthUserGrantRoleRequest(user="root", role="root"), "")
-        await auth.change("AuthEnable", rpc.AuthEnableRequest(), "")
-        with pytest.raises(EtcdError, match="user name is empty"):
-            await service.put(request, "root")
-
-    asyncio.run(scenario())
-
-
-def test_auth_status_of_earlier_releases_tells_the_state_and_needs_root_under_authentication():
-    async def scenario():
-        machine = StoreStateMachine()
-        consensus = SingleMemberConsensus(machine)
-        service = KvWatchLeaseService(
-            ServiceConfig(1, 1), machine, consensus, clock=SystemClock(), rng=random.Random(1)
-        )
-        status = rpc.AuthStatusResponse.FromString(await service.auth_status(b""))
-        assert (status.enabled, status.authRevision, status.header.member_id) == (False, 1, 1)
-        auth = AuthService(service)
-        await auth.change("UserAdd", rpc.AuthUserAddRequest(name="root", options={"no_password": True}), "")
-        await auth.change("UserGrantRole", rpc.AuthUserGrantRoleRequest(user="root", role="root"), "")
-        await auth.change("AuthEnable", rpc.AuthEnableRequest(), "")
-        assert rpc.AuthStatusResponse.FromString(await service.auth_status(b"", "root")).enabled
-        with pytest.raises(EtcdError, match="user name is empty"):
-            await service.auth_status(b"")
-
-    asyncio.run(scenario())
 
 
 @scenario

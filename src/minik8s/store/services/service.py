@@ -4,7 +4,7 @@
     write:  validate ─▶ propose ─▶ Raft ─▶ the state machine checks permissions, writes, and returns the result
 
 `servers.grpc_server` serves these calls over gRPC, and `in_process_store` in the same process. Range, Put, DeleteRange
-and Txn take and return encoded messages, for speed. The methods whose names end in `in_pieces` leave a large response
+and Txn take and return encoded messages, for speed. Methods such as `range_in_pieces` leave a large response
 unjoined, for a server that sends it as fast as its client reads. A serializable read skips `read_index`, and may be
 out of date.
 
