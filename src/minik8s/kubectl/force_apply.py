@@ -34,6 +34,5 @@ def delete_and_create(kubectl: CommandContext, item: ResourceArgument, desired: 
 
 
 def _create_from(kubectl: CommandContext, item: ResourceArgument, document: Document, flags: FlagValues) -> None:
-    metadata = {key: value for key, value in document["metadata"].items() if key != "resourceVersion"}
-    item.document = document | {"metadata": metadata}
+    item.document = document
     create(kubectl, item, flags)

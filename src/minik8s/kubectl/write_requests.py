@@ -43,10 +43,19 @@ def field_manager_flag(default: str) -> FlagDefinition:
 def with_last_applied(document: Document) -> Document:
     """Returns the object with its own configuration in the last-applied annotation."""
     metadata = document["metadata"]
-    annotations = {key: value for key, value in (metadata.get("annotations") or {}).items() if key != LAST_APPLIED}
+    written = metadata.get("annotations") or {}
+    annotations = {key: "" if value is None else value for key, value in written.items() if key != LAST_APPLIED}
     configuration = document | {"metadata": metadata | {"annotations": annotations}}
     text = encode_go_json(configuration) + "\n"
     return document | {"metadata": metadata | {"annotations": annotations | {LAST_APPLIED: text}}}
+
+
+def without_resource_version(document: Document) -> Document:
+    """Returns the object as it can be created. The output of `get` has a resourceVersion, which servers refuse."""
+    metadata = document.get("metadata")
+    if not isinstance(metadata, dict):
+        return document
+    return document | {"metadata": {key: value for key, value in metadata.items() if key != "resourceVersion"}}
 
 
 def write_query_parameters(flags: FlagValues) -> Document:
@@ -72,9 +81,10 @@ def create(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -
     """Sends the item's document as a POST request, and replaces it by the server's response."""
     if _dry_run_of(flags) == "client":
         return
+    document = without_resource_version(item.document)
     try:
         item.document = kubectl.rest.request_document(
-            "POST", item.resource.url_path(item.namespace), item.document, **write_query_parameters(flags)
+            "POST", item.resource.url_path(item.namespace), document, **write_query_parameters(flags)
         )
     except ServerStatusError as failure:
         raise error_with_manifest_path(failure, "creating", item.source) from failure

@@ -72,3 +72,16 @@ def test_overwrite_false_keeps_what_somebody_else_has_changed(
     assert apply(size="4") == 1
     assert "somebody else has changed data.size" in capsys.readouterr().err
     assert server.objects[f"{PLACE}/new"]["data"] == {"size": "3"}
+
+
+def test_annotation_without_a_value_is_applied_as_empty_text(server: Server, file: Path):
+    file.write_text(json.dumps(configmap() | {"metadata": {"name": "new", "annotations": {"skip-backup": None}}}))
+    assert run(server, "apply", "-f", str(file)) == 0
+    assert server.objects[f"{PLACE}/new"]["metadata"]["annotations"]["skip-backup"] == ""
+
+
+@pytest.mark.parametrize("command", ["apply", "create"])
+def test_new_object_is_sent_without_its_resource_version(server: Server, file: Path, command: str):
+    file.write_text(json.dumps(configmap() | {"metadata": {"name": "new", "resourceVersion": "9999"}}))
+    assert run(server, command, "-f", str(file)) == 0
+    assert server.objects[f"{PLACE}/new"]["metadata"].get("resourceVersion") != "9999"

@@ -18,7 +18,13 @@ from minik8s.kubectl.connection.rest import APPLY_PATCH
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output.printers import without_managed_fields
 from minik8s.kubectl.resource_arguments import FILENAME, SELECTOR, ResourceArgument, objects_from_files
-from minik8s.kubectl.write_requests import LAST_APPLIED, compute_patch, field_manager_flag, with_last_applied
+from minik8s.kubectl.write_requests import (
+    LAST_APPLIED,
+    compute_patch,
+    field_manager_flag,
+    with_last_applied,
+    without_resource_version,
+)
 
 
 def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> int:
@@ -96,7 +102,9 @@ def _live_and_merged_objects(
         force = str(flags.force_conflicts).lower()
         return live, send("PATCH", item.url_path(), item.document, content_type=APPLY_PATCH, force=force, **options)
     if live is None:
-        return None, send("POST", item.resource.url_path(item.namespace), item.document, **options)
+        return None, send(
+            "POST", item.resource.url_path(item.namespace), without_resource_version(item.document), **options
+        )
 
     original = json.loads(annotations_of(live).get(LAST_APPLIED) or "{}")
     change, content_type = compute_patch(kubectl, item, original, with_last_applied(item.document), live)

@@ -75,12 +75,11 @@ class EvictionHandler:
     async def evict_pod(self, call: WriteCall) -> Response:
         """Evicts a pod. Raises StatusError TooManyRequests, NotFound, Conflict, BadRequest."""
         eviction, decode_warnings = _decode_eviction(call)
-        call = replace(call, delete_options=_delete_options(call, eviction))
         async with self._admission.admit_virtual(call, eviction, decode_warnings, _EVICTIONS) as warnings:
             if eviction["metadata"].get("name") != call.request.name:
                 raise errors.bad_request("name in URL does not match name in Eviction object")
         with warnings.attach_to_errors():
-            await self._evict(call, _delete_options(call, eviction))  # Admission may have changed the options.
+            await self._evict(call, _delete_options(call, eviction))  # Admission sees only the options of the request.
         return Response(msgspec.json.encode(success_status(code=201)), code=201, warnings=tuple(warnings))
 
     async def _evict(self, call: WriteCall, options: DeleteOptions) -> None:

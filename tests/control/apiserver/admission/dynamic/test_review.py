@@ -199,3 +199,16 @@ async def test_the_deletions_of_a_collection_have_no_name_and_the_options_of_the
     (request,) = server.asked("/x")
     assert (request.get("name"), request["oldObject"]["metadata"]["name"]) == (None, "a")
     assert request["options"]["dryRun"] == ["All"]
+
+
+@world
+async def test_dry_run_in_the_body_of_an_eviction_is_not_marked_for_webhooks(api, client, server):
+    server.handlers["/x"] = saying()
+    rules = [ANY | {"resources": ["pods/eviction"]}]
+    await install(api, "validating", {"clientConfig": server.config("/x"), "rules": rules})
+    await client.create("pods", POD)
+    eviction = {"metadata": {"name": "a"}, "deleteOptions": {"dryRun": ["All"]}}
+    await client.call("create", "pods", "a", eviction, sub="eviction")
+    (request,) = server.asked("/x")
+    assert (request["dryRun"], request["object"]["deleteOptions"]["dryRun"]) == (False, ["All"])
+    await client.call("get", "pods", "a")
