@@ -12,6 +12,7 @@ import click
 
 from minik8s.api.syntax import quantity
 from minik8s.api.syntax.duration import parse_duration_s
+from minik8s.kit.data.terminal_text import to_printable_lines
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -161,7 +162,7 @@ def exit_with_message_on_error(*errors: type[Exception]) -> Iterator[None]:
     try:
         yield
     except errors as error:
-        raise click.ClickException(str(error)) from error
+        raise click.ClickException(to_printable_lines(str(error))) from error
     except HTTPException as error:
         raise click.ClickException(f"the API request failed: {str(error) or type(error).__name__}") from error
     except OSError as error:

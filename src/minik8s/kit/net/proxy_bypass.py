@@ -3,6 +3,7 @@
 Programs in Go never use a proxy for loopback addresses. Most others, such as curl and clients in Python, need NO_PROXY.
 """
 
+import shlex
 from collections.abc import Iterable, Mapping
 
 _PROXY_VARIABLES = ("HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy", "HTTP_PROXY", "http_proxy")
@@ -35,7 +36,7 @@ def proxy_warning(environment: Mapping[str, str]) -> str:
         return ""
     return (
         f"{variable} is set, so curl and clients in Python may ask that proxy for the cluster. To prevent it: "
-        f"export {{NO_PROXY,no_proxy}}='{bypass_proxy(environment)['NO_PROXY']}'"
+        f"export {{NO_PROXY,no_proxy}}={shlex.quote(bypass_proxy(environment)['NO_PROXY'])}"
     )
 
 

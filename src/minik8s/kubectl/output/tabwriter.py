@@ -8,8 +8,8 @@ def align_columns(text: str, *, width_min: int = 6, padding: int = 3, remembered
 
     `remembered` keeps the widths of the columns between calls, for tables that get more rows later.
     """
-    # An escape character from an object must not control the terminal.
-    rows = [line.split("\t") for line in text.replace("\x1b", "^[").split("\n")]
+    # As in kubectl, an escape character or a carriage return from an object must not control the terminal.
+    rows = [line.split("\t") for line in text.replace("\x1b", "^[").replace("\r", "\\r").split("\n")]
 
     # The last cell of a line belongs to no column. A pass down and a pass up spread each column's greatest width.
     layout = [_needed_widths(row[:-1], width_min, padding) for row in rows]

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
 
+from minik8s.kit.data.terminal_text import to_printable_line
 from minik8s.tools.cluster_copy.copy_plan import OWN_OBJECT, CopyNote, CopyPlan
 
 _EXAMPLES = 2
@@ -80,7 +81,7 @@ def _group_line(notes: list[CopyNote]) -> str:
     """Return a line such as `3 Pods (default/a, default/b, …): REASON`. All notes have the same reason."""
     first = notes[0]
     if len(notes) == 1:
-        return _printable(f"{first.kind} {first.qualified_name}: {first.reason}")
+        return to_printable_line(f"{first.kind} {first.qualified_name}: {first.reason}")
 
     if all(note.kind == first.kind for note in notes):
         subject = _count(len(notes), first.kind)
@@ -91,11 +92,7 @@ def _group_line(notes: list[CopyNote]) -> str:
     examples = _join(names[:_EXAMPLES])
     if len(names) > _EXAMPLES:
         examples += ", …"
-    return _printable(f"{subject} ({examples}): {first.reason}")
-
-
-def _printable(text: str) -> str:
-    return "".join(char if char.isprintable() else "?" for char in text)
+    return to_printable_line(f"{subject} ({examples}): {first.reason}")
 
 
 def _join(words: Sequence[str]) -> str:
