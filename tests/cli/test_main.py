@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import click
 import pytest
@@ -158,3 +159,13 @@ def test_help_shows_the_store_and_how_to_kill_its_leader() -> None:
     shown = CliRunner().invoke(main, ["--help"]).output
     assert re.search(r"^  store +Read, write and watch keys", shown, re.MULTILINE)
     assert "minik8s fault kill leader" in shown
+
+
+def test_ctrl_c_ends_a_command_with_130(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Path, "glob", Mock(side_effect=KeyboardInterrupt))
+    assert CliRunner().invoke(main, ["clusters"]).exit_code == 130
+
+
+def test_help_of_the_store_lists_its_commands_once_and_before_its_flags() -> None:
+    text = CliRunner().invoke(main, ["store", "--help"]).output
+    assert text.count("Commands:") == 1 and text.index("Commands:") < text.index("Options:")

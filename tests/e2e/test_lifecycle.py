@@ -173,7 +173,7 @@ def test_ctrl_c_aborts_minik8s_up_and_stops_a_foreground_cluster(small: Cluster)
             assert printed, "up ended"
         up.send_signal(signal.SIGINT)
         assert "interrupted" in up.stdout.read()
-        assert up.wait(60) == 1
+        assert up.wait(60) == 130
     assert not strays(small.directory)
 
     with subprocess.Popen([*line, "--foreground"], stdout=subprocess.PIPE, text=True, env=small.environment) as up:

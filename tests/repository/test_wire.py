@@ -1,5 +1,7 @@
 """The generated stubs are what proto/ says, and do not clash with another client's in the same process."""
 
+import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -41,3 +43,11 @@ def test_protobuf_field_numbers_are_stable():
     assert number["events"] == 11
     assert kv_pb2.KeyValue(key=b"k", create_revision=2, lease=7).SerializeToString() == b"\x0a\x01k\x10\x02\x30\x07"
     assert rpc_pb2.Compare.DESCRIPTOR.fields_by_name["range_end"].number == 64
+
+
+def test_protoc_lines_of_the_manual_give_modules_that_can_be_imported(tmp_path: Path) -> None:
+    pytest.importorskip("grpc_tools", reason="grpcio-tools is not installed (scripts/setup installs it)")
+    (lines,) = re.findall(r"^WIRE=.*\n.*protoc.*", (ROOT / "docs/store-programming.md").read_text(), re.MULTILINE)
+    script = f"{lines}\npython -c 'import etcd.rpc_pb2, sessions_pb2'"
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    subprocess.run(["bash", "-ec", script], cwd=tmp_path, env=environment, check=True)

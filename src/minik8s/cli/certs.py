@@ -6,6 +6,7 @@ import click
 
 from minik8s.api.syntax.duration import human_duration
 from minik8s.cli.options.cluster_selection import cluster_flags, require_name_among_several, select_cluster_directory
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import certificate_renewal
@@ -15,7 +16,7 @@ from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.other_users import check_user
 from minik8s.kit.process.advice import advised_command
-from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.time.clock import SystemClock, rfc3339
 from minik8s.kubectl.connection import kubeconfig
 
 _RENEWED_BY_US = "minik8s"
@@ -41,7 +42,8 @@ def command() -> None:
 
 @command.command()
 @cluster_flags
-def check(name: str | None, data_dir: Path | None) -> None:
+@output_flag
+def check(name: str | None, data_dir: Path | None, output: str) -> None:
     """List the certificates of a cluster on this machine, and exit with 1 if one is about to expire.
 
     \b
@@ -52,13 +54,16 @@ def check(name: str | None, data_dir: Path | None) -> None:
         certs = list_certificates(directory / "pki") + _kubeconfig_certificates(directory)
 
     now_s = SystemClock().now_s()
-    rows = [(cert.name, str(cert.file), _format_time_left(cert.end_s - now_s), cert.renewed_by) for cert in certs]
-    click.echo("\n".join(format_table([("NAME", "FILE", "ENDS IN", "RENEWED BY"), *rows])))
+    if output == "json":
+        print_json([_certificate_as_json(cert) for cert in certs])
+    else:
+        rows = [(cert.name, str(cert.file), _format_time_left(cert.end_s - now_s), cert.renewed_by) for cert in certs]
+        click.echo("\n".join(format_table([("NAME", "FILE", "ENDS IN", "RENEWED BY"), *rows])))
 
     expiring = [cert for cert in certs if cert.elapsed_lifetime_fraction(now_s) >= LATE]
     remedies = _REMEDIES | {_RENEWED_BY_US: advised_command(directory, "certs renew")}
     for cert in expiring:
-        click.echo(f"about to expire: {cert.name}: {remedies[cert.renewed_by]}")
+        click.echo(f"about to expire: {cert.name}: {remedies[cert.renewed_by]}", err=output == "json")
     raise SystemExit(1 if expiring else 0)
 
 
@@ -73,6 +78,10 @@ def _kubeconfig_certificates(directory: Path) -> list[CertificateFile]:
         renewed_by = _RENEWED_BY_US if context == cluster.context else "its user"
         certs.append(parse_certificate(context, file, pem, renewed_by))
     return certs
+
+
+def _certificate_as_json(cert: CertificateFile) -> dict[str, object]:
+    return {"name": cert.name, "file": cert.file, "expires": rfc3339(cert.end_s), "renewed_by": cert.renewed_by}
 
 
 def _format_time_left(seconds: float) -> str:

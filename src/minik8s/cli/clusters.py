@@ -8,6 +8,7 @@ import click
 import msgspec
 
 from minik8s.cli.options.cluster_selection import current_context
+from minik8s.cli.options.json_output import json_flags, print_json
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import node_record
@@ -103,7 +104,7 @@ def render_cluster_table(clusters: list[ListedCluster]) -> str:
     help="Directory whose clusters are listed: the --data-dir with which they were created.  [default: "
     "$XDG_DATA_HOME/minik8s, or ~/.local/share/minik8s]",
 )
-@click.option("--json", "as_json", is_flag=True, help="Print the list as JSON.  [default: print a table]")
+@json_flags("Print the list as JSON.  [default: print a table]")
 def command(data_dir: Path | None, as_json: bool) -> None:
     """List the clusters of this user on this machine.
 
@@ -118,7 +119,7 @@ def command(data_dir: Path | None, as_json: bool) -> None:
     for error in dict.fromkeys(errors):
         click.echo(f"warning: {error}", err=True)
     if as_json:
-        click.echo(msgspec.json.format(msgspec.json.encode(clusters)).decode())
+        print_json(clusters)
     elif clusters:
         click.echo(render_cluster_table(clusters))
     elif not errors:

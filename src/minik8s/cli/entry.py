@@ -6,6 +6,7 @@ import io
 import os
 import sys
 
+from minik8s.cli.options.exit_codes import INTERRUPTED
 from minik8s.kit.linux.platforms import unsupported_platform_hint
 from minik8s.kit.process import lazy_packages
 
@@ -21,7 +22,8 @@ def run() -> None:
     try:
         _run_main_command()
     except KeyboardInterrupt:  # during the imports, before the command handles it
-        sys.exit("\nAborted!")
+        print("\nAborted!", file=sys.stderr)
+        sys.exit(INTERRUPTED)
     except ImportError as error:
         _exit_if_models_are_foreign(error)
         raise

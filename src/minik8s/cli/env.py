@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.json_output import json_flags
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
@@ -20,9 +21,7 @@ from minik8s.kubectl.connection import kubeconfig
 
 @click.command()
 @cluster_flags
-@click.option(
-    "--json", "as_json", is_flag=True, help="Print the variables as a JSON object.  [default: print shell commands]"
-)
+@json_flags("Print the variables as a JSON object.  [default: print shell commands]")
 def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
     """Print the endpoints and certificates of a running cluster as environment variables.
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.options.command_words import remember_command_words
+from minik8s.cli.options.exit_codes import INTERRUPTED
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -117,6 +118,9 @@ class _LazyGroup(click.Group):
         """Runs the command. For a mistake such as `minik8s up b`, it suggests `minik8s up --name b`."""
         try:
             return super().invoke(ctx)
+        except KeyboardInterrupt:
+            click.echo("\nAborted!", err=True)
+            ctx.exit(INTERRUPTED)
         except click.UsageError as error:
             extra = re.fullmatch(r"Got unexpected extra argument \(([a-z0-9-]+)\)", error.message)
             if extra and ctx.invoked_subcommand in _CLUSTER_COMMANDS:

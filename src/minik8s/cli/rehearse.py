@@ -11,11 +11,12 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
+from minik8s.cli.options.exit_codes import INTERRUPTED
 from minik8s.cli.options.extra_config import parse_extra_config
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error, option_group
 from minik8s.cli.options.source_limits import source_limit
 from minik8s.cli.sweep_config_file import SweepConfigFile
-from minik8s.cli.verdict_command import INTERRUPTED, check_verdict_flags, exit_code, verdict_flags
+from minik8s.cli.verdict_command import check_verdict_flags, exit_code, verdict_flags
 
 _EXISTING_PATH = click.Path(exists=True, path_type=Path)
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)

@@ -19,7 +19,7 @@ from minik8s.tools.rehearsal.setup.stand_in_values import renders_with_stand_ins
 from minik8s.tools.rehearsal.verdict.findings import EventName, RehearsalResult
 
 # The parameters that the command for repeating an event does not take over as options.
-_NOT_REPEATED = ("program", "save", "accept", "junit", "is_json", "report", "has_all")
+_NOT_REPEATED = ("program", "save", "accept", "junit", "is_json", "output", "report", "has_all")
 
 
 class RehearsalOutput(NamedTuple):

@@ -6,6 +6,7 @@ import click
 
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.request import request_filter_flags
 from minik8s.cli.options.table import format_table
@@ -16,7 +17,8 @@ from minik8s.cluster.directory.cluster import ClusterError
 @click.command()
 @request_filter_flags
 @cluster_flags
-def command(name: str | None, data_dir: Path | None, meant: RequestFilter) -> None:
+@output_flag
+def command(name: str | None, data_dir: Path | None, meant: RequestFilter, output: str) -> None:
     """List the API requests of clients, and whether each changed anything.
 
     Requests of kubectl and of the cluster's own components are left out unless you select them. Of the components, only
@@ -28,9 +30,12 @@ def command(name: str | None, data_dir: Path | None, meant: RequestFilter) -> No
     """
     with exit_with_message_on_error(ClusterError):
         cluster, directory = select_control_plane(name, data_dir)
-        header = ("TIME", "PROGRAM", "VERB", "RESOURCE", "NAMESPACE", "NAME", "CODE", "CHANGED")
-        rows = [_request_row(request) for request in read_logged_requests(cluster, directory, meant)]
-        click.echo("\n".join(format_table([header, *rows])))
+        requests = list(read_logged_requests(cluster, directory, meant))
+    if output == "json":
+        print_json(requests)
+        return
+    header = ("TIME", "PROGRAM", "VERB", "RESOURCE", "NAMESPACE", "NAME", "CODE", "CHANGED")
+    click.echo("\n".join(format_table([header, *map(_request_row, requests)])))
 
 
 def _request_row(request: LoggedRequest) -> tuple[str, ...]:

@@ -14,6 +14,7 @@ from minik8s.cli.options.cluster_selection import (
     select_cluster_directory,
 )
 from minik8s.cli.options.empty_selection import DATA_DIRECTORY, refuse_empty_selection
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import node_record, ownership
@@ -121,16 +122,21 @@ def save_snapshot(snapshot_name: str, name: str | None, data_dir: Path | None) -
 
 @command.command("list")
 @_data_dir_flag
-def list_snapshots(data_dir: Path | None) -> None:
+@output_flag
+def list_snapshots(data_dir: Path | None, output: str) -> None:
     """List the snapshots on this machine."""
     with exit_with_message_on_error(*_ERRORS):
         folder = _snapshots_folder(data_dir)
-        rows = [("NAME", "NODES", "STATUS")]
+        snapshots = []
         for name in list_cluster_names(folder):
             if cluster := load_cluster(folder / name):
                 runs = is_running(folder / name) or runs_elsewhere_error(folder / name)
-                rows.append((name, str(cluster.nodes), "running" if runs else "stopped"))
-    click.echo("\n".join(format_table(rows, "   ")) if len(rows) > 1 else f"no snapshots in {folder}")
+                snapshots.append({"name": name, "nodes": cluster.nodes, "status": "running" if runs else "stopped"})
+    if output == "json":
+        print_json(snapshots)
+        return
+    rows = [("NAME", "NODES", "STATUS"), *(tuple(map(str, fields.values())) for fields in snapshots)]
+    click.echo("\n".join(format_table(rows, "   ")) if snapshots else f"no snapshots in {folder}")
 
 
 @command.command("delete")

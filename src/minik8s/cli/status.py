@@ -7,10 +7,10 @@ import textwrap
 from pathlib import Path
 
 import click
-import msgspec
 
 from minik8s.api.syntax.duration import human_duration
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.json_output import json_flags, print_json
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.clients.store_members import StoreMemberStatus
@@ -85,7 +85,7 @@ def _member_row(member: StoreMemberStatus) -> tuple[str, ...]:
 
 @click.command()
 @cluster_flags
-@click.option("--json", "as_json", is_flag=True, help="Print the status as JSON.  [default: print tables]")
+@json_flags("Print the status as JSON.  [default: print tables]")
 def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
     """Show the components, store members and nodes of a cluster, who leads, and the injected faults that last.
 
@@ -104,5 +104,8 @@ def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
             node = node_record.load(directory)
             assert node is not None, "select only returns directories with a record"
             status = collect_joined_node_status(node, directory)
-    click.echo(msgspec.json.format(msgspec.json.encode(status)).decode() if as_json else render_status_tables(status))
+    if as_json:
+        print_json(status)
+    else:
+        click.echo(render_status_tables(status))
     raise SystemExit(1 if status.faults else 0)

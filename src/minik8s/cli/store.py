@@ -65,9 +65,14 @@ class _StoreCommandGroup(ComponentCommand, click.Group):
             return importlib.import_module("minik8s.cli.store_keys").COMMANDS[name]
         return importlib.import_module(f"minik8s.cli.store_{name}").command
 
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Lists the commands before the many flags of a member."""
         with formatter.section("Commands"):
             formatter.write_dl(list(_COMMANDS.items()))
+        super().format_options(ctx, formatter)
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """`format_options` has listed them."""
 
 
 @click.group(

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.store_client import StoreClient, with_store_client
 
 if TYPE_CHECKING:
@@ -23,9 +24,14 @@ def command() -> None:
 
 @command.command("list")
 @with_store_client
-def list_alarms(client: StoreClient) -> None:
+@output_flag
+def list_alarms(client: StoreClient, output: str) -> None:
     """Print each alarm, with the ID of the member that has raised it."""
-    _print_alarms(_send(client, "GET"))
+    alarms = _send(client, "GET")
+    if output == "json":
+        print_json([{"member": f"{alarm.memberID:x}", "alarm": _alarm_name(alarm)} for alarm in alarms])
+    else:
+        _print_alarms(alarms)
 
 
 @command.command()
@@ -44,7 +50,11 @@ def _send(client: StoreClient, action: str, **fields: int) -> list["AlarmMember"
 
 
 def _print_alarms(alarms: Iterable["AlarmMember"]) -> None:
+    for alarm in alarms:
+        click.echo(f"memberID:{alarm.memberID} alarm:{_alarm_name(alarm)}")
+
+
+def _alarm_name(alarm: "AlarmMember") -> str:
     from minik8s.wire.etcd import rpc_pb2
 
-    for alarm in alarms:
-        click.echo(f"memberID:{alarm.memberID} alarm:{rpc_pb2.AlarmType.Name(alarm.alarm)}")
+    return rpc_pb2.AlarmType.Name(alarm.alarm)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.options.option_types import POSITIVE_DURATION, exit_with_message_on_error
 from minik8s.cli.store_client import with_store_target
 
@@ -68,9 +69,14 @@ def put(client: "StoreClient", name: bytes, value: str | None) -> None:
 @click.option("--rev", type=click.IntRange(0, 2**63 - 1), default=0, help="Read at this revision.  [default: now]")
 @click.option("--keys-only", is_flag=True, help="Print only the keys.  [default: keys and values]")
 @click.option("--print-value-only", is_flag=True, help="Print only the values.  [default: keys and values]")
+@output_flag
 @_with_client
-def get(client: "StoreClient", name: bytes, prefix: bool, rev: int, keys_only: bool, print_value_only: bool) -> None:
+def get(
+    client: "StoreClient", name: bytes, prefix: bool, rev: int, keys_only: bool, print_value_only: bool, output: str
+) -> None:
     """Print keys and their values, each on a line. A key that does not exist prints nothing.
+
+    In JSON, keys and values are in base64, as they can be any bytes.
 
     \b
     minik8s store get greeting
@@ -81,6 +87,9 @@ def get(client: "StoreClient", name: bytes, prefix: bool, rev: int, keys_only: b
     key_values = client.range(
         None if prefix else name, prefix=name if prefix else None, revision=rev, keys_only=keys_only
     )
+    if output == "json":
+        print_json(list(key_values))
+        return
     for kv in key_values:
         if print_value_only:
             click.echo(kv.value)

@@ -20,6 +20,7 @@ from minik8s.cli.options.cluster_selection import (
     select_cluster_directory,
 )
 from minik8s.cli.options.empty_selection import DATA_DIRECTORY, refuse_empty_selection
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.options.option_types import exit_with_message_on_error, option_group
 from minik8s.cli.store_client import ENDPOINTS, StoreClient, make_store_client_decorator, with_store_client
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -114,7 +115,8 @@ def command() -> None:
 @command.command("list")
 @_cluster_flags_of_list
 @with_store_client
-def list_members(client: StoreClient, cluster: str | None, data_dir: Path | None) -> None:
+@output_flag
+def list_members(client: StoreClient, cluster: str | None, data_dir: Path | None, output: str) -> None:
     """List the members: ID, status, name, peer URLs, client URLs, and whether each is a learner."""
     directory = _selected_cluster_directory(cluster, data_dir) if cluster or data_dir else _running_cluster()
     if directory:
@@ -124,7 +126,11 @@ def list_members(client: StoreClient, cluster: str | None, data_dir: Path | None
                 raise ClusterError(not_running_error(record.name, directory))
             identity = ClusterCertificates(record, directory / "pki").store_client_identity()
             client = StoreClient(",".join(record.store_urls), identity)
-    _print_members(_fetch_members(client))
+    members = _fetch_members(client)
+    if output == "json":
+        print_json([_member_as_json(member) for member in members])
+    else:
+        _print_members(members)
 
 
 @command.command()
@@ -440,3 +446,8 @@ def _print_members(members: "Iterable[Member]") -> None:
         state = "started" if member.name else "unstarted"
         fields = [f"{member.ID:x}", state, member.name, ",".join(member.peerURLs), ",".join(member.clientURLs)]
         click.echo(", ".join([*fields, str(member.isLearner).lower()]))
+
+
+def _member_as_json(member: "Member") -> dict[str, object]:
+    urls = {"peer_urls": list(member.peerURLs), "client_urls": list(member.clientURLs)}
+    return {"id": f"{member.ID:x}", "name": member.name, **urls, "is_learner": member.isLearner}

@@ -58,6 +58,8 @@ def save(client: StoreClient, file: Path) -> None:
 @click.option(
     "-w",
     "--write-out",
+    "--output",
+    "-o",
     type=click.Choice(["simple", "json"]),
     default="simple",
     show_default=True,

@@ -12,12 +12,13 @@ from typing import TYPE_CHECKING
 
 import click
 
+from minik8s.cli.options.exit_codes import INTERRUPTED
 from minik8s.cli.options.extra_config import parse_extra_config
 from minik8s.cli.options.installation import InstallFlags, install_flags
 from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error
 from minik8s.cli.sweep_config_file import SweepConfigFile
 from minik8s.cli.sweep_progress import current_progress, wrapped_errors
-from minik8s.cli.verdict_command import INTERRUPTED, check_verdict_flags, exit_code, verdict_flags
+from minik8s.cli.verdict_command import check_verdict_flags, exit_code, verdict_flags
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.tools.install.manifest_repair import ANY_VALUE
 from minik8s.tools.install.stream_copies import StreamCopies, is_stream

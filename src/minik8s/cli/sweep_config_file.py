@@ -24,6 +24,7 @@ _COMMAND_LINE_ONLY = (
     "save",
     "accept",
     "json",
+    "output",
     "junit",
     "report",
     "help",

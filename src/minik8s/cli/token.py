@@ -9,12 +9,14 @@ from typing import Any
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, require_name_among_several, select_cluster_directory
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cluster.clients.api import API_FAILURES, ApiClient
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.machines import tokens
 from minik8s.cluster.machines.control_plane_bundle import build_control_plane_bundle
+from minik8s.kit.data.terminal_text import to_printable_line
 
 _NODE_TTL_S = 24 * 3600.0
 _CONTROL_PLANE_TTL_S = 2 * 3600.0
@@ -115,13 +117,17 @@ def create(
 
 @command.command("list")
 @_with_cluster_flags
-def list_tokens(cluster: Cluster, certificates: ClusterCertificates) -> None:
+@output_flag
+def list_tokens(cluster: Cluster, certificates: ClusterCertificates, output: str) -> None:
     """List the bootstrap tokens."""
     with _api_client(cluster, certificates) as api:
         bootstrap_tokens = tokens.list_tokens(api)
+    if output == "json":
+        print_json(bootstrap_tokens)
+        return
     click.echo(f"{'TOKEN':<24} {'EXPIRES':<21} DESCRIPTION")
     for token in bootstrap_tokens:
-        click.echo(f"{token.text:<24} {token.expires or '<never>':<21} {token.description}".rstrip())
+        click.echo(f"{token.text:<24} {token.expires or '<never>':<21} {to_printable_line(token.description)}".rstrip())
 
 
 @command.command()

@@ -17,6 +17,7 @@ from minik8s.cli.options.cluster_selection import (
     new_data_dir_flag,
     require_name_among_several,
 )
+from minik8s.cli.options.exit_codes import INTERRUPTED
 from minik8s.cli.options.external_store import external_store_flags
 from minik8s.cli.options.extra_config import extra_config, resolve_extra_config
 from minik8s.cli.options.feature_gates import feature_gates_flag
@@ -472,7 +473,8 @@ class _Startup(msgspec.Struct, frozen=True, kw_only=True):
             if self.installs_gateway_api:
                 launcher.install_gateway_api(self.wait_s)
         except KeyboardInterrupt as error:
-            raise click.ClickException("interrupted: the cluster was stopped, and its data remains") from error
+            click.echo("interrupted: the cluster was stopped, and its data remains", err=True)
+            raise click.exceptions.Exit(INTERRUPTED) from error
         except StartupError as error:
             has_chosen_oci = self.is_engine_automatic and self.settings.engine == "oci"
             engine_note = _other_engine_note(self.directory) if has_chosen_oci else ""

@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, Protocol
 
 import click
 
+from minik8s.cli.options.exit_codes import INTERRUPTED
+from minik8s.cli.options.json_output import json_flags
 from minik8s.cli.options.option_types import F, option_group
 from minik8s.cli.sweep_config_file import SweepConfigFile, read_sweep_file
 
 if TYPE_CHECKING:
     from minik8s.tools.harness.secret_redaction import SharedSecretRedactor
 
-INTERRUPTED = 130  # as shells report a program that was interrupted
 INCOMPLETE = 3  # 2 is for wrong flags
 
 
@@ -62,12 +63,7 @@ def verdict_flags(command: str, *, noun: str, test_case: str) -> Callable[[F], F
             help=f"Write the result as JUnit XML, with a test case for each {test_case}.  "
             "[default: write no such file]",
         ),
-        click.option(
-            "--json",
-            "is_json",
-            is_flag=True,
-            help="Print the result as one JSON document.  [default: print it as text]",
-        ),
+        json_flags("Print the result as one JSON document.  [default: print it as text]", "is_json"),
     )
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from minik8s.cli.options.json_output import json_flags
 from minik8s.cli.options.option_types import DURATION
 from minik8s.cli.store_client import with_store_target
 from minik8s.kit.data.text_encoding import as_utf8
@@ -34,12 +35,9 @@ Examples:
   ./my-client | minik8s verify -    # any program that prints its history"""
 )
 @click.argument("history", type=click.Path(path_type=Path, exists=True, dir_okay=False, allow_dash=True))
-@click.option(
-    "--json",
-    "as_json",
-    is_flag=True,
-    help="Print the report as a JSON object, and the descriptions of the mistakes on standard error.  [default: "
-    "print both as text on standard output]",
+@json_flags(
+    "Print the report as a JSON object, and the descriptions of the mistakes on standard error.  [default: "
+    "print both as text on standard output]"
 )
 @click.option(
     "--watch-timeout",

@@ -16,6 +16,7 @@ from minik8s.cli.kind.command_line import KindCommandGroup, arguments_for_click,
 from minik8s.cli.kind.config_file import DEFAULT_CONFIG, parse_config
 from minik8s.cli.kind.logs import copy_logs
 from minik8s.cli.kind.translation import DEFAULT_NAME, plan_cluster
+from minik8s.cli.options.exit_codes import INTERRUPTED
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.startup.wait_until_ready import StartupError
@@ -38,7 +39,8 @@ def main() -> None:
     except click.ClickException as error:
         sys.exit(f"ERROR: {error.format_message()}")
     except click.Abort:
-        sys.exit("ERROR: interrupted")
+        click.echo("ERROR: interrupted", err=True)
+        sys.exit(INTERRUPTED)
 
 
 def _resolve_kubeconfig(ctx: click.Context, param: click.Parameter, value: str | None) -> Path:
