@@ -10,7 +10,7 @@ Programs begin at these entry points. docs/python-api.md lists all public names.
 
 - `minik8s.testing` starts clusters and stores, injects faults, and has the fixtures for pytest.
 - `minik8s.store.client` is the client of the store, and `minik8s.store.embedded` runs a member in your process.
-- `minik8s.client.client` is the client of the Kubernetes API, over gRPC or REST.
+- `minik8s.client` is the client of the Kubernetes API, over gRPC or REST.
 - `minik8s.operators` runs a controller of yours.
 
 The command line begins in `minik8s.cli.main`.

@@ -16,6 +16,8 @@ from minik8s.cli.main import _COMPONENTS, COMMANDS, GROUPS, main
 DOCS = Path(__file__).parents[2] / "docs"
 _GENERATED = "`scripts/gen-reference` writes this page from the source."
 _FLAG = re.compile(r"^  (?:-\w, )?(--[\w-]+).*\n(?:   .*\n)*", re.MULTILINE)
+_CREATED_BY_MINIK8S = ("Watch", "Lease", "Lock", "Leadership", "Reconciliation", "Writes", "Compacted")
+_CALLED_BY_MINIK8S = ("Cluster.attach", "Informer.clear", "LeaderElection.lost_lease_error")
 _EMPTY_GROUP = re.compile(r"^\n\S.*:\n(?! )", re.MULTILINE)
 
 
@@ -71,9 +73,32 @@ def without_repeated_flags(command: str, text: str, described: dict[str, str]) -
     return "".join(lines)
 
 
+def listed_names() -> list[str]:
+    return list(dict.fromkeys(re.findall(r"`(minik8s(?:\.\w+)+)`", (DOCS / "python-api.md").read_text())))
+
+
+def shown_members(target: type) -> list[ast.FunctionDef | ast.AsyncFunctionDef]:
+    """The methods of a class that users call."""
+    members: dict[str, list[ast.FunctionDef | ast.AsyncFunctionDef]] = {}
+    for owner in target.__mro__:
+        if owner.__module__.startswith("minik8s."):
+            own: dict[str, list[ast.FunctionDef | ast.AsyncFunctionDef]] = {}
+            for member in _parse(owner).body:
+                if isinstance(member, ast.FunctionDef | ast.AsyncFunctionDef) and _is_for_users(target, member.name):
+                    own.setdefault(member.name, []).append(member)
+            members |= {name: overloads for name, overloads in own.items() if name not in members}
+    return [method for overloads in members.values() for method in overloads]
+
+
+def _is_for_users(owner: type, method: str) -> bool:
+    if method == "__init__":
+        return owner.__name__.removeprefix("Async") not in _CREATED_BY_MINIK8S
+    return not method.startswith("_") and f"{owner.__name__}.{method}" not in _CALLED_BY_MINIK8S
+
+
 def python_api() -> str:
     sections = [f"# Python API\n{_GENERATED} [python-api.md](../python-api.md) says what each name is for.\n"]
-    for name in dict.fromkeys(re.findall(r"`(minik8s(?:\.\w+)+)`", (DOCS / "python-api.md").read_text())):
+    for name in listed_names():
         target = pkgutil.resolve_name(name)
         if inspect.ismodule(target):
             sections.append(f"## {name}\n{inspect.getdoc(target)}\n")
@@ -88,18 +113,7 @@ def _declaration(target: object) -> str:
     node = _parse(target)
     if not isinstance(node, ast.ClassDef):
         return _without_body(node, "")
-    members: dict[str, list[str]] = {}
-    for owner in target.__mro__:
-        if owner.__module__.startswith("minik8s."):
-            own: dict[str, list[str]] = {}
-            for member in _parse(owner).body:
-                name = getattr(member, "name", "_")
-                if isinstance(member, ast.FunctionDef | ast.AsyncFunctionDef) and (
-                    name == "__init__" or name[0] != "_"
-                ):
-                    own.setdefault(name, []).append(_without_body(member, "    "))
-            members |= {name: texts for name, texts in own.items() if name not in members}
-    methods = (text for texts in members.values() for text in texts)
+    methods = (_without_body(method, "    ") for method in shown_members(target))
     fields = [f"    {ast.unparse(each)}" for each in node.body if isinstance(each, ast.AnnAssign)]
     public_fields = "\n".join(field for field in fields if not field.startswith("    _"))
     return "\n\n".join([f"class {node.name}:\n{_docstring(node, '    ')}", public_fields, *methods])
