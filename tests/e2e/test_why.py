@@ -14,6 +14,7 @@ from tests.tools.why.manifests import (
     COMMAND,
     CONDITIONAL,
     HEALTHY,
+    UNKNOWN,
     WEB,
     deployment,
     manifest,
@@ -93,7 +94,7 @@ def test_errors_about_a_request_that_has_not_failed_change_no_later_answer(clust
         deployment(container=f", command: {command}, env: [{address}]"),
         service(port=f"name: http, port: {port}", more=", type: NodePort"),
     )
-    asked = situation("token", "service/web", "has 1 ready endpoints", HEALTHY, *steps)
+    asked = situation("token", "service/web", "request gets the status 401", UNKNOWN, *steps)
     play(str(cluster.kubeconfig), [asked])
     wait_until(lambda: "no token" in cluster.kubectl("logs", "-n", "why-token", WEB), "the lines of a request")
     play(str(cluster.kubeconfig), [situation("token", WEB, "1 pods are ready", HEALTHY)])

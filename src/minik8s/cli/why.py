@@ -9,6 +9,7 @@ import click
 import msgspec
 
 from minik8s.api.authentication_v1 import SELFSUBJECTREVIEWS
+from minik8s.api.documents import is_terminating
 from minik8s.cli.options.table import format_table
 from minik8s.cli.why_faults import describe_lasting_faults, find_lasting_faults, with_lasting_faults
 from minik8s.cluster.directory.cluster import ClusterError, list_cluster_names, load_cluster
@@ -20,6 +21,9 @@ from minik8s.tools.why.diagnosis import Diagnosis, TriedRequest
 from minik8s.tools.why.diagnosis_runner import diagnose_denied_action, diagnose_object, diagnose_url
 from minik8s.tools.why.observations import UNSUPPORTED_METHOD_STATUSES
 from minik8s.tools.why.permissions import UserAction, account_groups
+from minik8s.tools.why.survey import Survey, has_failed_request
+from minik8s.tools.why.survey_output import format_survey_json, format_survey_text, to_printable_line
+from minik8s.tools.why.survey_runner import survey_cluster
 from minik8s.tools.why.url_requests import PublishedAddresses
 
 _VERBS = frozenset(
@@ -31,12 +35,12 @@ _CONNECTION_OPTIONS = ("kubeconfig", "context", "cluster", "user", "server")
 
 
 @click.command()
-@click.argument("words", nargs=-1, required=True, metavar="KIND/NAME | URL | VERB RESOURCE[/NAME]")
+@click.argument("words", nargs=-1, metavar="[KIND/NAME | URL | VERB RESOURCE[/NAME]]")
 @click.option(
     "--namespace",
     "-n",
     default="",
-    help="Namespace of the object; with VERB, the namespace in which the permission is checked. Ignored for kinds "
+    help="Namespace to examine, or that of the object or the permission. Ignored for kinds "
     "without one, such as Node.  [default: the namespace of the context in use; `default` if it has none]",
 )
 @click.option(
@@ -58,8 +62,13 @@ _CONNECTION_OPTIONS = ("kubeconfig", "context", "cluster", "user", "server")
     "--all-namespaces",
     "-A",
     is_flag=True,
-    help="Check the permission for all namespaces at once, and ignore --namespace. Refused without VERB.  [default: "
-    "check it for one namespace]",
+    help="Examine the whole cluster, or check the permission for all namespaces, and ignore --namespace. Refused "
+    "with an object or a URL.  [default: one namespace]",
+)
+@click.option(
+    "--exit-code",
+    is_flag=True,
+    help="Exit with 1 if a problem is found.  [default: exit with 0 after any answer]",
 )
 @click.option(
     "--connect/--no-connect",
@@ -119,21 +128,25 @@ def command(
     as_: str,
     as_group: tuple[str, ...],
     all_namespaces: bool,
+    exit_code: bool,
     connect: bool | None,
     output: str,
     **connection: str,
 ) -> None:
-    """Say why an object does not work, or why a user may not do something.
+    """Say what is broken, why an object does not work, or why a user may not do something.
 
-    The first line names the cause. The second line is a command that resolves it: read it, then run it. If the command
-    is not sure to help, it is printed as a comment. Details follow. `minik8s why` itself changes nothing, and works
+    Without an object, it lists the cause of each problem in the namespace, with the objects that it affects.
+
+    For an object, the first line names the cause. The second line is a command that resolves it: read it, then run it.
+    If the command is not sure to help, it is printed as a comment. `minik8s why` itself changes nothing, and works
     with any Kubernetes cluster. For the URL of an Ingress or a Service, it sends one GET request, and explains the
-    result. The answer for a URL, an Ingress or an exposed Service ends with the curl command that was tried.
+    result.
 
     \b
+    minik8s why
+    minik8s why -A --exit-code
     minik8s why pod/web-0
     minik8s why deployment/web -n shop
-    minik8s why namespace/old
     minik8s why http://shop.localhost:8080/cart
     minik8s why --as alice create deployments -n shop
     """
@@ -147,27 +160,47 @@ def command(
         _, flag_values = parse(GLOBAL_FLAGS, [*connection_flags, *request_flags])
         kubectl = CommandContext(flag_values)
         faults = find_lasting_faults(kubectl.rest.url.netloc)
-        if words[0].lower() in _VERBS and len(words) > 1:
+        diagnosis: Diagnosis | Survey
+        if len(words) > 1 and words[0].lower() in _VERBS:
             action = parse_user_action(kubectl, words, as_, as_group, is_everywhere=all_namespaces)
             diagnosis = diagnose_denied_action(kubectl, action, is_own=not as_)
-        elif as_ or as_group or all_namespaces:
-            raise CommandError("--as, --as-group and --all-namespaces need a verb: minik8s why --as alice list pods")
+        elif as_ or as_group:
+            raise CommandError("--as and --as-group need a verb: minik8s why --as alice list pods")
+        elif not words:
+            diagnosis = survey_cluster(kubectl, "" if all_namespaces else kubectl.namespace, may_connect=connect)
+        elif all_namespaces:
+            raise CommandError("--all-namespaces needs a verb, or no object: minik8s why -A")
         elif len(words) == 1 and "://" in words[0]:
             if connect is False:
                 raise CommandError("a URL needs a request: leave out --no-connect, or name its Ingress or Service")
             diagnosis = diagnose_url(kubectl, words[0], may_connect=connect, published=_published_ports(kubectl))
         else:
-            kind, name = _parse_kind_and_name(words)
-            diagnosis = diagnose_object(kubectl, kind, name, may_connect=connect)
+            diagnosis = _diagnose_named(kubectl, *_parse_kind_and_name(words), may_connect=connect)
     except CommandError as error:
         click.echo(to_printable_line(error.message()), err=True)
         if faults:
             click.echo(to_printable_line(describe_lasting_faults(faults)), err=True)
         sys.exit(error.code)
 
-    format_diagnosis = format_diagnosis_json if output == "json" else format_diagnosis_text
-    has_proxy = not {"http", "https", "all"}.isdisjoint(getproxies())
-    click.echo(format_diagnosis(with_lasting_faults(diagnosis, faults), connection_flags, has_proxy=has_proxy))
+    if isinstance(diagnosis, Survey):
+        survey = msgspec.structs.replace(diagnosis, remark=describe_lasting_faults(faults) if faults else "")
+        click.echo((format_survey_json if output == "json" else format_survey_text)(survey, connection_flags))
+        has_problem = bool(survey.problems)
+    else:
+        format_diagnosis = format_diagnosis_json if output == "json" else format_diagnosis_text
+        has_proxy = not {"http", "https", "all"}.isdisjoint(getproxies())
+        click.echo(format_diagnosis(with_lasting_faults(diagnosis, faults), connection_flags, has_proxy=has_proxy))
+        has_problem = diagnosis.is_current_problem or has_failed_request(diagnosis)
+    if exit_code and has_problem:
+        sys.exit(1)
+
+
+def _diagnose_named(kubectl: CommandContext, kind: str, name: str, *, may_connect: bool | None) -> Diagnosis | Survey:
+    """Returns the answer for an object. That for a namespace is about its contents, unless it is being deleted."""
+    resource = kubectl.discovery.find_resource(kind)
+    if resource.full_name == "namespaces" and not is_terminating(kubectl.rest.get(resource.url_path(name=name))):
+        return survey_cluster(kubectl, name, may_connect=may_connect)
+    return diagnose_object(kubectl, kind, name, may_connect=may_connect)
 
 
 def _published_ports(kubectl: CommandContext) -> PublishedAddresses:
@@ -300,14 +333,10 @@ def format_diagnosis_json(diagnosis: Diagnosis, flags: list[str], *, has_proxy: 
     assumption = diagnosis.assumption if command else ""
     commands = {"fix": None if assumption else command, "conditional_fix": command if assumption else None}
     document = msgspec.to_builtins(diagnosis) | commands | {"assumption": assumption}
-    del document["affects"]
+    for internal in ("affects", "origin", "starting_until_s"):
+        del document[internal]
     if request := diagnosis.request:
         line = request.command_line(flags, has_proxy=has_proxy)
         result = {"status": request.status, "error": request.error, "is_connection_only": request.is_connection_only}
         document["request"] = {"command": line, "address": request.address} | result
     return json.dumps(document, indent=2)
-
-
-def to_printable_line(text: str) -> str:
-    """Returns text from the cluster as one line without control characters."""
-    return "".join(char if char.isprintable() else " " for char in text)

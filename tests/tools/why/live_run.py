@@ -141,6 +141,8 @@ class Run:
                 "NetworkPolicy .* admits only|No pod has such an address", diagnosis.cause
             ):
                 return  # It does not know the clients of a policy, and tries no address outside the cluster.
+            if diagnosis.is_unknown and "ask for a URL that should work" in diagnosis.advice:
+                return  # The rules find nothing, and the request has guessed its path.
             yield f"no problem after: {remedy}\nbut: {diagnosis.cause}"
 
     def take(self, steps: Sequence[str]) -> Waiting:

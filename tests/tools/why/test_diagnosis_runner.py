@@ -137,13 +137,15 @@ def secure(application: Application, ingress: Document, common_name: str) -> Non
 
 
 @pytest.mark.parametrize("status", [200, 302, 404, 405, 501])
-def test_request_that_has_not_failed_is_the_only_one_and_changes_no_answer(
+def test_request_that_has_not_failed_is_the_only_one_and_changes_no_later_answer(
     application: Application, status: int
 ) -> None:
     ingress = application.route({"/next": "web"})
     application.status = status
     application.error = "ERROR no handler for the method METHOD"
-    assert all(application.why(target).is_healthy for target in (ingress, ingress, pod()))
+    first, second = application.why(ingress), application.why(ingress)
+    assert first == second and first.is_healthy == (status not in (302, 404)) and not first.is_problem
+    assert application.why(pod()).is_healthy
     assert application.requests == ["HEAD /next"] * 2
 
 
@@ -164,7 +166,7 @@ def test_url_that_works_outdates_its_failure_in_the_log(application: Application
 
 def test_port_that_is_not_known_to_speak_http_gets_no_request(application: Application) -> None:
     answer = json.loads(format_diagnosis_json(application.why(application.expose("port: 7000")), []))
-    assert answer["is_healthy"] and not application.requests
+    assert answer["is_unknown"] and not application.requests
     assert answer["request"]["command"] == f"curl --head http://127.0.0.1:{application.server_port}/"
     assert answer["request"]["is_connection_only"] and "affects" not in answer
 

@@ -32,6 +32,14 @@ def test_accepted_connection_refutes_nothing_and_a_refused_one_has_failed(error:
     assert observed and observed.outcome is outcome
 
 
+@pytest.mark.parametrize("status", [301, 302, 400, 404])
+def test_redirect_or_clients_error_at_a_guessed_path_is_never_healthy(status: int) -> None:
+    attempt = UrlAttempt(UrlResponse(status), request=TriedRequest(("curl", "http://a/"), "a:80", status))
+    verdict = decide_verdict([healthy_diagnosis("it is ready", "pods")], observe_own_request(attempt, service()[0]))
+    assert verdict.is_unknown and not verdict.is_healthy
+    assert f"gets the status {status}" in verdict.cause and "minik8s why URL" in verdict.advice
+
+
 def test_problem_that_predicts_the_failure_comes_before_one_that_may_explain_it() -> None:
     predicting = Diagnosis("no endpoints").with_effect(EffectOnRequests.FAILURE)
     findings = [Diagnosis("a setting is outdated"), predicting]

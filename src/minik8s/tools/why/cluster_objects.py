@@ -69,6 +69,7 @@ class ClusterObjects:
         self._answers: dict[Key, Diagnosis | None] = {}
         self._by_namespace: dict[str, dict[str, list[Document]]] = {}
         self._by_name: dict[Key, dict[str, list[Document]]] = {}
+        self._indexes: dict[tuple[str, str, Callable[[Document], str]], dict[str, list[Document]]] = {}
 
     def without_quoted_variables(self) -> Self:
         """Returns the same objects, for answers that name an environment variable without adding its value."""
@@ -115,6 +116,19 @@ class ClusterObjects:
         if documents is None:
             raise ListForbidden(resource)
         return documents
+
+    def list_owned(self, resource: str, owner: Document) -> Sequence[Document]:
+        """Returns the objects of a resource whose controller is `owner`."""
+        return self.list_by(_controller_uid, owner["metadata"].get("uid"), resource, namespace_of(owner))
+
+    def list_by(self, read: Callable[[Document], str], value: str, resource: str, namespace: str) -> Sequence[Document]:
+        """Returns the objects for which `read` returns this value. Only the first call with it reads all objects."""
+        if (resource, namespace, read) not in self._indexes:
+            index: dict[str, list[Document]] = {}
+            for document in self.list_objects(resource, namespace):
+                index.setdefault(read(document), []).append(document)
+            self._indexes[resource, namespace, read] = index
+        return self._indexes[resource, namespace, read].get(value, ())
 
     def is_readable(self, resource: str, namespace: str = "") -> bool:
         """Whether the user may list the objects."""
@@ -170,6 +184,10 @@ class ClusterObjects:
                 self._by_name[list_key] = _grouped_by("name", documents)
             return self._by_name[list_key].get(name, [])
         raise ObjectsNotFetchedYet(key)
+
+
+def _controller_uid(document: Document) -> str:
+    return str((controller_of(document) or {}).get("uid", ""))
 
 
 def _grouped_by(field: str, documents: Iterable[Document]) -> dict[str, list[Document]]:

@@ -35,6 +35,7 @@ from minik8s.tools.why.program_failures import diagnose_program, explained_sympt
 from minik8s.tools.why.program_starts import diagnose_architecture, diagnose_command_words, early_end_reason
 from minik8s.tools.why.running_containers import diagnose_running_init_container
 from minik8s.tools.why.spec_edits import REMOVE, FieldEdit
+from minik8s.tools.why.start_times import while_starting
 
 _NOT_STARTED = ("CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun")
 _SIGNALS = {137: "SIGKILL", 139: "SIGSEGV", 143: "SIGTERM"}  # by exit code
@@ -71,7 +72,7 @@ def _diagnose_container(pod: Document, status: Document, objects: ClusterObjects
         # The probes of a program that ends again and again fail while it starts, which says nothing.
         is_starting_again = has_crashed and listeners_of(pod, objects) == []
         if not is_starting_again and (unready := diagnose_probes(container, "Startup", "Readiness", since=since)):
-            return unready
+            return unready if has_crashed else while_starting(unready, since, container.spec)
     if has_crashed:
         crash = _diagnose_termination(container, status, termination)
         return crash.as_past() if status.get("ready") or is_being_created(status) else crash
@@ -96,7 +97,8 @@ def _diagnose_waiting(container: ContainerContext, status: Document) -> Diagnosi
         pull_errors = [error for error in container.event_messages("Failed") if "pull" in error and ":" in error]
         if "Back-off" in message and pull_errors:
             message = pull_errors[0]
-        return images.diagnose_image(pod, status, reason, message, objects)
+        diagnosis = images.diagnose_image(pod, status, reason, message, objects)
+        return diagnosis.with_origin(("images", "", container.spec.get("image", "")))
     if reason == "CreateContainerConfigError":
         return diagnose_references(pod, objects) or _configuration_error(container, message).diagnosis()
     if reason in _NOT_STARTED:

@@ -5,7 +5,6 @@ event, no change of a condition, and no write. The page of `minik8s ui` has the 
 """
 
 import re
-from datetime import datetime
 
 from minik8s.api.documents import Document, status_of
 from minik8s.kubectl.commands.events import last_seen
@@ -14,6 +13,7 @@ from minik8s.tools.why.conditions import conditions_of
 from minik8s.tools.why.diagnosis import Diagnosis, unknown_diagnosis
 from minik8s.tools.why.event_log import events_of
 from minik8s.tools.why.service_addresses import service_ports_of
+from minik8s.tools.why.start_times import whole_seconds
 
 _CURRENT_S = 300  # Kubernetes writes a lasting warning at least this often.
 _UNSERVED_S = 330  # The proxy tries once a minute, so the limit on events delays its warning a little longer.
@@ -86,7 +86,7 @@ def _current_warning(document: Document, objects: ClusterObjects, now_s: float |
 
 
 def _is_older(event: Document, age_s: int, now_s: float | None) -> bool:
-    return now_s is not None and now_s - _whole_seconds(last_seen(event)) > age_s
+    return now_s is not None and now_s - whole_seconds(last_seen(event)) > age_s
 
 
 def _moment_of_event(event: Document) -> tuple[int, int]:
@@ -96,12 +96,4 @@ def _moment_of_event(event: Document) -> tuple[int, int]:
 def _moment(timestamp: str, document: Document) -> tuple[int, int]:
     """Times have whole seconds, and a warning often follows its cause at once. So the store's revisions break ties."""
     revision = document["metadata"].get("resourceVersion") or ""
-    return _whole_seconds(timestamp), int(revision) if revision.isdecimal() else 0
-
-
-def _whole_seconds(timestamp: str) -> int:
-    """Returns 0 for a missing or invalid time."""
-    try:
-        return int(datetime.fromisoformat(timestamp).timestamp())
-    except ValueError:
-        return 0
+    return whole_seconds(timestamp), int(revision) if revision.isdecimal() else 0

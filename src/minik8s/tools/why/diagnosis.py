@@ -90,6 +90,8 @@ class Diagnosis(msgspec.Struct, frozen=True):
     is_past: bool = False  # `cause` is about an earlier end of a container, and so yields to what is wrong now
     request: TriedRequest | None = None  # for an exposed Service, an Ingress or a URL
     affects: AffectedRequests = AffectedRequests()
+    origin: tuple[str, str, str] | None = None  # the Key of what is at fault; answers with the same one have one cause
+    starting_until_s: float = 0.0  # Up to this time, a container that starts as it should gives the same answer.
 
     @property
     def is_problem(self) -> bool:
@@ -114,6 +116,10 @@ class Diagnosis(msgspec.Struct, frozen=True):
     def for_backend(self, backend: str) -> "Diagnosis":
         """Returns the same answer, which only concerns the requests that an Ingress sends to this backend."""
         return msgspec.structs.replace(self, affects=msgspec.structs.replace(self.affects, backend=backend))
+
+    def with_origin(self, origin: tuple[str, str, str]) -> "Diagnosis":
+        """Returns the answer with what is at fault, unless the answer that it builds on has named that already."""
+        return self if self.origin else msgspec.structs.replace(self, origin=origin)
 
     def with_subject(self, subject: str) -> "Diagnosis":
         """Returns the same answer for an object that has the problem because of another one."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, name_of, namespace_of
 from minik8s.tools.why.autoscalers import diagnose_autoscaler
 from minik8s.tools.why.cluster_objects import ClusterObjects, ListForbidden, display_name, resource_of
 from minik8s.tools.why.conditions import (
@@ -95,6 +95,10 @@ def find_complaints(
 
 def _diagnose_object(document: Document, objects: ClusterObjects, resource: str = "") -> Diagnosis:
     resource = resource or resource_of(document)
+    return _find_problem(document, objects, resource).with_origin((resource, namespace_of(document), name_of(document)))
+
+
+def _find_problem(document: Document, objects: ClusterObjects, resource: str) -> Diagnosis:
     try:
         if document["metadata"].get("deletionTimestamp"):
             return diagnose_deletion(document, objects, resource)

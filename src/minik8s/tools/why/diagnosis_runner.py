@@ -6,7 +6,7 @@ If a diagnosis needs further objects, they are read, and the diagnosis is repeat
 import base64
 import re
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import chain
 from typing import TypeVar
@@ -71,6 +71,14 @@ _LOG_INTERVAL_S = 0.05
 _SALT_BYTES = 16
 
 
+class IndexedObjects(Known):
+    """The objects that have been read, for many questions that share the indexes of their lists."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.objects = ClusterObjects(self)
+
+
 def diagnose_object(
     kubectl: CommandContext, kind: str, name: str, known: Known | None = None, *, may_connect: bool | None = None
 ) -> Diagnosis:
@@ -81,13 +89,21 @@ def diagnose_object(
     document = _with_api_version_and_kind(resource, kubectl.rest.get(resource.url_path(namespace, name)))
     known[resource.full_name, namespace, name] = [document]
     observer = NetworkObserver(kubectl, may_connect)
-    examine = partial(_examine, kubectl, resource.full_name, document, known, observer)
+    diagnosis = examine_and_request(kubectl, resource.full_name, document, known, observer)
+    return redact_answer(diagnosis, build_redactor(kubectl, name, known))
+
+
+def examine_and_request(
+    kubectl: CommandContext, resource: str, document: Document, known: Known, observer: NetworkObserver
+) -> Diagnosis:
+    """Returns the answer for an object, after a request at its entrance. It can contain values of Secrets."""
+    examine = partial(_examine, kubectl, resource, document, known, observer)
     findings = examine()
     entrances = []
-    if resource.full_name == "services":
-        place = ClientPlace(observer.is_cluster_machine, bool(may_connect))
+    if resource == "services":
+        place = ClientPlace(observer.is_cluster_machine, bool(observer.may_connect))
         entrances = read_and_diagnose(kubectl, partial(service_entrances, document, place), known, observer)
-    elif resource.full_name == INGRESSES:
+    elif resource == INGRESSES:
         # The request goes where a rule expects a failure, so that it can confirm or refute that.
         accused = next((finding.affects.backend for finding in findings if finding.is_current_problem), "")
         entrances = read_and_diagnose(kubectl, partial(ingress_entrances, document, backend=accused), known, observer)
@@ -95,8 +111,7 @@ def diagnose_object(
     observed = observe_own_request(request_first_entrance(entrances, observer, "HEAD"), document)
     if observed and _read_logs_again(kubectl, known, findings, observed):
         findings = examine()
-    redactor = _build_redactor(kubectl, name, known)
-    return _redact_request(_redact_diagnosis(decide_verdict(findings, observed), redactor), redactor)
+    return decide_verdict(findings, observed)
 
 
 def diagnose_url(
@@ -134,7 +149,7 @@ def diagnose_url(
         observed = observe_url(url, attempt, target)
         if _read_logs_again(kubectl, known, findings, observed):
             findings = examine()
-        redactor = _build_redactor(kubectl, name_of(target), known)
+        redactor = build_redactor(kubectl, name_of(target), known)
         response = attempt.response._replace(location=redactor.redact_text(attempt.response.location))
         observed = observed._replace(text=describe_attempt(url, attempt._replace(response=response)))
         findings = [_redact_diagnosis(finding, redactor) for finding in findings]
@@ -201,14 +216,14 @@ def _read_logs_again(
     return True
 
 
-def _build_redactor(kubectl: CommandContext, name: str, known: Known) -> Redactor:
-    """Returns a redactor for the Secrets in the namespaces from which objects were read.
+def build_redactor(kubectl: CommandContext, name: str, known: Known, namespaces: Iterable[str] = ()) -> Redactor:
+    """Returns a redactor for the Secrets in these namespaces, and in those from which objects were read.
 
     It leaves out values that are words of `name`, which the user has typed: the name of a database, for example.
     """
     words = {base64.b64encode(word.encode()).decode() for word in (name, *re.split(r"[-.]", name))}
     redactor = Redactor(secrets.token_bytes(_SALT_BYTES))
-    for namespace in {namespace for _, namespace, _ in known if namespace}:
+    for namespace in {*namespaces, *(namespace for _, namespace, _ in known)} - {""}:
         key = ("secrets", namespace, "")
         if key not in known:
             known[key] = _read_objects(kubectl, key)
@@ -245,12 +260,13 @@ def _redact_diagnosis(diagnosis: Diagnosis, redactor: Redactor) -> Diagnosis:
     )
 
 
-def _redact_request(diagnosis: Diagnosis, redactor: Redactor) -> Diagnosis:
-    """Returns an answer without its request if that contains the value of a Secret, as the path of an Ingress can."""
+def redact_answer(diagnosis: Diagnosis, redactor: Redactor) -> Diagnosis:
+    """Returns an answer without the values of Secrets, and without a request whose path contains one."""
+    diagnosis = _redact_diagnosis(diagnosis, redactor)
     request = diagnosis.request
     if request is None or all(redactor.redact_text(word) == word for word in (*request.words, request.address)):
         return diagnosis
-    return msgspec.structs.replace(diagnosis, cause=redactor.redact_text(diagnosis.cause), request=None)
+    return msgspec.structs.replace(diagnosis, request=None)
 
 
 def diagnose_denied_action(
@@ -287,9 +303,10 @@ def read_and_diagnose(
     Raises CommandError.
     """
     known = {} if known is None else known
+    objects = known.objects if isinstance(known, IndexedObjects) else ClusterObjects(known)
     while True:
         try:
-            return question(ClusterObjects(known))
+            return question(objects)
         except ObjectsNotFetchedYet as error:
             if error.key[0] not in OBSERVED:
                 known[error.key] = _read_objects(kubectl, error.key)

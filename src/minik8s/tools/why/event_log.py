@@ -19,12 +19,15 @@ def events_of(document: Document, objects: ClusterObjects) -> list[Document]:
     if document["kind"] == "Node":
         uids.add(metadata["name"])  # Kubelets write the name in place of the UID.
     events = []
-    for event in objects.list_objects("events", metadata.get("namespace") or "default"):
-        involved = event.get("involvedObject") or {}
-        is_named = involved.get("name") == metadata["name"] and involved.get("kind") == document["kind"]
-        if is_named and (not involved.get("uid") or involved["uid"] in uids):
+    for event in objects.list_by(_involved_name, metadata["name"], "events", metadata.get("namespace") or "default"):
+        involved = event["involvedObject"]
+        if involved.get("kind") == document["kind"] and (not involved.get("uid") or involved["uid"] in uids):
             events.append(event)
     return sorted(events, key=last_seen, reverse=True)
+
+
+def _involved_name(event: Document) -> str:
+    return str((event.get("involvedObject") or {}).get("name", ""))
 
 
 def event_messages(

@@ -16,6 +16,10 @@ _PRESSURES = {
 
 def diagnose_node(node: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a node is not ready, or accepts no pods."""
+    return _find_node_problem(node, objects).with_origin(("nodes", "", name_of(node)))
+
+
+def _find_node_problem(node: Document, objects: ClusterObjects) -> Diagnosis:
     name = name_of(node)
     ready = condition_or_empty(node, "Ready")
     if ready.get("status") == "Unknown":

@@ -38,7 +38,7 @@ class NetworkObserver:
 
     def __init__(self, kubectl: CommandContext, may_connect: bool | None = None) -> None:
         self._kubectl = kubectl
-        self._may_connect = may_connect
+        self.may_connect = may_connect
         self._has_real_pods: dict[str, bool] = {}
         self._unanswered = 0
 
@@ -64,7 +64,7 @@ class NetworkObserver:
         kubelet = f"{NODES.path(node, 'proxy')}/minik8s"
         if resource == LISTENERS:
             return self._request("GET", f"{kubelet}/listeners/{namespace}/{target}") if is_own else None
-        if not (is_own if self._may_connect is None else self._may_connect):
+        if not (is_own if self.may_connect is None else self.may_connect):
             return None
         if resource == ENTRANCES:
             host, _, port = target.rpartition("/")

@@ -8,7 +8,13 @@ from typing import Any
 import msgspec
 
 from minik8s.api.documents import Document, controller_of, is_condition_true, is_terminating, namespace_of, status_of
-from minik8s.tools.why.cluster_objects import ClusterObjects, condition_or_empty, container_statuses, display_name
+from minik8s.tools.why.cluster_objects import (
+    ClusterObjects,
+    condition_or_empty,
+    container_statuses,
+    display_name,
+    key_of,
+)
 from minik8s.tools.why.conditions import condition_table
 from minik8s.tools.why.containers import diagnose_containers, is_being_created
 from minik8s.tools.why.deletion import diagnose_deletion
@@ -42,6 +48,7 @@ def diagnose_pod(pod: Document, objects: ClusterObjects) -> Diagnosis:
         operator = controller_of(template_of(pod, objects).owner)
         advice = f"Change the {operator['kind']} {operator['name']}, which controls it." if operator else ""
         diagnosis = msgspec.structs.replace(diagnosis, advice=advice)
+    diagnosis = diagnosis.with_origin(key_of(template_of(pod, objects).owner))
     return diagnosis.with_details(_container_table(pod), condition_table(pod), last_events_table(pod, objects))
 
 

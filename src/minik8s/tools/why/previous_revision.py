@@ -1,6 +1,6 @@
 """The command that returns a workload to its previous revision, if that revision worked."""
 
-from minik8s.api.documents import Document, namespace_of, status_of
+from minik8s.api.documents import Document, status_of
 from minik8s.kubectl.rollouts import revision_of
 from minik8s.tools.why.cluster_objects import ClusterObjects, owned_by
 from minik8s.tools.why.diagnosis import ShellCommand, rollout_command
@@ -11,8 +11,7 @@ UNDO_ADVICE = "This returns to the previous revision, whose pods are ready."
 
 def replicasets_of(deployment: Document, objects: ClusterObjects) -> list[Document]:
     """Returns the ReplicaSets of a Deployment, the newest revision first."""
-    replicasets = owned_by(deployment, objects.list_objects("replicasets.apps", namespace_of(deployment)))
-    return sorted(replicasets, key=revision_of, reverse=True)
+    return sorted(objects.list_owned("replicasets.apps", deployment), key=revision_of, reverse=True)
 
 
 def rollout_undo_command(

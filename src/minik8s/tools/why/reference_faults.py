@@ -65,4 +65,4 @@ class ReferenceFact(msgspec.Struct, frozen=True):
     def diagnosis(self) -> Diagnosis:
         """Returns the answer for this fact."""
         key_note = f" with the key {', '.join(dict.fromkeys(self.keys))}" if self.keys else ""
-        return self.fault.value.word(self, self.fix, key_note=key_note)
+        return self.fault.value.word(self, self.fix, key_note=key_note).with_origin(self.reference.key)

@@ -1,6 +1,7 @@
 """Finds mistakes in containers that run or have completed, and why one does not end. Pure."""
 
 import re
+from math import inf
 
 from minik8s.api.documents import Document, status_of
 from minik8s.tools.why.cluster_objects import LOG_END, ClusterObjects
@@ -13,6 +14,7 @@ from minik8s.tools.why.environment_variables import diagnose_outdated_values
 from minik8s.tools.why.log_errors import current_errors
 from minik8s.tools.why.mounted_paths import diagnose_unused_volumes
 from minik8s.tools.why.program_failures import diagnose_program, diagnose_running_program, explained_symptom
+from minik8s.tools.why.start_times import while_starting
 
 # tail -f /dev/null, sleep infinity, or while true without a way out
 _ENDLESS = re.compile(r"tail -[fF]|sleep inf\w*|while (true|:)(?!.*(break|exit))", re.DOTALL)
@@ -73,11 +75,14 @@ def diagnose_running_init_container(pod: Document, status: Document, objects: Cl
     why = f"its init container {container.name} has not ended since {status['state']['running'].get('startedAt')}"
     why += f", and its last line is: {last_words}" if last_words else ", and has printed nothing"
     if cause:
-        return explained_symptom(Diagnosis(why, advice=container.log_advice()), cause)
-    if container.own_listeners() or _ENDLESS.search(container.command_line):
+        waiting = explained_symptom(Diagnosis(why, advice=container.log_advice()), cause)
+        return while_starting(waiting, status["state"]["running"].get("startedAt"))
+    is_endless = container.own_listeners() or _ENDLESS.search(container.command_line)
+    if is_endless:
         why += "; its command keeps running, but without the restartPolicy Always it is no sidecar"
     advice = "The other containers start after it. If it should keep running, give it the restartPolicy Always."
-    return Diagnosis(why + replaced_image_text(container), advice=f"{advice} {container.log_advice()}")
+    why += replaced_image_text(container)
+    return Diagnosis(why, advice=f"{advice} {container.log_advice()}", starting_until_s=0.0 if is_endless else inf)
 
 
 def endless_program_text(pod: Document, objects: ClusterObjects) -> str:

@@ -78,7 +78,8 @@ def _diagnose_clients(service: Document, objects: ClusterObjects) -> Diagnosis |
     for pod in nearest_first[:_CLIENTS_MAX]:
         for container in containers_of(pod):
             if mistake := diagnose_configured_addresses(ContainerContext(pod, container["name"], objects), service):
-                mistake = mistake.with_effect(EffectOnRequests.NONE)
+                client = key_of(template_of(pod, objects).owner)
+                mistake = mistake.with_effect(EffectOnRequests.NONE).with_origin(client)
                 return mistake.with_subject(f"but for its client {display_name(pod)}")
     return None
 

@@ -23,6 +23,7 @@ from minik8s.tools.why.program_failures import diagnose_program, explained_sympt
 from minik8s.tools.why.running_containers import running_container
 from minik8s.tools.why.service_addresses import has_cluster_ip, is_headless, tcp_ports
 from minik8s.tools.why.service_ports import port_change_command
+from minik8s.tools.why.start_times import while_starting
 
 _PODS_MAX = 20
 
@@ -32,6 +33,8 @@ def diagnose_connections(service: Document, pods: Sequence[Document], objects: C
     pods = pods[:_PODS_MAX]
     if closed := _find_closed_port(service, pods, objects):
         diagnosis = _diagnose_closed_port(closed, objects)
+        if closed.listeners == []:  # Without a probe, a pod is ready before its program listens.
+            diagnosis = while_starting(diagnosis, status_of(closed.pod).get("startTime"))
         # The clients of a headless Service only look up addresses, and can use any port.
         is_unused = is_headless(service) and not closed.listeners
         # Charts offer ports for features that are switched off. A client's own port is examined alone.

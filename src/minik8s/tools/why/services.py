@@ -33,6 +33,7 @@ from minik8s.tools.why.pods import diagnose_pod
 from minik8s.tools.why.service_addresses import external_name, is_headless, load_balancer_addresses, service_ports_of
 from minik8s.tools.why.service_connections import diagnose_connections, tried_connections
 from minik8s.tools.why.service_ports import declares_ports, diagnose_ports
+from minik8s.tools.why.start_times import while_starting
 from minik8s.tools.why.workloads import diagnose_workload
 
 _WORKLOADS = ("deployments.apps", "statefulsets.apps", "daemonsets.apps")
@@ -44,6 +45,10 @@ _OPEN_PORT = "If it listens only on 127.0.0.1, start the cluster with --open-por
 
 def diagnose_service(service: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why connections to a Service fail."""
+    return _find_service_problem(service, objects).with_origin(key_of(service))
+
+
+def _find_service_problem(service: Document, objects: ClusterObjects) -> Diagnosis:
     spec = service["spec"]
     if spec.get("type") == "ExternalName":
         return _problem_as_failure(_diagnose_external_name(service, objects))
@@ -73,7 +78,7 @@ def _diagnose_pods(service: Document, pods: Sequence[Document], objects: Cluster
     unready = min(answers, key=lambda answer: (not answer.is_problem, answer.is_past), default=None)
     if unready and not ready:
         if unready.is_healthy or unready.is_past:
-            unready = unknown_diagnosis(unready.cause)
+            unready = replace(unknown_diagnosis(unready.cause), origin=unready.origin)
         return unready.with_subject(f"{subject} has no ready endpoints").with_effect(EffectOnRequests.FAILURE)
 
     if crash := _diagnose_crashing_pod(service, ready, objects):
@@ -242,7 +247,8 @@ def _diagnose_missing_balancer(service: Document, pods: Sequence[Document], obje
     if failures := event_messages(service, objects, "SyncLoadBalancerFailed", "AllocationFailed"):
         return Diagnosis(f"{why}: {failures[0]}", advice="Change what the message names.")
     fix = replace_field_command("service", service, "/spec/type", "NodePort")
-    return Diagnosis(why, fix, assumption="the cluster has no load balancers")
+    diagnosis = Diagnosis(why, fix, assumption="the cluster has no load balancers")
+    return while_starting(diagnosis, service["metadata"].get("creationTimestamp"))
 
 
 def _diagnose_without_selector(service: Document, objects: ClusterObjects) -> Diagnosis:

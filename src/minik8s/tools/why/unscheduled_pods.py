@@ -212,8 +212,9 @@ def _diagnose_obstacles(
     fix = _command_for_remedy_plan(pod, plan, objects)
     assumptions = ("fewer pods are enough" if step.is_fewer_pods else step.assumption for step in plan)
     assumption = ", and ".join(dict.fromkeys(filter(None, assumptions)))
-    why = f"{subject} is pending: {_describe_obstacles(name, plan, results)}"
-    return Diagnosis(why, fix, "" if fix else _SEE_NODES, assumption=assumption)
+    obstacles = _describe_obstacles(name, plan, results)
+    diagnosis = Diagnosis(f"{subject} is pending: {obstacles}", fix, "" if fix else _SEE_NODES, assumption=assumption)
+    return diagnosis.with_origin(("obstacles", "", obstacles))
 
 
 def _diagnose_fitting_pod(pod: Document, node_name: str, objects: ClusterObjects) -> Diagnosis:
@@ -273,7 +274,7 @@ def _diagnose_unavailable_nodes(
             fix = template_of(pod, objects).change_command(edits, pod)
             return Diagnosis(why, fix, assumption="its pods may be replaced, and only be spread over usable nodes")
     advice = node.advice or "Or add a node that accepts the pod."
-    return Diagnosis(why, node.fix, advice, assumption=node.assumption)
+    return Diagnosis(why, node.fix, advice, assumption=node.assumption, origin=node.origin)
 
 
 def _is_out_of_service(node: Document) -> bool:

@@ -160,6 +160,8 @@ def observe_own_request(attempt: UrlAttempt | None, target: Document) -> Observe
     url = urlsplit(request.words[-1])
     response = attempt.response
     result = f"gets the status {response.status}" if response.status else f"fails: {response.error}"
+    if request.is_connection_only and response.is_connected:
+        result = "is accepted, and no request was sent"
     what = "connection" if request.is_connection_only else "request"
     advice = "A change needs a few seconds. If this lasts, read the logs of the pods, and run `minik8s status`."
     if target["kind"] == "Service" and response.is_connected and not response.status:

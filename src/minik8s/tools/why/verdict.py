@@ -11,6 +11,8 @@ from msgspec.structs import replace
 
 from minik8s.tools.why.diagnosis import Diagnosis, EffectOnRequests, TriedRequest, unknown_diagnosis
 
+_ASK_FOR_URL = "That is neither success nor failure. If it serves HTTP, ask for a URL that should work: minik8s why URL"
+
 
 class RequestOutcome(Enum):
     """What a request has shown."""
@@ -71,6 +73,8 @@ def _weigh_against(findings: Sequence[Diagnosis], observed: ObservedRequest) -> 
     first = findings[0]
     if first.is_healthy and observed.outcome is RequestOutcome.WORKED and observed.is_asked_for:
         return replace(first, checked=("this request", *first.checked))
+    if first.is_healthy and observed.outcome is RequestOutcome.UNCLEAR:
+        return _with_result(unknown_diagnosis(first.cause, _ASK_FOR_URL).with_details(*first.details), observed, "but")
     if not _is_refuted(first, observed):
         return first
     for finding in findings:

@@ -42,6 +42,7 @@ from minik8s.tools.why.near_misses import nearest_object
 from minik8s.tools.why.pod_template import replace_command, template_of
 from minik8s.tools.why.shared_files import diagnose_shared_files
 from minik8s.tools.why.spec_edits import REMOVE, FieldEdit
+from minik8s.tools.why.start_times import while_starting
 from minik8s.tools.why.volume_holders import diagnose_volume_holder
 from minik8s.tools.why.volumes import diagnose_released, is_retained
 
@@ -54,6 +55,10 @@ _SET_BY_CONTROLLERS = ("volume.", "volume.beta.", "pv.")
 
 def diagnose_claim(claim: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a claim is not bound, or not resized."""
+    return _find_claim_problem(claim, objects).with_origin((CLAIMS, namespace_of(claim), name_of(claim)))
+
+
+def _find_claim_problem(claim: Document, objects: ClusterObjects) -> Diagnosis:
     subject = display_name(claim)
     phase = status_of(claim).get("phase")
     if phase == "Bound":
@@ -79,7 +84,7 @@ def diagnose_claims_of(pod: Document, objects: ClusterObjects) -> Diagnosis | No
     for volume, name in _claims_of(pod).items():
         claim = objects.get(CLAIMS, name, namespace)
         if objects.is_missing(CLAIMS, name, namespace) and name != f"{name_of(pod)}-{volume}":
-            return diagnose_missing_claim(pod, volume, name, objects)
+            return diagnose_missing_claim(pod, volume, name, objects).with_origin((CLAIMS, namespace, name))
         is_bound = claim is None or status_of(claim).get("phase") == "Bound"
         if claim and not is_bound and (diagnosis := diagnose_claim(claim, objects)).is_problem:
             return diagnosis
@@ -95,7 +100,7 @@ def diagnose_refused_claims_of(pod: Document, objects: ClusterObjects) -> Diagno
         class_name = _class_of(claim)
         storageclass = objects.get(CLASSES, class_name) if class_name else None
         if storageclass and (failure := _diagnose_provisioning(claim, storageclass["provisioner"], objects)):
-            return failure
+            return failure.with_origin((CLAIMS, namespace_of(pod), name))
     return None
 
 
@@ -197,6 +202,7 @@ def _diagnose_pending(claim: Document, objects: ClusterObjects) -> Diagnosis:
         return failure
     why = f"{subject}: the provisioner {provisioner} of its StorageClass has not created a volume"
     diagnosis = Diagnosis(why, advice=f"Check whether {provisioner} is installed and running.")
+    diagnosis = while_starting(diagnosis, claim["metadata"].get("creationTimestamp"))
     return _with_other_class(diagnosis, claim, objects)
 
 

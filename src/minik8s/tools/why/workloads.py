@@ -29,8 +29,8 @@ from minik8s.tools.why.cluster_objects import (
     container_statuses,
     display_name,
     is_spec_observed,
+    key_of,
     owned_by,
-    owned_by_any,
     to_model,
 )
 from minik8s.tools.why.conditions import condition_table
@@ -70,6 +70,7 @@ def diagnose_workload(workload: Document, objects: ClusterObjects) -> Diagnosis:
         mistake = _diagnose_working_workload(workload, pods, objects)
         if mistake and (mistake.is_current_problem or not diagnosis.is_past):
             diagnosis = mistake
+    diagnosis = diagnosis.with_origin(key_of(template_of(workload, objects).owner))
     rows = tuple((name_of(pod), status_of(pod).get("phase") or "-", _ready_column_text(pod)) for pod in pods)
     table = DetailsTable("Pods", ("POD", "PHASE", "READY"), rows[:_PODS_MAX])
     return diagnosis.with_details(table, condition_table(workload), last_events_table(workload, objects))
@@ -361,7 +362,8 @@ def _current_pod_owner(workload: Document, objects: ClusterObjects) -> Document:
 
 def _pods_of(workload: Document, objects: ClusterObjects) -> list[Document]:
     owners = replicasets_of(workload, objects) if workload["kind"] == "Deployment" else [workload]
-    return owned_by_any(owners, objects.list_or_raise("pods", namespace_of(workload)))
+    objects.list_or_raise("pods", namespace_of(workload))
+    return [pod for owner in owners for pod in objects.list_owned("pods", owner)]
 
 
 def _pod_refusal_message(owner: Document, objects: ClusterObjects) -> str:
