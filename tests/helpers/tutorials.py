@@ -15,7 +15,7 @@ from tests.e2e.harness import ROOT
 
 FOLDER = ROOT / "docs/tutorials"
 _BLOCK = re.compile(r"^```(shell|diff)\n(.*?)^```\n(?:```text\n(.*?)^```\n)?", re.MULTILINE | re.DOTALL)
-_VARYING_WORDS = re.compile(r"\bweb-\w+-\w+|\d+(\.\d+)?|(?<=disturbance)s|(?<=\brun)s")  # also some plurals
+_VARYING_WORDS = re.compile(r"\bweb-\w+(-\w+)?|\d+(\.\d+)?|(?<=disturbance)s|(?<=\brun)s")  # also some plurals
 _ATTEMPTS = 5
 
 

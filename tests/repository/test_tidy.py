@@ -109,7 +109,7 @@ ORDER = {
         request cel rules schemas resources removed_versions resource_registry
         version_conversion fields reads
         webhooks authn authz
-        admission writes extensions handler
+        admission writes extensions recent_writes handler
         fairness audit request_lifecycle streams faults
         virtual_resources aggregation rest grpc_errors grpc_health grpc
         builtin_objects core server in_process

@@ -161,7 +161,7 @@ def command(
     try:
         return make_manager(
             config,
-            Client(transport, field_manager="cloud-controller-manager"),
+            Client(transport, field_manager="cloud-controller-manager", component="cloud"),
             clock=SystemClock(),
             rng=ids.system_random(),
             identity=identity,

@@ -281,7 +281,7 @@ def command(
     )
     return make_manager(
         config,
-        Client(transport, field_manager="kube-controller-manager"),
+        Client(transport, field_manager="kube-controller-manager", component="controllers"),
         clock=SystemClock(),
         rng=ids.system_random(),
         identity=identity,

@@ -45,7 +45,7 @@ class ClusterDiskDriver:
         clock = SystemClock()
         rng = ids.system_random()
         driver = DisksDriver(self.root, _MACHINE, self.kubelets, clock)
-        client = Client(self.transport, field_manager="storage")
+        client = Client(self.transport, field_manager="storage", component="storage")
         first_kubelet_root = next(iter(self.kubelets.values()))  # The driver has a socket for each; any one will do.
         socket = str(driver_socket_path(first_kubelet_root))
         async with asyncio.TaskGroup() as group:

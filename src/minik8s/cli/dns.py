@@ -99,7 +99,7 @@ def command(
     from minik8s.node.dns.dns import Config, DnsComponent
     from minik8s.node.dns.upstream_query import ServerAddress
 
-    client = Client(build_grpc_transport(**server), field_manager="dns")
+    client = Client(build_grpc_transport(**server), field_manager="dns", component="dns")
     config = Config(
         address=ServerAddress(bind_address, port),
         domain=cluster_domain.strip(".").lower(),

@@ -4,6 +4,7 @@ import re
 import sys
 import time
 from collections.abc import Iterable, Iterator
+from functools import cache, partial
 from pathlib import Path
 
 import click
@@ -13,12 +14,12 @@ from minik8s.api.authorization_v1 import SELFSUBJECTACCESSREVIEWS
 from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.api.redaction import Redactor
 from minik8s.api.syntax.duration import parse_duration_s
+from minik8s.cli.history_tree import print_tree
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.clients.api import admin_api
-from minik8s.cluster.clients.request_log import read_requests_logged_so_far
-from minik8s.cluster.clients.revisions import to_object_version
-from minik8s.cluster.clients.store_members import StoreCallError, watch_key_range
+from minik8s.cluster.clients.revisions import follow_object_versions
+from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
@@ -26,13 +27,14 @@ from minik8s.cluster.processes.other_machines import not_running_error
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.time.clock import rfc3339
 from minik8s.kubectl.connection.command_line import parse
-from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.tools.timeline.build import TimelineSources
-from minik8s.tools.timeline.collect import read_timeline_sources
+from minik8s.tools.timeline.collect import read_requests, read_timeline_sources
+from minik8s.tools.timeline.document import ObjectIdentity
 from minik8s.tools.timeline.field_changes import field_changes
+from minik8s.tools.timeline.object_tree import TreeRoot
 from minik8s.tools.timeline.object_versions import (
     VersionWithPredecessor,
     find_store_key,
@@ -63,6 +65,12 @@ _AUDIT_DELAY_S = 0.1  # The audit log has a request shortly after the store has 
     metavar="REVISION|TIME",
     help="Print the object as it was at a resourceVersion (128), at a time (2026-01-02T15:04:05Z), or some time ago "
     "(5m).  [default: list all versions]",
+)
+@click.option(
+    "--tree",
+    is_flag=True,
+    help="Also list the writes to what the object owns or feeds, such as pods and EndpointSlices. Refused with --at or "
+    "--output.  [default: only the object]",
 )
 @click.option(
     "--follow",
@@ -103,6 +111,7 @@ def command(
     words: tuple[str, ...],
     namespace: str,
     at: str | None,
+    tree: bool,
     follow: bool,
     output: str | None,
     show_secrets: bool,
@@ -118,12 +127,13 @@ def command(
 
     \b
     minik8s history deployment/web
+    minik8s history deployment/web --tree
     minik8s history secret/password -n shop
     minik8s history pod/web-0 --at 5m
     minik8s history configmap/settings --follow
     """
-    if follow and (at or output):
-        raise click.UsageError("--follow cannot be used with --at or --output")
+    if (follow or tree) and (at or output):
+        raise click.UsageError(f"{'--follow' if follow else '--tree'} cannot be used with --at or --output")
     try:
         with exit_with_message_on_error(ClusterError, StoreCallError):
             directory = select_cluster_directory(name, data_dir)
@@ -135,31 +145,44 @@ def command(
 
             kubectl = _kubectl_context(cluster, directory, kubeconfig, context, namespace)
             all_records = read_timeline_sources(cluster, directory)
-            records = _object_timeline_sources(kubectl, all_records, words)
+            root = _find_readable_object(kubectl, words)
             redactor = new_redactor()
             if not show_secrets:
                 redactor.remember_secret_values(read_secrets(cluster, directory, all_records.versions))
 
+            if tree:
+                may_get = cache(partial(_may_get_identity, kubectl))
+                hiding = None if show_secrets else redactor
+                print_tree(cluster, directory, all_records, root, redactor=hiding, may_get=may_get, follow=follow)
+                return
+            records = _object_timeline_sources(all_records, root)
             if at or output:
                 _print_objects(records, redactor, at=at, output=output or "yaml", show_secrets=show_secrets)
             else:
-                _print_table(cluster, directory, records, redactor, follow=follow, show_secrets=show_secrets)
+                newest = all_records.versions[-1].revision if follow else 0
+                _print_table(cluster, directory, records, redactor, follow_after=newest, show_secrets=show_secrets)
     except CommandError as error:
         click.echo(error.message(), err=True)
         sys.exit(error.code)
 
 
 def _print_table(
-    cluster: Cluster, directory: Path, records: TimelineSources, redactor: Redactor, *, follow: bool, show_secrets: bool
+    cluster: Cluster,
+    directory: Path,
+    records: TimelineSources,
+    redactor: Redactor,
+    *,
+    follow_after: int,
+    show_secrets: bool,
 ) -> None:
-    """Print a row for each version of the object. With `follow`, also for new versions, in the same columns."""
+    """Print a row for each version of the object. With `follow_after`, also for those after this revision."""
     widths: list[int] = []
     rows = [_redacted_row(version, redactor) for version in versions_of(records)]
     click.echo(align_columns("\n".join([_HEADER, *rows]), remembered=widths))
-    if not follow:
+    if not follow_after:
         return
     api = admin_api(cluster, directory)
-    for version in _watch_new_versions(cluster, directory, records):
+    for version in _watch_new_versions(cluster, directory, records, after=follow_after):
         redactor.remember_secret_values([] if show_secrets else list_secrets(api))
         click.echo(align_columns(_redacted_row(version, redactor), remembered=widths))
 
@@ -201,40 +224,41 @@ def _kubectl_context(
     return CommandContext(parsed)
 
 
-def _object_timeline_sources(
-    kubectl: CommandContext, records: TimelineSources, words: tuple[str, ...]
-) -> TimelineSources:
-    """Return the records of one object. Raises CommandError if there are none, or if the user may not read it."""
+def _find_readable_object(kubectl: CommandContext, words: tuple[str, ...]) -> TreeRoot:
+    """Return the object that the arguments name. Raises CommandError, also if the user may not read it."""
     parts = words[0].split("/") if len(words) == 1 else list(words)  # `pod/web` or `pod web`
     if len(parts) != 2 or not all(parts) or "/" in "".join(parts):
         raise CommandError("name one object, such as pod/web")
     kind, name = parts
     resource = kubectl.discovery.find_resource(kind)
     namespace = kubectl.namespace if resource.is_namespaced else ""
-    _check_permission(kubectl, resource, namespace, name)
-    key = find_store_key(records.versions, resource.plural, resource.group, namespace, name)
+    if not _may_get(kubectl, group=resource.group, resource=resource.plural, namespace=namespace, name=name):
+        in_namespace = f' in the namespace "{namespace}"' if namespace else ""
+        raise CommandError(f'you may not get {resource.plural} "{name}"{in_namespace}, so you cannot see its history')
+    return TreeRoot(resource.group, resource.plural, namespace, name)
+
+
+def _object_timeline_sources(records: TimelineSources, root: TreeRoot) -> TimelineSources:
+    """Return the records of one object. Raises CommandError if there are none."""
+    key = find_store_key(records.versions, root.resource, root.group, root.namespace, root.name)
     if not key:
-        in_namespace = f" in namespace {namespace}" if namespace else ""
-        raise CommandError(f'no version of {resource.plural} "{name}"{in_namespace} is known')
+        in_namespace = f" in namespace {root.namespace}" if root.namespace else ""
+        raise CommandError(f'no version of {root.resource} "{root.name}"{in_namespace} is known')
     return records_for_key(records, key)
 
 
-def _check_permission(kubectl: CommandContext, resource: DiscoveredResource, namespace: str, name: str) -> None:
-    attributes = {
-        "verb": "get",
-        "group": resource.group,
-        "resource": resource.plural,
-        "namespace": namespace,
-        "name": name,
-    }
+def _may_get_identity(kubectl: CommandContext, identity: ObjectIdentity) -> bool:
+    group = identity.api_version.rpartition("/")[0]
+    return _may_get(kubectl, group=group, resource=identity.resource, namespace=identity.namespace, name=identity.name)
+
+
+def _may_get(kubectl: CommandContext, **attributes: str) -> bool:
     review = {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SelfSubjectAccessReview",
-        "spec": {"resourceAttributes": attributes},
+        "spec": {"resourceAttributes": {"verb": "get", **attributes}},
     }
-    if not kubectl.rest.request_document("POST", SELFSUBJECTACCESSREVIEWS.path(), review)["status"]["allowed"]:
-        in_namespace = f' in the namespace "{namespace}"' if namespace else ""
-        raise CommandError(f'you may not get {resource.plural} "{name}"{in_namespace}, so you cannot see its history')
+    return bool(kubectl.rest.request_document("POST", SELFSUBJECTACCESSREVIEWS.path(), review)["status"]["allowed"])
 
 
 def _redact_object_version(version: VersionWithPredecessor, redactor: Redactor) -> VersionWithPredecessor:
@@ -308,26 +332,22 @@ def _format_versions(versions: Iterable[VersionWithPredecessor], output: str) ->
 
 
 def _watch_new_versions(
-    cluster: Cluster, directory: Path, records: TimelineSources
+    cluster: Cluster, directory: Path, records: TimelineSources, *, after: int
 ) -> Iterator[VersionWithPredecessor]:
-    """Yield the versions that are made from now on."""
+    """Yield the versions that are made after a revision."""
     identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
     last = records.versions[-1]
-    key = f"/registry/{last.key}".encode()
-    with watch_key_range(
-        cluster.store_urls[0], identity, key, key + b"\0", first_revision=last.revision + 1
-    ) as responses:
-        for response in responses:
-            now_ms = time.time() * 1000
-            time.sleep(_AUDIT_DELAY_S)
-            new_versions = [to_object_version(event.kv) for event in response.events]
-            records = msgspec.structs.replace(
-                records,
-                versions=[*records.versions, *new_versions],
-                requests=read_requests_logged_so_far(cluster, directory) if cluster.logs_requests else (),
-                seen_ms={**records.seen_ms, **{version.revision: now_ms for version in new_versions}},
-                now_ms=now_ms,
-            )
-            if new_versions:
-                first_revision = new_versions[0].revision
-                yield from (version for version in versions_of(records) if version.change.revision >= first_revision)
+    for versions in follow_object_versions(cluster.store_urls, identity, after=after):
+        if not (new_versions := [version for version in versions if version.key == last.key]):
+            continue
+        now_ms = time.time() * 1000
+        time.sleep(_AUDIT_DELAY_S)
+        records = msgspec.structs.replace(
+            records,
+            versions=[*records.versions, *new_versions],
+            requests=read_requests(cluster, directory),
+            seen_ms={**records.seen_ms, **{version.revision: now_ms for version in new_versions}},
+            now_ms=now_ms,
+        )
+        first_revision = new_versions[0].revision
+        yield from (version for version in versions_of(records) if version.change.revision >= first_revision)

@@ -121,7 +121,7 @@ def command(
     from minik8s.node.ingress.ingress import Config, IngressController
 
     raise_open_files_limit()
-    client = Client(build_grpc_transport(**server), field_manager="ingress-controller")
+    client = Client(build_grpc_transport(**server), field_manager="ingress-controller", component="ingress")
     if gateway_cidr:
         try:
             IPv4Network(gateway_cidr)

@@ -419,7 +419,7 @@ def command(
         find_running_pod=functools.partial(_find_running_pod, root_dir.absolute().parent),
         registered_names=_registered_names(cluster_dir) if node_mounts is not None else {},
     )
-    client = Client(build_grpc_transport(**server), field_manager="kubelet")
+    client = Client(build_grpc_transport(**server), field_manager="kubelet", component="kubelet")
     volume_reader = None
     if bool(volume_reader_certificate) != bool(volume_reader_key):
         raise click.UsageError("--volume-reader-certificate and --volume-reader-key must be used together")
@@ -428,7 +428,7 @@ def command(
             "client_certificate": volume_reader_certificate,
             "client_key": volume_reader_key,
         }
-        volume_reader = Client(build_grpc_transport(**as_reader), field_manager="kubelet")
+        volume_reader = Client(build_grpc_transport(**as_reader), field_manager="kubelet", component="kubelet")
     return Kubelet(config, client, clock=SystemClock(), rng=ids.system_random(), volume_reader=volume_reader)
 
 

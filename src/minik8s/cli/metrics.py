@@ -98,4 +98,6 @@ def command(
         allowed_names=tuple(name.strip() for name in requestheader_allowed_names.split(",") if name.strip()),
         resolution_s=metric_resolution,
     )
-    return MetricsServer(config, Client(transport, field_manager="metrics-server"), clock=SystemClock())
+    return MetricsServer(
+        config, Client(transport, field_manager="metrics-server", component="metrics"), clock=SystemClock()
+    )

@@ -416,7 +416,9 @@ class _NodeBuilder:
 
         assert self.shared_transport is not None
         client = Client(
-            self.shared_transport.acting_as(SIMULATION_USER, ("system:masters",)), field_manager="simulation"
+            self.shared_transport.acting_as(SIMULATION_USER, ("system:masters",)),
+            field_manager="simulation",
+            component="simulation",
         )
         storage = make_storage_manager(client, clock=self.clock, rng=self.rng)
         return NodePool(config, client, build_with_certificate, clock=self.clock, rng=self.rng, services=[storage])
@@ -470,11 +472,13 @@ class _NodeBuilder:
                 client_certificate=identity.cert_file,
                 client_key=identity.key_file,
             )
-            return Client(transport, field_manager="kubelet")
+            return Client(transport, field_manager="kubelet", component="kubelet")
         as_node = self.shared_transport.acting_as(f"system:node:{node}", ("system:nodes",))
         if self.faults:
-            return Client(CuttableTransport(as_node, self.faults, node, self.server), field_manager="kubelet")
-        return Client(as_node, field_manager="kubelet")
+            return Client(
+                CuttableTransport(as_node, self.faults, node, self.server), field_manager="kubelet", component="kubelet"
+            )
+        return Client(as_node, field_manager="kubelet", component="kubelet")
 
     def _read_identity(self, node: str) -> Identity:
         certificate = _certificate_path(self.certificates_dir, f"{node}.crt")

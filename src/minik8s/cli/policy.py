@@ -89,7 +89,7 @@ def command(
     from minik8s.node.policy.policy import Config, NetworkPolicyAgent
 
     addresses = dict(_parse_controller_address(text) for text in ingress_controller.split(",") if text)
-    client = Client(build_grpc_transport(**server), field_manager="network-policies")
+    client = Client(build_grpc_transport(**server), field_manager="network-policies", component="policy")
     config = Config(
         node=hostname_override.lower(),
         dns_ip=_canonical(cluster_dns, ip_address, flag="--cluster-dns"),

@@ -157,7 +157,7 @@ def command(
     if uses_kernel_rules:
         _check_cluster_cidr(cluster_cidr, proxy_mode)
     raise_open_files_limit()
-    client = Client(build_grpc_transport(**server), field_manager="kube-proxy")
+    client = Client(build_grpc_transport(**server), field_manager="kube-proxy", component="proxy")
     config = Config(
         mode=proxy_mode,
         node_ports_ip=nodeport_address,

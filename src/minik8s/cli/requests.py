@@ -26,6 +26,7 @@ def command(name: str | None, data_dir: Path | None, meant: RequestFilter, outpu
 
     \b
     minik8s requests --user-agent 'kopf*' --namespace shop
+    minik8s requests --user 'system:*'
     minik8s requests --verbs update,patch --resources 'deployments*'
     """
     with exit_with_message_on_error(ClusterError):

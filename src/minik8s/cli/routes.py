@@ -82,7 +82,7 @@ def command(
 
     key = _read_wireguard_key(key_file) if key_file else b""
     config = Config(cluster_cidr, tunnel=Tunnel(network, node_ip, key) if network else None, gateway=gateway)
-    client = Client(build_grpc_transport(**server), field_manager="routes")
+    client = Client(build_grpc_transport(**server), field_manager="routes", component="routes")
     return NodeRouteController(config, client, clock=SystemClock(), rng=ids.system_random())
 
 

@@ -122,7 +122,7 @@ def command(
                 machine=current_machine_route(),
                 replaces_other_schedulers=replace_other_schedulers,
             ),
-            Client(transport, field_manager="kube-scheduler"),
+            Client(transport, field_manager="kube-scheduler", component="scheduler"),
             clock=SystemClock(),
             rng=ids.system_random(),
             identity=identity,

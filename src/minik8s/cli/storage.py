@@ -42,7 +42,7 @@ def command(
     from minik8s.client.client import Client
     from minik8s.control.csi.manager import StorageControllers
 
-    client = Client(transport, field_manager="storage")
+    client = Client(transport, field_manager="storage", component="storage")
     return StorageControllers(
         csi_address,
         client,

@@ -13,6 +13,7 @@ from minik8s.api.documents import is_terminating
 from minik8s.cli.options.table import format_table
 from minik8s.cli.why_faults import describe_lasting_faults, find_lasting_faults, with_lasting_faults
 from minik8s.cluster.directory.cluster import ClusterError, list_cluster_names, load_cluster
+from minik8s.kit.data.terminal_text import to_printable_line
 from minik8s.kit.process.advice import find_default_data_directory
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError
@@ -22,7 +23,7 @@ from minik8s.tools.why.diagnosis_runner import diagnose_denied_action, diagnose_
 from minik8s.tools.why.observations import UNSUPPORTED_METHOD_STATUSES
 from minik8s.tools.why.permissions import UserAction, account_groups
 from minik8s.tools.why.survey import Survey, has_failed_request
-from minik8s.tools.why.survey_output import format_survey_json, format_survey_text, to_printable_line
+from minik8s.tools.why.survey_output import format_survey_json, format_survey_text
 from minik8s.tools.why.survey_runner import survey_cluster
 from minik8s.tools.why.url_requests import PublishedAddresses
 

@@ -5,6 +5,7 @@ whole object, as fields that the model does not know would be lost.
 """
 
 from collections.abc import Mapping, Sequence
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, Generic
 
@@ -16,6 +17,9 @@ from minik8s.api.request import JSON, MERGE_PATCH, Request, Response
 from minik8s.client.transport import Transport, WatchStream
 
 _encode = msgspec.json.Encoder().encode
+
+running_controller: ContextVar[str] = ContextVar("running_controller")
+"""The name of the controller that the current task belongs to. Controllers of one process share their client."""
 
 
 class _ListMeta(msgspec.Struct):
@@ -43,7 +47,9 @@ class ObjectList(Generic[T]):
 class Client:
     """Typed access to the API of one cluster, over any transport. `field_manager` is the name for its writes."""
 
-    def __init__(self, transport: Transport, *, field_manager: str) -> None:
+    def __init__(self, transport: Transport, *, field_manager: str, component: str = "") -> None:
+        """A `component` of minik8s has the user agent `minik8s-COMPONENT`, with `/CONTROLLER` in one of several."""
+        self._component = component
         self.transport = transport
         self._field_manager = field_manager
 
@@ -178,6 +184,10 @@ class Client:
         content_type: str = JSON,
     ) -> Response:
         request = _build_request(verb, kind, namespace, name, subresource, body, query=query, content_type=content_type)
+        if self._component:
+            controller = running_controller.get(self._component)
+            suffix = "" if controller == self._component else f"/{controller}"
+            request = msgspec.structs.replace(request, user_agent=f"minik8s-{self._component}{suffix}")
         return await self.transport.call(request)
 
 

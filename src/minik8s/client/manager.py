@@ -14,6 +14,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from minik8s.api.coordination_v1 import LEASES
 from minik8s.api.errors import StatusError
+from minik8s.client.client import running_controller
 from minik8s.client.context import Context, ControllerConfig, Reconciler, Watch
 from minik8s.client.controller import Controller
 from minik8s.client.informer import Handler, Informer, stale_watches_error
@@ -135,6 +136,7 @@ class Manager:
     ) -> None:
         await self._wait_for_caches(cache_waits, self._sync_timeouts_s.get(controller.name))
         await self._enqueue_all_objects(controller.queue)
+        running_controller.set(controller.name)
         await controller.run()
 
     async def _wait_for_caches(

@@ -123,6 +123,7 @@ class GrpcTransport:
     async def _call_with_retries(self, request: Request) -> Response:
         path = f"/{SERVICE}/{_METHODS[request.verb]}"
         message = _request_message(request).SerializeToString()
+        metadata = (("user-agent", request.user_agent), *self._metadata) if request.user_agent else self._metadata
         loop = asyncio.get_running_loop()
         begun_s = loop.time()
         spent_s = 0.0
@@ -131,7 +132,7 @@ class GrpcTransport:
                 channel = self._next_connected_channel() or await self._wait_for_channel(
                     self._server_search_s - spent_s
                 )
-                encoded = await self._call_server(channel, path, message, self._timeout_s - spent_s)
+                encoded = await self._call_server(channel, path, message, metadata, self._timeout_s - spent_s)
                 response = api_pb2.Response.FromString(encoded)
             except RpcError as failure:
                 error = _to_status_error(failure)
@@ -145,12 +146,14 @@ class GrpcTransport:
                 continue
             return Response(response.body, response.revision, response.code or 200, tuple(response.warnings))
 
-    async def _call_server(self, channel: Channel, path: str, message: bytes, timeout_s: float) -> bytes:
+    async def _call_server(
+        self, channel: Channel, path: str, message: bytes, metadata: Sequence[tuple[str, str]], timeout_s: float
+    ) -> bytes:
         server = self._servers[channel]
         has_response = False
         server.begin_request()
         try:
-            response = await channel.call(path, message, timeout_s=timeout_s, metadata=self._metadata)
+            response = await channel.call(path, message, timeout_s=timeout_s, metadata=metadata)
             has_response = True
         except RpcError as failure:
             has_response = STATUS_METADATA in failure.details

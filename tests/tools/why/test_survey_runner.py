@@ -12,7 +12,7 @@ from minik8s.testing import Cluster
 from minik8s.tools.why import survey_runner
 
 pytestmark = pytest.mark.long
-PASSWORD = "correct-horse-battery"  # noqa: S105
+PASSWORD = "correct-horse-battery"
 
 
 @pytest.fixture(scope="module")

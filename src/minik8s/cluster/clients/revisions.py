@@ -1,6 +1,7 @@
 """Reads the earlier versions of objects from the store, which keeps them until a compaction."""
 
 from collections.abc import Iterator, Sequence
+from itertools import cycle
 
 import msgspec
 
@@ -74,6 +75,31 @@ def read_object_versions(urls: Sequence[str], identity: Identity | None, *, afte
         except StoreCallError as error:
             reasons.append(str(error))
     raise StoreCallError("; ".join(reasons))
+
+
+def follow_object_versions(
+    urls: Sequence[str], identity: Identity | None, *, after: int
+) -> Iterator[list[ObjectVersion]]:
+    """Yield the versions of objects after a revision as they are made, each once. If a member fails, another goes on.
+
+    Raises StoreCallError if no member responds, or if the store has compacted the next versions.
+    """
+    reasons: list[str] = []
+    for url in cycle(urls):
+        try:
+            with watch_key_range(url, identity, _ROOT, _END, first_revision=after + 1) as responses:
+                for response in responses:
+                    if response.compact_revision:
+                        raise StoreCallError(f"the store has compacted the revisions after {after}")
+                    if response.events:
+                        reasons.clear()
+                        after = response.events[-1].kv.mod_revision
+                        yield [to_object_version(event.kv) for event in response.events]
+            reasons.append(f"{url.partition('://')[2]}: the watch has ended")
+        except StoreCallError as error:
+            reasons.append(str(error))
+        if len(reasons) > len(urls):
+            raise StoreCallError("; ".join(dict.fromkeys(reasons)))
 
 
 def _read_member_revisions(url: str, identity: Identity | None, after: int, last: int) -> ObjectVersionRange:

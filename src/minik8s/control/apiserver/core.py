@@ -47,6 +47,7 @@ from minik8s.control.apiserver.extensions.definitions import CrdTracker
 from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.apiserver.reads.reader import Reader
 from minik8s.control.apiserver.reads.watch_cache import WatchCache, WatchCacheConfig
+from minik8s.control.apiserver.recent_writes import RecentWrites
 from minik8s.control.apiserver.request.users import SERVER
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
@@ -164,6 +165,7 @@ class ApiServerCore:
             pipeline=WritePipeline(self.registry, event_leases, self._admission, clock=clock, rng=rng),
             reader=Reader(self.registry, self.cache, rng=rng),
             authorizer=self.authorizer,
+            recent_writes=RecentWrites(clock),
             remote_reads=AggregatedApiReader(self.aggregator, self.served),
         )
         self._object_reader = object_reader

@@ -24,6 +24,7 @@ from minik8s.control.apiserver.reads import watch_conversion
 from minik8s.control.apiserver.reads.reader import Reader
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
+from minik8s.control.apiserver.recent_writes import RecentWrites
 from minik8s.control.apiserver.request import authorization as authz
 from minik8s.control.apiserver.request import delete_options, endpoints_and_verbs, options
 from minik8s.control.apiserver.request.authorization import Authorizer
@@ -77,12 +78,14 @@ class KubernetesApi:
         reader: Reader,
         pipeline: WritePipeline,
         authorizer: Authorizer,
+        recent_writes: RecentWrites,
         remote_reads: AggregatedApiReader | None = None,
     ) -> None:
         self.served = served
         self.reader = reader
         self.pipeline = pipeline
         self.authorizer = authorizer
+        self.recent_writes = recent_writes
         self.remote_reads = remote_reads
         self.answers: dict[tuple[str, str], Answer] = {}  # the handlers of virtual resources, by group and name
         self.first_policy: asyncio.Event | None = None  # exists only while the default RBAC roles are being created
@@ -229,6 +232,8 @@ class UserRequestHandler:
                     response = await self._serve_write(self._make_write_call(resource, request))
                 except RecursionError:  # from decoding, merging or copying the body
                     raise errors.bad_request("the body of the request exceeded max depth") from None
+                finally:
+                    self._api.recent_writes.add(self._user.name, request)
                 if resource.group == RBAC_GROUP:  # The authorizer reads the cache, so the next request sees the change.
                     await self._api.reader.wait_for_revision(response.revision)
                 return response

@@ -135,8 +135,9 @@ def encode_request_headers(path: str, authority: str, metadata: Sequence[tuple[s
         encode_indexed_name_field(_AUTHORITY, authority.encode()),
         _GRPC,
         encode_literal_field(b"te", b"trailers"),
-        encode_indexed_name_field(_USER_AGENT, b"minik8s"),
     ]
+    if all(name != "user-agent" for name, _ in metadata):
+        fields.append(encode_indexed_name_field(_USER_AGENT, b"minik8s"))
     fields += [encode_literal_field(name.encode(), value.encode()) for name, value in metadata]
     return b"".join(fields)
 

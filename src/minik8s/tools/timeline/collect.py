@@ -1,11 +1,13 @@
 """Reads what is known about the run of a cluster on this machine, for its timeline."""
 
 from collections.abc import Iterator
+from contextlib import closing
 from math import inf
 from pathlib import Path
 
 import msgspec
 
+from minik8s.cluster.clients.recent_writes import RecentWritesReader
 from minik8s.cluster.clients.request_log import LoggedRequest, read_requests_logged_so_far
 from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange, read_object_versions
 from minik8s.cluster.clients.store_members import StoreCallError, fetch_member_status
@@ -66,7 +68,7 @@ def read_timeline_sources(cluster: Cluster, directory: Path, since_ms: float = 0
         versions, seen_ms = _merge_with_archive(directory, revisions)
 
     # The requests are read after the versions, so that the audit log contains those that made them.
-    requests = _logged_requests(cluster, directory)
+    requests = read_requests(cluster, directory)
     records = read_component_sources(cluster, directory)
     return msgspec.structs.replace(records, versions=versions, seen_ms=seen_ms, requests=requests)
 
@@ -121,8 +123,12 @@ def read_components(directory: Path) -> ComponentHistory:
     return in_cluster_time(history, faults)
 
 
-def _logged_requests(cluster: Cluster, directory: Path) -> list[LoggedRequest]:
-    return read_requests_logged_so_far(cluster, directory) if cluster.logs_requests else []
+def read_requests(cluster: Cluster, directory: Path) -> list[LoggedRequest]:
+    """Return the requests in the audit logs, or else the writes that the API servers remember."""
+    if cluster.logs_requests:
+        return read_requests_logged_so_far(cluster, directory)
+    with closing(RecentWritesReader(cluster, directory)) as recent:
+        return recent.read_new()
 
 
 def _component_log_lines(folder: Path) -> Iterator[LogLine]:

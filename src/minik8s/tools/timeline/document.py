@@ -58,6 +58,17 @@ class ApiRequest(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     fault: str = ""  # the injected fault that hit it: lost
 
 
+class ChangeCause(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
+    """What led to the change of `object` in `revision`: another change, or the marker of a fault."""
+
+    object: int
+    revision: int
+    cause_object: int | None = None
+    cause_revision: int | None = None
+    fault_at_ms: float | None = None
+    fault_component: str = ""
+
+
 class TimelineMarker(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Something that happened to a component or the cluster."""
 
@@ -117,6 +128,7 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     objects: list[ObjectIdentity] = []
     changes: list[TimelineObjectChange] = []
     requests: list[ApiRequest] = []
+    causes: list[ChangeCause] = []
     marks: list[TimelineMarker] = []
     members: list[MemberState] = []
     components: list[ComponentState] = []

@@ -10,7 +10,7 @@ from minik8s.api.documents import Document
 from minik8s.cluster.clients.revisions import ObjectVersion
 from minik8s.kit.data.json_tree import apply_merge_patch
 from minik8s.tools.timeline.build import TimelineSources, build_timeline, timed_versions
-from minik8s.tools.timeline.document import ApiRequest, ObjectIdentity, TimelineObjectChange
+from minik8s.tools.timeline.document import ApiRequest, ObjectIdentity, Timeline, TimelineObjectChange
 from minik8s.tools.timeline.object_history import decode_version, resource_of
 
 
@@ -46,7 +46,11 @@ def records_for_key(records: TimelineSources, key: str) -> TimelineSources:
 
 def versions_of(records: TimelineSources) -> Iterator[VersionWithPredecessor]:
     """Yield the versions of the objects in `records`, in the order of their revisions."""
-    timeline = build_timeline(records, lambda secret: secret)  # Nothing of a Secret is hidden.
+    return versions_in(build_timeline(records, lambda secret: secret))  # Nothing of a Secret is hidden.
+
+
+def versions_in(timeline: Timeline) -> Iterator[VersionWithPredecessor]:
+    """Yield the version that each change of a timeline has made."""
     current: dict[int, Document] = {}  # the latest version of each object, by its id
     for change in timeline.changes:
         before = current.pop(change.object, None)

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator, Sequence
 
 from minik8s.api.documents import Document
+from minik8s.kit.data.terminal_text import to_printable_line
 from minik8s.tools.why.survey import Survey, SurveyEntry
 
 _NAMES_MAX = 6
@@ -100,8 +101,3 @@ def _entry_document(entry: SurveyEntry, flags: Sequence[str]) -> Document:
         "fixes": [{"command": command, "assumption": assumption} for command, assumption in commands.items()],
         "advice": entry.diagnoses[0].advice,
     }
-
-
-def to_printable_line(text: str) -> str:
-    """Returns text from the cluster as one line without control characters."""
-    return "".join(char if char.isprintable() else " " for char in text)

@@ -126,6 +126,7 @@ class _RestHandlers:
             dependencies.checks,
             dependencies.registry,
             dependencies.facts,
+            recent_writes=dependencies.api.recent_writes,
             fairness=dependencies.calls.fairness,
             clock=clock,
         )

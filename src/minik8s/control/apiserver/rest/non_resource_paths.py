@@ -3,6 +3,7 @@
 Called by `http` after authorization.
 """
 
+import re
 from collections.abc import Mapping
 
 from aiohttp import web
@@ -11,8 +12,10 @@ from prometheus_client.exposition import CONTENT_TYPE_LATEST
 
 from minik8s.api import errors
 from minik8s.api.request import JSON
+from minik8s.api.written_revisions import RECENT_WRITES_PATH
 from minik8s.control.apiserver.fairness import debug_pages
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
+from minik8s.control.apiserver.recent_writes import RecentWrites
 from minik8s.control.apiserver.rest import content_negotiation, responses, routes, zpages
 from minik8s.control.apiserver.rest.discovery_documents import DiscoveryDocuments
 from minik8s.control.apiserver.rest.http_caching import DocumentChangeTimes
@@ -32,6 +35,7 @@ class NonResourceHandler:
         registry: CollectorRegistry,
         facts: zpages.ServerProcessInfo,
         *,
+        recent_writes: RecentWrites,
         fairness: FairQueueing | None,
         clock: Clock,
     ) -> None:
@@ -39,6 +43,7 @@ class NonResourceHandler:
         self._checks = checks
         self._registry = registry
         self._process_info = facts
+        self._recent_writes = recent_writes
         self._fairness = fairness
         self._clock = clock
         self._change_times = DocumentChangeTimes(clock)
@@ -56,6 +61,8 @@ class NonResourceHandler:
             return web.Response(body=generate_latest(self._registry), headers={"Content-Type": CONTENT_TYPE_LATEST})
         if http.path == "/metrics/slis":
             return web.Response(body=self._indicators.render_metrics(), headers={"Content-Type": CONTENT_TYPE_LATEST})
+        if http.path == RECENT_WRITES_PATH:
+            return self._serve_recent_writes(http)
         if http.path in zpages.PATHS:
             return self._serve_zpage(http)
         if http.path.startswith(debug_pages.PATH) and (page := self._fairness_debug_page(http)):
@@ -91,6 +98,12 @@ class NonResourceHandler:
         if document.zipped and "gzip" in http.headers.get("Accept-Encoding", ""):
             return web.Response(body=document.zipped, headers=headers | {"Content-Encoding": "gzip"})
         return web.Response(body=document.body, headers=headers)
+
+    def _serve_recent_writes(self, http: web.Request) -> web.Response:
+        after = http.query.get("after", "0")
+        if not re.fullmatch(r"[0-9]{1,18}", after):
+            raise errors.bad_request("the parameter after must be a number of writes")
+        return web.Response(body=self._recent_writes.encode(int(after)), content_type=JSON)
 
     def _fairness_debug_page(self, http: web.Request) -> str | None:
         """Returns a debug page of API Priority and Fairness, or None."""

@@ -1,0 +1,119 @@
+"""Which change is linked to which. `tests/cli/test_history_tree.py` has the writes of real controllers."""
+
+from typing import Any
+
+import msgspec
+import pytest
+
+from minik8s.api.documents import Document
+from minik8s.tools.timeline.causes import with_causes
+from minik8s.tools.timeline.document import ApiRequest, ObjectIdentity, Timeline, TimelineMarker, TimelineObjectChange
+
+CONTROLLER = "system:kube-controller-manager"
+REACHED = {"observedGeneration": 1, "replicas": 1}
+WAITING = {"containerStatuses": [{"state": {"waiting": {"reason": "ContainerCreating"}}}]}
+
+
+class Store:
+    """A timeline in which revision N is made after N seconds."""
+
+    def __init__(self) -> None:
+        self.timeline = Timeline(cluster="test", start_ms=0, end_ms=0)
+        self._ids: dict[str, int] = {}
+
+    def put(self, user: str, kind: str, name: str, metadata: Document | None = None, **fields: Any) -> int:
+        namespace = "" if kind in ("Namespace", "Node") else "shop"
+        is_new = name not in self._ids
+        if is_new:
+            self._ids[name] = len(self.timeline.objects)
+            place = {"namespace": namespace, "name": name, "uid": f"{name}-{self._ids[name]}"}
+            self.timeline.objects.append(
+                ObjectIdentity(id=self._ids[name], kind=kind, api_version="v1", resource="", **place)
+            )
+        value = {"apiVersion": "v1", "kind": kind, "metadata": {"name": name} | (metadata or {})} | fields
+        return self._add(user, self._ids[name], "create" if is_new else "update", value)
+
+    def delete(self, user: str, name: str) -> int:
+        return self._add(user, self._ids.pop(name), "delete", None)
+
+    def owned_by(self, name: str) -> Document:
+        return {"ownerReferences": [{"uid": self.timeline.objects[self._ids[name]].uid, "controller": True}]}
+
+    def _add(self, user: str, object_id: int, type_: str, value: Document | None) -> int:
+        revision = len(self.timeline.changes) + 1
+        self.timeline.requests.append(ApiRequest(at_ms=0, user=user, verb="", path=""))
+        change = TimelineObjectChange(
+            at_ms=revision * 1000, revision=revision, object=object_id, type=type_, value=value
+        )
+        self.timeline.changes.append(msgspec.structs.replace(change, request=revision - 1 if user else None))
+        return revision
+
+    def cause_of(self, revision: int) -> int | str | None:
+        causes = [cause for cause in with_causes(self.timeline).causes if cause.revision == revision]
+        return (causes[0].cause_revision or causes[0].fault_component) if causes else None
+
+
+def replicaset(store: Store, user: str, generation: int, replicas: int, **fields: Any) -> int:
+    return store.put(user, "ReplicaSet", "web", {"generation": generation}, spec={"replicas": replicas}, **fields)
+
+
+def test_new_pod_is_linked_to_the_last_change_of_its_owner_and_not_to_its_creation() -> None:
+    store = Store()
+    replicaset(store, "alice", 1, 0)
+    scaled = replicaset(store, "bob", 2, 1)
+    assert store.cause_of(store.put(CONTROLLER, "Pod", "web-1", store.owned_by("web"))) == scaled
+
+
+def test_replacement_of_a_pod_is_not_blamed_on_a_spec_that_was_reached() -> None:
+    store = Store()
+    replicaset(store, "alice", 1, 1)
+    replicaset(store, CONTROLLER, 1, 1, status=REACHED)
+    replicaset(store, CONTROLLER, 1, 1, status=REACHED | {"replicas": 0})
+    assert store.cause_of(store.put(CONTROLLER, "Pod", "web-2", store.owned_by("web"))) is None
+
+
+@pytest.mark.parametrize("user", ["bob", ""])
+def test_write_of_a_person_or_of_an_unknown_author_has_no_cause(user: str) -> None:
+    store = Store()
+    replicaset(store, "alice", 1, 1)
+    assert store.cause_of(store.put(user, "Pod", "web-1", store.owned_by("web"))) is None
+
+
+@pytest.mark.parametrize(("is_optional", "is_back"), [(False, False), (True, False), (False, True)])
+def test_waiting_pod_is_linked_to_the_deletion_of_what_it_still_lacks(is_optional: bool, is_back: bool) -> None:
+    store = Store()
+    store.put("alice", "ConfigMap", "settings")
+    deleted = store.delete("bob", "settings")
+    if is_back:
+        store.put("bob", "ConfigMap", "settings")
+    replicaset(store, "alice", 1, 1)
+    spec = {"volumes": [{"configMap": {"name": "settings", "optional": is_optional}}]}
+    store.put(CONTROLLER, "Pod", "web-1", store.owned_by("web"), spec=spec)
+    waiting = store.put("system:node:n", "Pod", "web-1", store.owned_by("web"), spec=spec, status=WAITING)
+    assert store.cause_of(waiting) == (None if is_optional or is_back else deleted)
+
+
+def test_removal_leads_to_who_has_asked_for_it_or_for_that_of_the_namespace() -> None:
+    store = Store()
+    store.put("alice", "Namespace", "shop")
+    store.put("alice", "Secret", "token")
+    store.put("alice", "Pod", "web")
+    asked = store.put("bob", "Pod", "web", {"deletionTimestamp": "soon"})
+    ended = store.put("carol", "Namespace", "shop", {"deletionTimestamp": "soon"})
+    assert store.cause_of(store.delete("system:node:n", "web")) == asked
+    assert store.cause_of(store.delete(CONTROLLER, "token")) == ended
+
+
+@pytest.mark.parametrize(
+    ("component", "until_ms", "is_cause"), [("n", 9000, True), ("n", 1500, False), ("m", 9000, False)]
+)
+def test_lost_node_is_linked_only_to_its_own_fault_while_that_lasts(
+    component: str, until_ms: int, is_cause: bool
+) -> None:
+    store = Store()
+    store.timeline.marks.append(
+        TimelineMarker(at_ms=1200, until_ms=until_ms, type="fault", component=component, text="")
+    )
+    for status in ("True", "Unknown"):
+        lost = store.put(CONTROLLER, "Node", "n", status={"conditions": [{"type": "Ready", "status": status}]})
+    assert store.cause_of(lost) == (component if is_cause else None)
