@@ -3,15 +3,11 @@
 import shutil
 from pathlib import Path
 
-import msgspec
-
 from minik8s.store.backups import backup
 from minik8s.store.raft.messages import decode_batch
 from minik8s.store.raft.snapshots import SnapshotDirectory
 from minik8s.store.raft.wal import LogSegments
-from minik8s.store.state import commands
 from minik8s.store.state.state_machine import StoreStateMachine
-from minik8s.wire.etcd import rpc_pb2
 
 FILES = Path(__file__).parent / "store-1"
 KEYS = [b"key-1", b"key-2"]  # `key-0` was deleted.
@@ -46,14 +42,3 @@ def test_snapshot_written_by_the_first_release_is_restored(tmp_path: Path) -> No
 def test_backup_written_by_the_first_release_is_readable() -> None:
     with (FILES / "backup").open("rb") as file:
         assert keys(backup.read(file)) == KEYS
-
-
-def test_state_of_the_first_release_keeps_its_format_until_it_gets_a_role() -> None:
-    with (FILES / "backup").open("rb") as file:
-        machine = backup.read(file)
-    assert msgspec.msgpack.decode(next(machine.snapshot()))[0] == 1
-    machine.apply(commands.auth_command("RoleAdd", rpc_pb2.AuthRoleAddRequest(name="team").SerializeToString()))
-    assert msgspec.msgpack.decode(next(machine.snapshot()))[0] == 2
-    restored = StoreStateMachine()
-    restored.restore(machine.snapshot())
-    assert (keys(restored), restored.auth.role("team")) == (KEYS, [])

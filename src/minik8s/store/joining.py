@@ -14,7 +14,7 @@ from minik8s.store.initial_cluster import InitialCluster, assigned_id
 from minik8s.store.join_rules import confirmed_roster, joined_cluster, own_raft_name
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import MemberDataLost
-from minik8s.store.raft.messages import Message, PeerHandshake, Roster
+from minik8s.store.raft.messages import Message, Roster
 from minik8s.store.raft.peer_protocol import peer_tls_contexts
 from minik8s.store.raft.peer_queries import query_roster
 from minik8s.store.raft.snapshots import RESTORED_INDEX, RESTORED_TERM
@@ -69,8 +69,6 @@ class IdentityLookup:
         while answer_count < len(self._queries):
             answer = await self._answers.get()
             answer_count += 1
-            if isinstance(answer, PeerHandshake):
-                return self._flags  # An earlier release expects this member under its name.
             if isinstance(answer, Roster):
                 self._rosters.append(answer)
                 for peer in sorted(answer.configuration.voters):
@@ -97,7 +95,7 @@ class IdentityLookup:
     def _why_waiting(self) -> str:
         name = self._config.name
         if not self._rosters:
-            return "no peer of --initial-cluster answers. A member of an earlier release answers only if it expects it"
+            return "no peer of --initial-cluster answers"
         newest = max(self._rosters, key=lambda roster: roster.position)
         if own_raft_name(newest, self._flags, name):
             return "too few voters answer to confirm that it was added. Start them, and check --initial-cluster"

@@ -43,9 +43,6 @@ from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger(__name__)
 
-# The first versions of the peer protocol whose releases can read these formats of the state.
-_PROTOCOL_OF_FORMAT_2 = 4
-_PROTOCOL_OF_FORMAT_3 = 5
 _JOINING = "joining"  # The key under which a member reports why it cannot join yet.
 _STRAY_LEASE_TTL_S = 1_000_000_000  # The lease that `damage_state` adds does not expire in practice.
 _HAND_OVER_S = 0.5  # How long a leader that is asked to stop has to hand over to another member.
@@ -136,7 +133,6 @@ class Member(StoreIdentity):
             disk=self._disk,
             has_run=machine.was_in_cluster,
             state_bytes=lambda: machine.space.mvcc.size_bytes,
-            oldest_protocol=partial(_oldest_protocol, machine),
             may_need_auth=self._may_need_auth,
             is_damaged=partial(_is_corrupt, machine),
             identity=self,
@@ -349,13 +345,6 @@ class Member(StoreIdentity):
 
 def _is_corrupt(machine: StoreStateMachine, name: str) -> bool:
     return any(member.name == name and member.isCorrupt for member in machine.members.values())
-
-
-def _oldest_protocol(machine: StoreStateMachine) -> int:
-    """Return the oldest peer protocol whose release can read this state; 0 if all can."""
-    if machine.sessions.head.incarnation:
-        return _PROTOCOL_OF_FORMAT_3
-    return _PROTOCOL_OF_FORMAT_2 if snapshot.needs_format_2(machine) else 0
 
 
 def _enables_auth(command: bytes) -> bool:

@@ -2,8 +2,7 @@
 
     origin of a forced store = digest of its state + "." + its predecessors, the latest first
 
-Snapshots bring the origin to each new member, and members tell it to their peers. Earlier releases only compare it, so
-they pass the predecessors on, too, and can be members of the new store.
+Snapshots bring the origin to each new member, and members tell it to their peers.
 """
 
 import base64

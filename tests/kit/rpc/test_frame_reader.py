@@ -27,7 +27,7 @@ def test_http2_padding_and_priority_are_ignored():
         data = b"\x02" + b"\x00\x00\x00\x00\x02hi" + b"\x00" * 2
         peer.send(
             frames.encode_frame(frames.HEADERS, flags, 1, padded),
-            frames.encode_frame(frames.PRIORITY, 0, 1, b"\x00" * 5),
+            frames.encode_frame(2, 0, 1, b"\x00" * 5),  # PRIORITY
             frames.encode_frame(frames.DATA, frames.PADDED | frames.END_STREAM, 1, data),
         )
         assert (await peer.read(frames.DATA)).payload[5:] == b"hi"

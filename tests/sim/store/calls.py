@@ -58,7 +58,7 @@ class Call:
         self._world, self._on_response, history = process.world, on_response, process.world.history
         self.path = METHODS[method].path
         self.metadata = (("token", caller.token),) * bool(caller.token) + (("hasleader", "true"),) * caller.needs_leader
-        if process.machine.is_old:
+        if process.world.settings.lacks_sessions:
             write = None
             self.path = self.path.replace("minik8s.store.Sessions", "unknown")
         self.identified = write
@@ -143,7 +143,7 @@ class Call:
         method = resolve(self)
         try:
             if isinstance(method, UnaryMethod):
-                await self.write(await method.call(self._requests.get_nowait(), self))
+                await self.write(bytes(await method.call(self._requests.get_nowait(), self)))
             else:
                 await method.call(self)
         except RpcError as error:

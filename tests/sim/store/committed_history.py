@@ -88,7 +88,6 @@ class CommittedHistory:
         self.writes: dict[tuple[int, int, int], Write] = {}  # by session, number and checksum
         self._encoder = StoreStateMachine()
         self._unencoded: list[bytes] = []
-        self._old_members: set[str] = set()
         self._ticked_s = -math.inf
         self._calls: list[Call] = []
         self._lease_term = 0
@@ -156,8 +155,6 @@ class CommittedHistory:
         if not (write := self.writes.get(write_id)):
             fail("a repeat gets the first response", f"no write has the logged id and checksum {write_id}")
             return Outcome(state)
-        if not state.sessions.incarnation:
-            fail("an upgrade can be undone", "a write with an id is logged before the first session")
         verdict = state.sessions.verdict(state.auth, user, *write_id)
         write.verdicts.add((user, verdict))
         write.logged_copies += verdict != errors.USER_EMPTY.text
@@ -193,8 +190,6 @@ class CommittedHistory:
 
     def _open_session(self, user: str, session_id: int, incarnation: int, count_max: int, bytes_max: int) -> Outcome:
         state, limits = self.state, self._limits
-        if self._old_members:
-            self._scheduler.fail("an upgrade can be undone", f"{sorted(self._old_members)} cannot apply a session")
         if any(session_id in earlier.sessions.by_id for earlier in self.states_since(0)):
             self._scheduler.fail("a write happens at most once", f"two sessions get the id {session_id}")
         if not {count_max / limits.sessions_max, bytes_max / limits.large_responses_bytes_max} <= {1, 2}:
@@ -260,9 +255,6 @@ class CommittedHistory:
         return store_model.end_lease(self.state, lease)
 
     def _on_published(self, member: Any) -> None:
-        self._old_members.discard(member.name)
-        if member.clientURLs and member.stateFormat == 2:
-            self._old_members.add(member.name)
         if member.clientURLs:
             self.published_at_index.setdefault(member.name, len(self.position_of_index))
         else:

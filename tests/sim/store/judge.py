@@ -94,7 +94,7 @@ class Judge:
     def _check_opening(self, call: "Call") -> None:
         states = self._history.states_since(call.local_position)
         if call.code == "UNIMPLEMENTED":
-            if not self._settings.is_old or self._history.outcomes[call.position].state.sessions.incarnation:
+            if not self._settings.lacks_sessions:
                 self._fail("a write has the model's result", call, "a session")
         elif call.error:
             if call.error != errors.USER_EMPTY.text or not any(state.auth.is_enabled for state in states):

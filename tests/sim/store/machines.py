@@ -72,8 +72,6 @@ class Machine:
         """No older state than this may permit a call."""
         self.was_full = self.lacks_record = False
         self.last_exit = ""
-        self.is_old = world.settings.is_old
-        """Whether it runs a release without sessions."""
         self.mistakes: dict[str, Any] = {}
         """Fields of Config that only the next start gets."""
         self.excuse = ""

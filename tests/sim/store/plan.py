@@ -26,7 +26,7 @@ _MACHINES = {
     "write_bytes_max": (1024, None, None),
     "pause_s": (0.15, 0.3, 0.5),
     "has_users": (None,),
-    "is_old": (None,),
+    "lacks_sessions": (None,),
     "restores": (None,),
 }
 _FLAGS = {
@@ -69,7 +69,6 @@ _SERVICE = {
 }
 _CONSTANTS = {
     "client.connection._ASK_AGAIN_S": (0.5,),
-    "services.sessions.ROLLBACK_WINDOW_S": (1.5,),
     "member._LOG_ENTRY_SLACK_BYTES": (100,),
     "raft.config._FRAME_SLACK_BYTES": (200,),
     "backups.backup._PIECE_BYTES": (1000, None),
@@ -131,7 +130,7 @@ class Settings:
     write_bytes_max: int = 1 << 30
     pause_s: float = 0.2  # between two calls of a client
     has_users: bool = False  # The Python clients log in.
-    is_old: bool = False  # The members begin with a release without sessions.
+    lacks_sessions: bool = False  # As in etcd, the members have no sessions, and ignore the ids of writes.
     replaces_members: bool = False  # See `replacements`.
     ends_in_disaster: bool = False  # See `disasters`.
     restores: float = 0.3  # the share of runs that end with a restore
@@ -185,7 +184,7 @@ def draw_plan(
         kinds.append("use_python_client")
     actors = [Actor(kind, rng.getrandbits(32)) for kind in kinds]
     others = [f"{fault}@{rng.choice(('', rng.choice(MOMENTS)))}" for fault in rng.sample(faults, 5)]
-    if settings.is_old or settings.replaces_members:  # Both expect that nobody else changes the members.
+    if settings.replaces_members:  # It expects that nobody else changes the members.
         others = []
     mix = [*rng.choices(theme.faults or others, k=6), *others[: rng.randint(0, 2)]]
     for at_s in sorted(rng.uniform(0, duration_s) for _ in range(int(duration_s * rng.choice((0.7, 1, 2))))):

@@ -133,7 +133,7 @@ class PythonProgram:
         call = functools.partial(self.call, timeout_s=rng.choice((0.1, 0.3, 1, 4)))
         key, other = rng.sample(KEYS, 2)
         value = requests.put().get("value") or b"%x" % rng.getrandbits(32)
-        puts = ["put"] * (10 if self._world.settings.is_old else 2)
+        puts = ["put"] * (10 if self._world.settings.lacks_sessions else 2)
         match rng.choice((*puts, "lease", "delete", "txn", "txn", "update", "revoke_lease")):
             case "put":
                 await call("put", key, value, lock=rng.choice((None, self._lock)))

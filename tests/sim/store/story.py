@@ -8,7 +8,7 @@ from collections.abc import Collection
 from minik8s.store import errors
 from minik8s.store.backups import restore_member_data
 from minik8s.store.initial_cluster import InitialCluster
-from tests.sim.store import administration, clients, disasters, repeats, replacements, upgrades
+from tests.sim.store import administration, clients, disasters, repeats, replacements
 from tests.sim.store.auth_model import ROOT
 from tests.sim.store.calls import Caller, Client, wait_for_end
 from tests.sim.store.client_restore import outlast_restore
@@ -36,7 +36,7 @@ def plan_of(seed: int, *, members: int | None = None, duration_s: float | None =
 def simulate(plan: Plan) -> World:
     """Run a plan. The world's scheduler has the violation, if there is one."""
     world = World(plan.seed, plan.settings)
-    disaster = world.run(functools.partial(_tell, plan), client_seams(), upgrades.release_seams(world))
+    disaster = world.run(functools.partial(_tell, plan), client_seams())
     if disaster:
         disasters.recover(world, disaster)
     return world
@@ -46,8 +46,6 @@ async def _tell(plan: Plan, world: World) -> disasters.Disaster | None:
     spawn, root = world.loop.spawn, Client(world, plan.seed)
     keepers = [spawn(_keep_members_running(Client(world, plan.seed))), spawn(_look_after(Client(world, plan.seed)))]
     workers = [spawn(_work(world, actor)) for actor in plan.actors if actor.kind in clients.CLIENTS]
-    if plan.settings.is_old:
-        workers.append(spawn(upgrades.upgrade_members(Client(world, plan.seed))))
     troubles = [spawn(_strike(world, actor)) for actor in plan.actors if actor.kind in _TROUBLES]
     if plan.settings.ends_in_disaster:
         return await disasters.strike(root, plan.duration_s)
@@ -299,9 +297,6 @@ async def _restore_cluster(root: Client) -> None:
     names = root.rng.choice(([machine.name for machine in old], [old[0].name, "r1", "r2"]))
     world.seed += 1 << 32  # for other random numbers than the old members had
     world.machines = {name: Machine(world, name, names) for name in names}
-    is_downgrade = root.rng.random() < 0.3
-    for machine in world.machines.values():
-        machine.is_old = is_downgrade
     folders = [world.machines[name].data_dir for name in names[: root.rng.randint(len(names) // 2 + 1, len(names))]]
     if is_rescue:
         restore_member_data.create_from_stopped_members({lost.name: lost.data_dir for lost in old}, folders, ())
@@ -318,7 +313,7 @@ async def _restore_cluster(root: Client) -> None:
         is_whole = any(state.kv.keys == keys for state in world.history.states_since(position))
         if not is_whole or response.header.revision <= world.history.state.kv.revision:
             world.scheduler.fail("a restored store works", f"{process.name} has {keys} at {response.header.revision}")
-        for caller, write in [] if is_downgrade else _last_writes(world):
+        for caller, write in [] if world.settings.lacks_sessions else _last_writes(world):
             await wait_for_end(call := repeats.send(process, caller, write), None)
             if call.error != errors.SESSION_NOT_FOUND.text and not call.is_unavailable:
                 world.scheduler.fail("a restored store works", f"{call} gets {call.error or 'a response'}")

@@ -56,10 +56,10 @@ RETRY_THEMES = {
         ("stall_disk",),
         {**_RETRIES, "has_users": (True,)},
     ),
-    "retries during an upgrade": Theme(
+    "retries without sessions": Theme(
         ("strain_python_client", "strain_python_client", "repeat_writes"),
         ("reset_connections",),
-        {**_RETRIES, "members": (1, 1, 2), "duration_s": (7,), "is_old": (True,), "quota_bytes": (None,)},
+        {**_RETRIES, "members": (1, 1, 2), "duration_s": (7,), "lacks_sessions": (True,), "quota_bytes": (None,)},
     ),
 }
 THEMES = {

@@ -6,7 +6,9 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
 from minik8s.store.client import AsyncStoreClient
+from minik8s.store.errors import unimplemented
 from minik8s.store.services.service import KvWatchLeaseService
+from minik8s.store.state import commands
 from tests.store.serving import serving
 
 Meanwhile = Callable[[], Awaitable[object]] | None
@@ -125,6 +127,18 @@ class Relay:
         connection.to_client.close()
 
 
+def remove_sessions(service: KvWatchLeaseService) -> None:
+    """Let a server that has opened no session refuse to do so, as etcd does."""
+    propose = service.propose
+
+    async def propose_except_sessions(command: bytes, *caller):
+        if command.startswith(commands.OPEN_SESSION):
+            raise unimplemented("Open")
+        return await propose(command, *caller)
+
+    service.propose = propose_except_sessions
+
+
 @asynccontextmanager
 async def relayed(
     count: int = 1, *, has_sessions: bool = True, **options: object
@@ -132,7 +146,7 @@ async def relayed(
     """A server, relays to it, and a client that takes them for members. Without sessions, the server is like etcd."""
     async with serving() as (service, server), AsyncExitStack() as stack:
         if not has_sessions:
-            service.members_of_older_releases = lambda *_, **__: ["old"]
+            remove_sessions(service)
         relays = [await stack.enter_async_context(Relay(server)) for _ in range(count)]
         async with AsyncStoreClient([relay.address for relay in relays], **options) as client:
             yield service, relays, client

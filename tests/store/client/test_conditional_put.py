@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.store.client import AsyncStoreClient, OutcomeUnknown
 from tests.helpers.factories import scenario
-from tests.store.client.relay import intercept_writes, relayed
+from tests.store.client.relay import intercept_writes, relayed, remove_sessions
 from tests.store.serving import serving
 from tests.store.users import enable_auth
 
@@ -16,6 +16,7 @@ from tests.store.users import enable_auth
 @scenario
 async def test_put_whose_response_is_lost_returns_and_is_applied_once(exists, meanwhile, caplog):
     method, *arguments = meanwhile
+    caplog.set_level("INFO")
     async with relayed(has_sessions=False) as (service, [relay], client), AsyncStoreClient(relay.target) as other:
         before = await client.put("key" if exists else "other", "mine")
         relay.lose_response(b"mine", lambda: getattr(other, method)("key", *arguments))
@@ -42,9 +43,7 @@ async def test_delayed_request_does_not_apply_a_put_again_after_a_deletion(exist
 async def test_puts_succeed_under_contention_and_without_the_permission_to_read():
     async with relayed(has_sessions=False, user="alice", password="secret") as (service, _, client):
         assert sorted(await asyncio.gather(*(client.put("key", "") for _ in range(10)))) == list(range(2, 12))
-        older_members = vars(service).pop("members_of_older_releases")
         await enable_auth(service)
-        service.members_of_older_releases = older_members
         assert await client.put("inbox", "") == 12
 
 
@@ -61,11 +60,11 @@ async def test_history_of_a_restored_store_does_not_decide_the_outcome_of_a_put(
         return result
 
     async with (
-        relayed(has_sessions=False) as (service, [relay], client),
+        relayed(has_sessions=False) as (_, [relay], client),
         serving() as (restored, address),
         AsyncStoreClient(address) as other,
     ):
-        restored.members_of_older_releases = service.members_of_older_releases
+        remove_sessions(restored)
         before = await client.put("key", "")
         intercept_writes(restored, write_after_retry)
         relay.lose_response(b"mine", switch)

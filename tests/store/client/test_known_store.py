@@ -15,7 +15,7 @@ from minik8s.wire.etcd import rpc_pb2
 from tests.helpers.factories import scenario
 from tests.helpers.ports import free_port
 from tests.helpers.waiting import until
-from tests.store.client.relay import relayed
+from tests.store.client.relay import relayed, remove_sessions
 from tests.store.serving import serving
 from tests.store.users import enable_auth
 
@@ -67,7 +67,7 @@ async def test_write_is_not_retried_at_a_server_that_ignores_its_id(monkeypatch)
         await client.put("other", "")
         monkeypatch.setattr(SessionService, "write_once", lambda self, kind, handler, *call: handler(*call))
         async with restored_from(service, SAME_ID) as (older, relay.target):
-            older.members_of_older_releases = lambda *_, **__: ["old"]
+            remove_sessions(older)
             relay.reset()
             await client.get("other")
             relay.lose_response(b"mine")

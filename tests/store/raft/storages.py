@@ -5,7 +5,7 @@ import contextlib
 import os
 from pathlib import Path
 
-from minik8s.store.raft.journal import replay_records
+from minik8s.store.raft.journal import RecoveredLogState
 from minik8s.store.raft.snapshots import SnapshotFrameEncoder, read_header, read_payloads
 from tests.store.raft.bytes import PATH
 
@@ -115,3 +115,11 @@ class _OpenSnapshot:
 
     def close(self):
         self._storage.open_snapshots.discard(self)
+
+
+def replay_records(groups) -> RecoveredLogState:
+    """Combine groups of records, oldest first, into a state."""
+    state = RecoveredLogState()
+    for group in groups:
+        state.replay(group)
+    return state

@@ -16,11 +16,11 @@ from minik8s.store.raft.journal import (
     LogTruncated,
     RecoveredLogState,
     SnapshotInstalled,
-    replay_records,
 )
 from minik8s.store.raft.snapshots import SnapshotHeader
 from tests.store.raft.bytes import check_log
 from tests.store.raft.members import config_of_a
+from tests.store.raft.storages import replay_records
 
 records = st.lists(
     st.one_of(

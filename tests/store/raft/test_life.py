@@ -6,7 +6,6 @@ import pytest
 
 from minik8s.store.raft.catch_up import CatchUpTracker
 from minik8s.store.raft.errors import MemberUnavailable
-from minik8s.store.raft.journal import replay_records
 from minik8s.store.raft.life import CATCH_UP, CallKind, LifeFacts, LifeState, MemberLife
 from minik8s.store.raft.messages import PreVote, RequestVote
 from tests.helpers.clocks import HandClock
@@ -15,6 +14,7 @@ from tests.helpers.waiting import until
 from tests.sim.control.steered import in_virtual_time
 from tests.store.raft.cores import HandCluster
 from tests.store.raft.members import QUICK, Members, configs
+from tests.store.raft.storages import replay_records
 
 
 @scenario

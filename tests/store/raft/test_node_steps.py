@@ -295,8 +295,7 @@ async def test_member_whose_data_does_not_fit_does_not_start(entry, snapshot, er
 async def test_installed_snapshot_is_acknowledged_and_leaves_the_outcome_of_sent_commands_unknown():
     data = encode_snapshot(make_header(9, 1, None, "backup"), msgspec.msgpack.encode([b"x"]))
     async with MemoryCluster("ab", "a", snapshot_entries=8) as cluster:
-        node, restored = cluster.nodes["a"], []
-        node.on_restored(lambda: restored.extend(cluster.ledgers["a"].commands))
+        node, restored = cluster.nodes["a"], cluster.ledgers["a"].commands
         await cluster.tell_a(append())
         write = asyncio.ensure_future(node.propose(b"x"))
         await cluster.tell_a(SnapshotChunk(1, 9, 1, 0, data))

@@ -16,7 +16,7 @@ from tests.store.raft.members import configs
 
 @pytest.mark.parametrize(
     ("difference", "expected"),
-    [("none", "origin"), ("token", ""), ("certificate's name", ""), ("authority", ""), ("release", "")],
+    [("none", "origin"), ("token", ""), ("certificate's name", ""), ("authority", "")],
 )
 @scenario
 async def test_origin_is_told_only_between_members_that_accept_each_other(tmp_path, difference, expected):
@@ -26,7 +26,6 @@ async def test_origin_is_told_only_between_members_that_accept_each_other(tmp_pa
         "token": {"cluster_token": "other"},
         "certificate's name": {"identity": members["c"].identity},
         "authority": {"identity": configs(tmp_path / "other", "b")["b"].identity},
-        "release": {"protocols": (5, 6)},
     }
     asked = replace(members["b"], peers={"b": members["b"].listen}, **changes[difference])
     inbox, listening = Inbox(), []

@@ -87,11 +87,9 @@ def test_a_member_too_far_behind_is_sent_a_snapshot_while_writes_go_on(tmp_path,
             cluster.configs = three
             writes = asyncio.ensure_future(write(leader, 310, 100))
             late = await cluster.start("c")
-            restored = []
-            late.on_restored(lambda: restored.append(len(cluster.ledgers["c"].commands)))
             await writes
             await late.read_index()
-            assert restored
+            assert late._journal.first_index > 100
             assert cluster.ledgers["c"].commands == cluster.ledgers[leader.name].commands
             await cluster.stop("c")
             again = await cluster.start("c")
@@ -336,8 +334,8 @@ def test_header_with_a_number_that_no_release_writes_is_refused(header):
         read_header(PATH, msgspec.msgpack.encode(header))
 
 
-@pytest.mark.parametrize(("origin", "fields"), [("", [1, 3, None, 1]), ("backup", [1, 3, None, 2, "backup"])])
-def test_header_is_written_in_the_oldest_format_that_can_hold_it(origin, fields):
+@pytest.mark.parametrize(("origin", "fields"), [("", [1, 3, None, 2, ""]), ("backup", [1, 3, None, 2, "backup"])])
+def test_header_is_written_in_the_current_format(origin, fields):
     header = make_header(1, 3, None, origin)
     [payload] = read_payloads(PATH, iter([encode_snapshot(header)]))
     assert (msgspec.msgpack.decode(payload), read_header(PATH, payload)) == (fields, header)

@@ -27,10 +27,10 @@ from tests.store.raft.members import configs
 class Net:
     """A network that runs within `async with`."""
 
-    def __init__(self, config, oldest_protocol=0):
+    def __init__(self, config):
         self.config = config
         self.inbox = Inbox()
-        self.network = SocketNetwork(config, random.Random(1), lambda: oldest_protocol)
+        self.network = SocketNetwork(config, random.Random(1))
 
     async def __aenter__(self):
         self.task = asyncio.ensure_future(self.network.run(self.inbox))
@@ -134,29 +134,10 @@ def test_incompatible_protocol_error_names_the_upgrade_path(tmp_path, caplog):
         both = configs(tmp_path, "ab")
         older = msgspec.structs.replace(both["a"], protocols=(3,))
         async with Net(older) as a, Net(msgspec.structs.replace(both["b"], protocols=(4, 5))) as b:
-            said = (
-                "'a' uses protocol 3, but this release supports 4 and 5: "
-                "upgrade in steps, through a release between the two"
-            )
+            said = "'a' uses protocol 3, but this member uses 4: stop all members, and start them with the same release"
             await until(lambda: said in [getattr(record, "facts", {}).get("why") for record in caplog.records])
             assert not a.inbox.log
             assert not b.inbox.log
-
-    run(scenario())
-
-
-@pytest.mark.parametrize(("old", "new"), ["ab", "ba"], ids=["who dials", "who is dialled"])
-def test_member_of_a_release_that_cannot_read_the_state_is_refused_with_a_reason(tmp_path, caplog, old, new):
-    async def scenario():
-        both = configs(tmp_path, "ab")
-        older = msgspec.structs.replace(both[old], protocols=(3,), dial_reverse_s=0.05)
-        async with Net(both[new], oldest_protocol=4) as current:
-            async with Net(older):
-                said = f"{old!r} runs an earlier release, which cannot read the data of this store: upgrade it"
-                await until(lambda: said in [getattr(record, "facts", {}).get("why") for record in caplog.records])
-                assert not current.inbox.log
-            async with Net(both[old]):
-                await until(lambda: current.inbox.peers)
 
     run(scenario())
 

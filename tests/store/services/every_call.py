@@ -130,7 +130,9 @@ class CalledMember:
         call = _Call(f"/{described.containing_service.full_name}/{described.name}", request, token, metadata)
         method = self._find_method(call)
         try:
-            encoded = await (method.call(request, call) if isinstance(method, UnaryMethod) else call.stream(method))
+            encoded = bytes(
+                await (method.call(request, call) if isinstance(method, UnaryMethod) else call.stream(method))
+            )
         except RpcError as error:
             return error.text
         response = GetMessageClass(described.output_type).FromString(encoded)

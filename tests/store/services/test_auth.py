@@ -15,7 +15,7 @@ from minik8s.store.errors import EtcdError, EtcdErrorKind
 from minik8s.store.in_process_store import LocalStore
 from minik8s.store.services.auth import AuthService
 from minik8s.store.services.callers import CallerIdentifier
-from minik8s.store.state import commands, snapshot
+from minik8s.store.state import commands
 from minik8s.wire.etcd import auth_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.factories import scenario
@@ -185,15 +185,6 @@ async def test_adjacent_permissions_cover_a_range_together(key, range_end, is_pe
         await read(world, "alice", key, range_end)
     else:
         assert await error_of(read(world, "alice", key, range_end)) == errors.PERMISSION_DENIED
-
-
-@scenario
-async def test_users_are_refused_until_all_members_are_upgraded():
-    world = World()
-    world.add_member("old", state_format=0)
-    assert "upgrade old" in (await error_of(add_users(world.service))).text
-    world.add_member("old", state_format=snapshot.FORMAT_WITH_USERS)
-    await add_users(world.service)
 
 
 @scenario

@@ -2,12 +2,11 @@
 
 import asyncio
 
-import msgspec
 import pytest
 
 from minik8s.store.raft.errors import NoLeader
 from minik8s.store.services.autocompaction import Retention
-from minik8s.store.state import commands, snapshot
+from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2
 from tests.helpers.factories import scenario
 from tests.helpers.waiting import until
@@ -120,21 +119,6 @@ async def test_renewal_gives_a_long_lease_its_full_ttl_for_the_next_leader():
         await world.pass_s(0)
         assert await world.remaining_s(7) == 100
         assert 20 <= await world.remaining_s(8) <= 40
-
-
-@pytest.mark.parametrize("last", ["this member", "another member"])
-@scenario
-async def test_state_keeps_format_1_until_the_upgrade_of_the_last_member_cannot_be_rolled_back(last):
-    world = World()
-    name = world.consensus.name if last == "this member" else "other"
-    await world.grant(7, 3660)
-    world.add_member(name, state_format=0)
-    async with world:
-        for state_format, seconds, written in ((0, 1000, 1), (2, 590, 1), (snapshot.FORMAT, 20, 2)):
-            world.add_member(name, state_format=state_format)
-            for _ in range(seconds // 10):
-                await world.pass_s(10)
-            assert msgspec.msgpack.decode(next(world.machine.snapshot()))[0] == written
 
 
 @scenario

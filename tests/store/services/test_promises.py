@@ -183,8 +183,6 @@ INVALID = [
     ),
     ("UserChangePassword", {"name": "alice", "hashedPassword": "a"}, "hashedPassword is not supported"),
     ("Authenticate", {"name": "root"}, errors.AUTH_NOT_ENABLED),
-    ("MemberUpdate", {"ID": 3, "peerURLs": ["http://other:1"]}, "need the current release: upgrade learner"),
-    ("MemberAdd", {"peerURLs": ["http://other:1"]}, "need the current release: upgrade learner"),
     *(
         ("MemberUpdate", {"ID": 3, "peerURLs": urls}, errors.BAD_PEER_URLS)
         for urls in ([], ["https://a:1"], ["http://a@a:1"], ["http://a:1", "http://b:1"])

@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 import grpc
-import msgspec
 import pytest
 
 from minik8s.store import errors, write_ids
@@ -14,7 +13,7 @@ from minik8s.store.backups import backup
 from minik8s.store.errors import EtcdError, EtcdErrorKind
 from minik8s.store.services.auth import AuthService
 from minik8s.store.services.service_config import ServiceConfig
-from minik8s.store.services.sessions import ROLLBACK_WINDOW_S, SessionService
+from minik8s.store.services.sessions import SessionService
 from minik8s.store.state import commands, sessions, snapshot
 from minik8s.store.state.digest import digest_steps
 from minik8s.store.state.state_machine import StoreStateMachine
@@ -77,10 +76,6 @@ async def put_once(world: World, write_id: str) -> bytes:
     return await SessionService(world.service).write_once(
         commands.PUT, world.service.put, PUT.SerializeToString(), call
     )
-
-
-def format_of(machine: StoreStateMachine) -> int:
-    return msgspec.msgpack.decode(next(machine.snapshot()))[0]
 
 
 @pytest.mark.parametrize(
@@ -242,7 +237,7 @@ async def test_restored_store_has_another_incarnation_and_refuses_the_old_sessio
         session = await store.open()
         assert await store.open(write_ids.IDENTIFY_PATH) in incarnations
         saved = b"".join(backup.encode_backup(store.machine))
-        assert format_of(backup.read(io.BytesIO(saved))) == 1
+        assert not backup.read(io.BytesIO(saved)).sessions.head.incarnation
         stopped = StoreStateMachine()
         stopped.restore(store.machine.snapshot())
         await store.send(PUT, f"{session}-1")
@@ -274,20 +269,10 @@ async def test_session_ends_after_ten_idle_minutes_and_then_the_store_writes_no_
 
 
 @scenario
-async def test_nothing_of_sessions_is_logged_until_the_upgrade_of_the_last_member_cannot_be_rolled_back():
+async def test_member_that_last_ran_an_old_release_is_listed_and_delays_no_session():
     async with World() as world:
-        world.add_member("old", state_format=snapshot.FORMAT_WITH_USERS)
-        await world.pass_s(1000)
-        with pytest.raises(EtcdError, match="upgrade old") as refusal:
-            await open_session(world)
-        assert refusal.value.code == "UNIMPLEMENTED"
-        with pytest.raises(EtcdError, match="has expired"):
-            await put_once(world, "1-1")
+        world.add_member("old", state_format=0)
+        assert world.service.members_of_older_releases() == ["old"]
+        await put_once(world, f"{await open_session(world)}-1")
         world.add_member("old", state_format=snapshot.FORMAT)
-        await world.pass_s(ROLLBACK_WINDOW_S - 1)
-        with pytest.raises(EtcdError, match="after the upgrade"):
-            await open_session(world)
-        assert (world.consensus.applied_index, format_of(world.machine)) == (0, 1)
-        await world.pass_s(1)
-        await open_session(world)
-        assert format_of(world.machine) == 3
+        assert not world.service.members_of_older_releases()

@@ -4,7 +4,9 @@ import msgspec
 
 from minik8s.store.errors import EtcdError
 from minik8s.store.state import commands
+from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.state_machine import StoreStateMachine
+from minik8s.store.steps import finish
 from minik8s.wire.etcd import rpc_pb2
 
 
@@ -113,3 +115,7 @@ def restored(stream):
     machine = StoreStateMachine()
     machine.restore(stream)
     return machine
+
+
+def mvcc_from(pin, older_versions):
+    return finish(Mvcc.load_steps(pin, older_versions))

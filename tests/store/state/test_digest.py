@@ -6,10 +6,9 @@ import pytest
 
 from minik8s.store.state import commands
 from minik8s.store.state.digest import METHOD, digest_steps
-from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.store.state.machines import compact, delete, machine_after, put
+from tests.store.state.machines import compact, delete, machine_after, mvcc_from, put
 
 
 def test_digest_ignores_snapshots_the_pace_of_compactions_and_later_commands():
@@ -54,5 +53,5 @@ def test_digest_does_not_depend_on_where_its_steps_end():
     machine = machine_after(*log)
     pin = machine.space.mvcc.snapshot()
     reordered = StoreStateMachine()
-    reordered.space.mvcc = Mvcc.from_snapshot(pin, reversed(list(pin.older_versions())))
+    reordered.space.mvcc = mvcc_from(pin, reversed(list(pin.older_versions())))
     assert sum(digest_steps(reordered)) == sum(digest_steps(machine))

@@ -45,7 +45,7 @@ def most_work_of_a_step(work: Iterator[Any], done: list[int]) -> int:
 def test_chunk_of_a_large_revision_is_what_earlier_releases_read(machine: StoreStateMachine) -> None:
     head, *_, last = map(msgspec.msgpack.decode, machine.snapshot())
     deletions = machine.space.mvcc.changes_at(machine.space.mvcc.revision)
-    assert (head[0], last) == (1, [2, [[list(msgspec.structs.astuple(record)) for record in deletions]]])
+    assert (head[0], last) == (3, [2, [[list(msgspec.structs.astuple(record)) for record in deletions]]])
     assert summary(restored(machine.snapshot())) == summary(machine)
 
 

@@ -10,6 +10,7 @@ from minik8s.store.state.key_versions import FROM_KEY, in_range
 from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.steps import finish
 from minik8s.wire.etcd import kv_pb2
+from tests.store.state.machines import mvcc_from
 
 
 def written(*changes: tuple[str, str | None]) -> Mvcc:
@@ -246,7 +247,7 @@ def test_incremental_compaction_does_not_affect_reads_snapshots_or_hashes(revisi
     assert unswept.size_bytes > swept.size_bytes
     assert values(unswept, revisions) == values(swept, revisions)
     pin = unswept.snapshot()
-    restored = Mvcc.from_snapshot(pin, pin.older_versions())
+    restored = mvcc_from(pin, pin.older_versions())
     assert restored.hash_kv() == unswept.hash_kv() == swept.hash_kv()
     assert restored.size_bytes == unswept.size_bytes == swept.size_bytes
 
@@ -266,7 +267,7 @@ def test_deleting_few_or_most_keys_writes_the_tombstones_that_protobuf_encodes(c
 
 def test_hidden_changes_are_not_read_or_counted_in_a_new_or_a_restored_state():
     pin = written(("a", "1")).snapshot()
-    for mvcc, count in [(Mvcc(), 0), (Mvcc.from_snapshot(pin, []), 1)]:
+    for mvcc, count in [(Mvcc(), 0), (mvcc_from(pin, []), 1)]:
         mvcc.put(b"b", b"1", 0)
         mvcc.hides_pending = True
         assert (mvcc.key_count, mvcc.get(b"b"), mvcc.get(b"a", 1)) == (count, None, None)
@@ -316,6 +317,6 @@ def test_snapshot_with_a_version_in_the_wrong_place_is_rejected():
     pin, old, new = mvcc.snapshot(), mvcc.get(b"a"), mvcc.get(b"b")
     for older_versions in ([old, old], [new]):
         with pytest.raises(ValueError, match="among the old ones"):
-            Mvcc.from_snapshot(pin, older_versions)
+            mvcc_from(pin, older_versions)
     with pytest.raises(ValueError, match="revision 2 in the batch of 3"):
-        Mvcc.from_snapshot(pin._replace(batches=[(old,)]), [])
+        mvcc_from(pin._replace(batches=[(old,)]), [])

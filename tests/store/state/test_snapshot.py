@@ -176,19 +176,19 @@ def test_snapshot_in_a_newer_format_is_rejected_with_the_format_version():
 
 
 @pytest.mark.parametrize(
-    ("log", "number"),
+    "log",
     [
-        ([commands.restart_lease_timers_command(4), grant(7), renew(7), put(b"a", lease=7), alarm("ACTIVATE")], 1),
-        ([auth("RoleAdd", name="team")], 2),
-        ([*ADD_USERS, ENABLE_AUTH], 2),
-        ([grant(7), commands.lease_checkpoint_command(0), grant(8)], 2),
-        ([open_session(2), commands.session_tick_command(0), open_session(1)], 3),
+        [commands.restart_lease_timers_command(4), grant(7), renew(7), put(b"a", lease=7), alarm("ACTIVATE")],
+        [auth("RoleAdd", name="team")],
+        [*ADD_USERS, ENABLE_AUTH],
+        [grant(7), commands.lease_checkpoint_command(0), grant(8)],
+        [open_session(2), commands.session_tick_command(0), open_session(1)],
     ],
     ids=["leases and alarms", "role", "users", "checkpoints", "sessions"],
 )
-def test_snapshot_has_the_oldest_format_that_holds_the_whole_state(log, number):
+def test_snapshot_holds_the_whole_state(log):
     machine = machine_after(*log)
-    assert msgspec.msgpack.decode(next(machine.snapshot()))[0] == number
+    assert msgspec.msgpack.decode(next(machine.snapshot()))[0] == 3
     after = restored(machine.snapshot())
     assert summary(after) == summary(machine)
     assert (after.auth.records, after.auth.is_enabled) == (machine.auth.records, machine.auth.is_enabled)

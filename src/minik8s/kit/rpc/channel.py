@@ -190,7 +190,7 @@ class Channel:
         hostname = self._server_name if context else None
 
         if any(connection.has_pinged_too_often for connection in self._connections):
-            self._limits = replace(self._limits, eager_keepalive_s=0.0)  # It is a server of an earlier release.
+            self._limits = replace(self._limits, eager_keepalive_s=0.0)  # The server refuses such frequent pings.
         limits = replace(self._limits, preface_timeout_s=self._connect_timeout_s)
 
         def protocol() -> ClientConnection:

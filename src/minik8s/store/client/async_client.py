@@ -57,7 +57,7 @@ class AsyncStoreClient:
     the variables of `minik8s env` and etcdctl, or else 127.0.0.1:2379. `cacert`, `cert` and `key` are PEM files.
 
     A call fails after `timeout_s`, which most calls also take as an argument. The client leaves a member that has not
-    answered its pings for `attempt_timeout_s`. `fence_key` has no effect.
+    answered its pings for `attempt_timeout_s`.
     """
 
     def __init__(
@@ -71,7 +71,6 @@ class AsyncStoreClient:
         password: str = "",
         timeout_s: float = 30.0,
         attempt_timeout_s: float = 2.0,
-        fence_key: Text | None = None,
     ) -> None:
         settings = load_settings(StoreTarget(endpoints, cacert, cert, key, user, password))
         transport = self._new_transport(settings.tls)

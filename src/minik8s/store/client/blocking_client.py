@@ -21,7 +21,7 @@ class StoreClient:
     the variables of `minik8s env` and etcdctl, or else 127.0.0.1:2379. `cacert`, `cert` and `key` are PEM files.
 
     A call fails after `timeout_s`, which most calls also take as an argument. The client leaves a member that has not
-    answered its pings for `attempt_timeout_s`. `fence_key` has no effect.
+    answered its pings for `attempt_timeout_s`.
     """
 
     def __init__(
@@ -35,7 +35,6 @@ class StoreClient:
         password: str = "",
         timeout_s: float = 30.0,
         attempt_timeout_s: float = 2.0,
-        fence_key: Text | None = None,
     ) -> None:
         self._client = _ClientThatBlocks(
             endpoints,
@@ -46,7 +45,6 @@ class StoreClient:
             password=password,
             timeout_s=timeout_s,
             attempt_timeout_s=attempt_timeout_s,
-            fence_key=fence_key,
         )
 
     def get(

@@ -202,9 +202,7 @@ class FailoverConnection:
             history = self.store.history
             is_first_refusal = history.lacks_ids_until_s == -math.inf
             if is_first_refusal:
-                # A store of minik8s refuses in these words during an upgrade: see `services.sessions`.
-                is_upgrading = str(refusal).startswith("minik8s store: sessions")
-                log.log(logging.WARNING if is_upgrading else logging.INFO, "writes have no ids: %s", refusal)
+                log.info("writes have no ids: %s", refusal)
             history.lacks_ids_until_s = self.now_s() + _ASK_AGAIN_S
             return history
         attempts.history.incarnation = attempts.history.incarnation or identity.ID

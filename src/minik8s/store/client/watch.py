@@ -15,7 +15,6 @@ from minik8s.store.client.connection import FailoverConnection
 from minik8s.store.client.errors import Compacted, StoreError
 from minik8s.store.client.results import Event, decode_event
 from minik8s.store.client.watch_feed import EventBatch, WatchFeed
-from minik8s.store.client.watch_feed import has_exact_progress as has_exact_progress  # Programs import it from here.
 from minik8s.wire.etcd import rpc_pb2
 
 _POLL_INTERVAL_S = 0.02  # how often an opening watch checks whether any member can be reached

@@ -1,8 +1,8 @@
 """Applies each write once. It gets an id, by which the store recognizes it if `connection` has to repeat it.
 
 An id is a session of the store and a number. A session has one write at a time, so concurrent writes take theirs from a
-pool. etcd and members of older releases have no sessions. There, a put is a `conditional_put`, and any other write is
-repeated only if a member has refused it.
+pool. etcd has no sessions. There, a put is a `conditional_put`, and any other write is repeated only if
+a member has refused it.
 """
 
 import os

@@ -9,12 +9,9 @@ from minik8s.kit.crypto import tls
 from minik8s.kit.crypto.tls_policy import TlsPolicy
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
 
-PROTOCOLS = (3, 4, 5, 6, 7)
-"""The versions of the protocol between members. A release that adds a version keeps the latest one of the last
-release. Versions 4 and 5 have the messages of version 3, and tell that the member reads format 2 or 3 of the state.
-Version 6 adds the Roster, and the change that moves a member. Version 7 adds the OriginQuery."""
-PROTOCOL_WITH_ROSTER = 6
-PROTOCOL_WITH_ORIGIN_QUERY = 7
+PROTOCOLS = (7,)
+"""The versions of the protocol between members that TLS offers. A release that adds a version keeps the latest one of
+the last release."""
 
 ITEM_OVERHEAD_BYTES = 16
 """The most that the encoding adds to a command in an entry, or to an entry in a message."""
@@ -180,7 +177,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
     @property
     def max_frame_bytes(self) -> int:
         """The largest frame that is accepted. The largest entry is an almost full batch with one more large command.
-        Leaders of earlier releases may put another batch in front of it."""
+        A further batch is the margin."""
         return 2 * self.max_batch_bytes + self.max_command_bytes + _FRAME_SLACK_BYTES
 
     @property

@@ -8,7 +8,7 @@ Once a snapshot covers the start of the log, it is dropped. The first entry that
 needed to compare logs; its command may be empty. A new log starts with entry 1, which is the same on every member.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -45,7 +45,7 @@ class HardState(msgspec.Struct, frozen=True, array_like=True, tag=3):
 
 
 class JoinedHardState(HardState, frozen=True, tag=3):
-    """Record: HardState with `Journal.join_index`, which earlier releases ignore. Both are decoded as this class."""
+    """Record: HardState with `Journal.join_index`. Both are decoded as this class."""
 
     join_index: int = 0
 
@@ -448,12 +448,3 @@ class Journal(PySyncObjJournal):
 
     def deleteEntriesTo(self, entryTo: int) -> None:
         raise AssertionError("only a snapshot may drop the head of the log")
-
-
-# minik8s does not use this. It stays for programs that import it.
-def replay_records(groups: Iterable[bytes]) -> RecoveredLogState:
-    """Combine groups of records, oldest first, into a state. Raises ValueError, msgspec.DecodeError."""
-    state = RecoveredLogState()
-    for group in groups:
-        state.replay(group)
-    return state

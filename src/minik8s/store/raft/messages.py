@@ -19,7 +19,7 @@ class PeerHandshake(Message, tag=1):
 
     version: int
     token: str
-    """The cluster token. A restored store adds a zero byte and its origin, so that earlier releases refuse it, too."""
+    """The cluster token. A restored store adds a zero byte and its origin."""
     sender: str
     receiver: str
     is_blank: bool = False
@@ -110,8 +110,8 @@ class ProposalRefused(Message, tag=10):
 class ConfirmLeadership(Message, tag=11):
     """Asks a follower whether the sender is still its leader, before a linearizable read (ReadIndex).
 
-    A leader that hears no majority also sends it as a probe (see `unanswered_heartbeats`). Earlier releases would
-    refuse another kind of message, so a probe reuses `round`: -3 means that 3 heartbeats in a row were missed.
+    A leader that hears no majority also sends it as a probe (see `unanswered_heartbeats`). A probe
+    reuses `round`: -3 means that 3 heartbeats in a row were missed.
     """
 
     term: int
@@ -190,8 +190,7 @@ class MembershipChange(Message, tag=18):
 class MembershipChangeReply(Message, tag=19):
     """The response to MembershipChange: its entry is in the log at `index` and `term`, or it was refused.
 
-    With a negative `number`, it is a message about the connection. Earlier releases ignore these, while they would
-    refuse another field or kind of message.
+    With a negative `number`, it is a message about the connection.
 
         CLUSTER_ID_NUMBER    follows the handshake; `index` is the id of the sender's cluster
         FOUNDING_NUMBER      follows the handshake; `index` is the sender's `identity.founding_number`

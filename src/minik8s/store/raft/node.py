@@ -84,14 +84,13 @@ class RaftNode:
         network: MessageNetwork | None = None,
         has_run: Callable[[str], bool] = lambda name: False,
         state_bytes: Callable[[], int] = lambda: 0,
-        oldest_protocol: Callable[[], int] = lambda: 0,
         may_need_auth: Callable[[], bool] = lambda: False,
         is_damaged: Callable[[str], bool] = lambda name: False,
         identity: StoreIdentity | None = None,
         measurements: RaftMeasurements | None = None,
     ) -> None:
         """`has_run` returns whether a member was part of the cluster before, according to the state machine.
-        `state_bytes` returns the size of its state, and `oldest_protocol` the version that a peer needs to read it.
+        `state_bytes` returns the size of its state.
         `is_damaged` returns whether the state of another member is known to be wrong."""
         self._given_name = config.given_name or config.name
         self.life = MemberLife(self._given_name, wait_s=config.read_timeout_s, may_need_auth=may_need_auth)
@@ -111,12 +110,10 @@ class RaftNode:
         self._measurements = measurements
         self._has_run = has_run
         self._state_bytes = state_bytes
-        self._oldest_protocol = oldest_protocol
         self._is_damaged = is_damaged
 
         self._leadership = LeadershipNotifier(self._given_name)
         self._log_terms = LogTermReporter(self._given_name)
-        self._restored_callbacks: list[Callable[[], None]] = []
         self._driver = EventLoopDriver(self._process_pending_work)
         self.life.listeners.append(self._driver.schedule_soon)
         self._group: asyncio.TaskGroup | None = None
@@ -147,7 +144,6 @@ class RaftNode:
         self._network: MessageNetwork = self._given_network or SocketNetwork(
             config,
             self._rng,
-            self._oldest_protocol,
             cluster_id=lambda: self.known_cluster_id,
             take_token=self._take_token,
             on_listening=self._identity.on_listening,
@@ -357,10 +353,6 @@ class RaftNode:
     def on_leadership(self, callback: Callable[[bool, int], None]) -> None:
         """Call `callback(is_leader, term)` when this member stops leading, or leads and has applied earlier terms."""
         self._leadership.listeners.append(callback)
-
-    def on_restored(self, callback: Callable[[], None]) -> None:
-        """Call `callback` after a leader's snapshot has replaced the state of the state machine."""
-        self._restored_callbacks.append(callback)
 
     async def add_member(self, name: str, address: tuple[str, int], *, learner: bool) -> None:
         """Add a member, through any member. Raises subclasses of MembershipRefused, NoLeader, ProposalTimeout."""
@@ -657,8 +649,6 @@ class RaftNode:
         self._snapshotter.on_snapshot_installed(index)
         # The snapshot may contain commands that are in flight.
         self._proposer.on_entries_skipped()
-        for callback in self._restored_callbacks:
-            callback()
 
     def _stop(self) -> None:
         self._driver.stop()

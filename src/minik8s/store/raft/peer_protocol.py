@@ -3,8 +3,8 @@
 Both sides show a certificate of the peer CA with the member's name as CN. With RaftConfig.tls_policy, certificates name
 hosts instead: the one that was dialled, and the one from which a connection comes.
 
-Members of neighbouring releases work together: TLS (ALPN) selects the newest protocol that both support. Members of the
-first release, and those without TLS, offer none. They use the protocol UNNAMED.
+Members of neighbouring releases work together: TLS (ALPN) selects the newest protocol that both support. Members
+without TLS cannot negotiate, and always announce the version UNNAMED.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ from minik8s.store.raft.messages import (
     encode,
 )
 
-UNNAMED = 3  # The version of the protocol on a connection for which TLS has selected none.
+UNNAMED = 3  # The version of the protocol on a connection without TLS.
 LENGTH_BYTES = 4  # A frame begins with the length of its message.
 
 
@@ -44,19 +44,18 @@ def _contexts_for_member_names(config: RaftConfig, identity: tls.Identity) -> tu
         raise StartError(f"cannot use the peer certificate files ({files}): {error}") from error
     # Certificates name the member, not its address: PeerLink compares the CN with the member's name.
     dialling.check_hostname = False
-    if offers := list(_alpn_protocols(config)):
-        accepting.set_alpn_protocols(offers)
-        dialling.set_alpn_protocols(offers)
+    for context in (accepting, dialling):
+        context.set_alpn_protocols(list(_alpn_protocols(config)))
     accepting.minimum_version = dialling.minimum_version = ssl.TLSVersion.TLSv1_3
     return accepting, dialling
 
 
 def agreed_protocol(config: RaftConfig, transport: asyncio.BaseTransport) -> int:
-    """Return the protocol that TLS has selected for a connection."""
+    """Return the protocol that TLS has selected for a connection. Without a common one, it is our oldest."""
     ssl_object = transport.get_extra_info("ssl_object")
     if not ssl_object:
         return UNNAMED
-    return _alpn_protocols(config).get(ssl_object.selected_alpn_protocol(), UNNAMED)
+    return _alpn_protocols(config).get(ssl_object.selected_alpn_protocol(), config.protocols[0])
 
 
 def encode_with_length(message: Message) -> bytes:
@@ -66,5 +65,5 @@ def encode_with_length(message: Message) -> bytes:
 
 
 def _alpn_protocols(config: RaftConfig) -> dict[str, int]:
-    """Return the versions of the protocol by their ALPN names, such as "minik8s-store/5", newest first."""
-    return {f"minik8s-store/{version}": version for version in reversed(config.protocols) if version != UNNAMED}
+    """Return the versions of the protocol by their ALPN names, such as "minik8s-store/7", newest first."""
+    return {f"minik8s-store/{version}": version for version in reversed(config.protocols)}

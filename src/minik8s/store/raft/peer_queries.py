@@ -1,11 +1,8 @@
 """Asks a peer one question, on a connection of its own: for its list of the members, or for the origin of its store.
 
-`store.joining` asks for the members before Raft starts. That question is a handshake with the token ROSTER_QUERY. A
-member of an earlier release takes it for a new member that lacks the token. So it answers with its own handshake if it
-expects a member of that name, and then closes.
+`store.joining` asks for the members before Raft starts. That question is a handshake with the token ROSTER_QUERY.
 
-`transport` asks each peer for its origin while it has no connection to that peer. A member of an earlier release closes
-the connection without an answer.
+`transport` asks each peer for its origin while it has no connection to that peer.
 """
 
 import asyncio
@@ -17,7 +14,7 @@ import msgspec
 
 from minik8s.kit.crypto.subject import identity_of_peer
 from minik8s.kit.process.log import get_logger
-from minik8s.store.raft.config import PROTOCOL_WITH_ORIGIN_QUERY, RaftConfig
+from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.messages import ROSTER_QUERY, Message, OriginQuery, OriginReply, PeerHandshake, decode_message
 from minik8s.store.raft.peer_protocol import LENGTH_BYTES, agreed_protocol, encode_with_length
 
@@ -52,8 +49,6 @@ async def query_origin(
 
     def question(transport: asyncio.Transport) -> Message | None:
         if config.identity and identity_of_peer(transport).user != peer:
-            return None
-        if context and agreed_protocol(config, transport) < PROTOCOL_WITH_ORIGIN_QUERY:
             return None
         return OriginQuery(token)
 

@@ -31,7 +31,7 @@ from minik8s.store.raft.frames import (
 from minik8s.store.steps import frame_in_pieces
 
 FORMAT = 2
-"""Format 2 adds the origin. A snapshot without one is written in format 1, which earlier releases read."""
+"""Format 1 lacks the origin."""
 RESTORED_INDEX = 1000
 RESTORED_TERM = 1
 """Where the snapshot of a restored store stands in its log.
@@ -62,8 +62,8 @@ class SnapshotHeader(msgspec.Struct, frozen=True, array_like=True, forbid_unknow
 
 
 def make_header(index: int, term: int, configuration: ClusterConfiguration | None, origin: str) -> SnapshotHeader:
-    """Return a header in the oldest format that can describe the snapshot."""
-    return SnapshotHeader(index, term, configuration, FORMAT if origin else 1, origin)
+    """Return a header in the current format."""
+    return SnapshotHeader(index, term, configuration, FORMAT, origin)
 
 
 class _FormatMarker(msgspec.Struct, array_like=True):
@@ -87,10 +87,7 @@ class SnapshotFrameEncoder:
         self._number = 0
 
     def encode_header(self, header: SnapshotHeader) -> bytes:
-        fields = msgspec.structs.astuple(header)
-        if not header.origin:
-            fields = fields[:-1]  # Format 1 does not have this field.
-        return self.encode_chunk(_encode(fields))
+        return self.encode_chunk(_encode(header))
 
     def encode_chunk(self, chunk: bytes) -> bytes:
         assert chunk, "an empty chunk would be the end"

@@ -69,7 +69,6 @@ class SocketNetwork(PeerAdmission):
         self,
         config: RaftConfig,
         rng: random.Random,
-        oldest_protocol: Callable[[], int] = lambda: 0,
         *,
         cluster_id: Callable[[], int] = lambda: 0,
         take_token: Callable[[str], bool] = lambda token: False,
@@ -80,16 +79,14 @@ class SocketNetwork(PeerAdmission):
     ) -> None:
         """Take the functions through which the network asks its member.
 
-        `oldest_protocol` returns the version below which a peer could not apply the log. `cluster_id` returns 0 while
-        the id is unknown. `take_token` returns whether the member has made a peer's token its own. `on_origin` gets
-        the origin of the store at a peer's address. `on_origins_asked` is called once, when all peers of the start
-        have answered or refused, or an election timeout has passed.
+        `cluster_id` returns 0 while the id is unknown. `take_token` returns whether the member has made a peer's token
+        its own. `on_origin` gets the origin of the store at a peer's address. `on_origins_asked` is called once, when
+        all peers of the start have answered or refused, or an election timeout has passed.
         """
         super().__init__(config, cluster_id=cluster_id, take_token=take_token)
         self._on_listening = on_listening
         self._on_origin = on_origin
         self._on_origins_asked = on_origins_asked
-        self.oldest_protocol = oldest_protocol
         self._rng = rng
         self._measurements = measurements
         self._dialling: dict[str, list[asyncio.Task[None]]] = {}
@@ -294,9 +291,7 @@ class PeerLink(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)  # uvloop's transports have the methods but not the type
-        if transport.get_extra_info("ssl_object"):
-            # A peer that is too old refuses this version too, so both sides log a reason.
-            self.protocol = max(agreed_protocol(self._config, transport), self._network.oldest_protocol())
+        self.protocol = agreed_protocol(self._config, transport)
         if connection := transport.get_extra_info("socket"):
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(self._config.unheard_s * 1000))
         if not self._network.register_link(self):
@@ -471,8 +466,8 @@ class PeerLink(asyncio.Protocol):
     def _on_link_message(self, peer: str, message: MembershipChangeReply) -> None:
         """Handle a message that concerns the connection, and not Raft.
 
-        It has the form of a MembershipChangeReply with a negative number, which earlier releases ignore. Its `index`
-        carries the cluster id, the port, or the time at which a ping was sent. Its `why` carries the host.
+        It has the form of a MembershipChangeReply with a negative number. Its `index` carries the cluster id, the port,
+        or the time at which a ping was sent. Its `why` carries the host.
         """
         if self._has_other_origin:
             return  # That is reported already, and explains any other difference.
@@ -512,15 +507,10 @@ class PeerLink(asyncio.Protocol):
     def _check_handshake(self, hello: PeerHandshake) -> str:
         """Return the name of the peer. Raises PeerHandshakeRefused for another protocol, or an unexpected name."""
         own_name = self._config.name
-        supported = self._config.protocols
-        if hello.version in supported and hello.version < self.protocol:
+        if hello.version != self.protocol:
             raise PeerHandshakeRefused(
-                f"{hello.sender!r} runs an earlier release, which cannot read the data of this store: upgrade it"
-            )
-        if hello.version != self.protocol or hello.version not in supported:
-            raise PeerHandshakeRefused(
-                f"{hello.sender!r} uses protocol {hello.version}, but this release supports "
-                f"{' and '.join(map(str, supported))}: upgrade in steps, through a release between the two"
+                f"{hello.sender!r} uses protocol {hello.version}, but this member uses {self.protocol}: "
+                "stop all members, and start them with the same release"
             )
 
         if hello.receiver != own_name or hello.sender == own_name or not hello.sender:

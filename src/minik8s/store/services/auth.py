@@ -13,7 +13,7 @@ from minik8s.store.errors import EtcdError, EtcdErrorKind
 from minik8s.store.services.callers import Caller, token_digest
 from minik8s.store.services.passwords import PasswordHasher
 from minik8s.store.services.service import KvWatchLeaseService
-from minik8s.store.state import commands, snapshot
+from minik8s.store.state import commands
 from minik8s.store.state.auth_store import READWRITE, ROOT, KeyPermission
 from minik8s.store.state.key_versions import FROM_KEY
 from minik8s.wire.etcd import rpc_pb2
@@ -94,11 +94,6 @@ class AuthService:
         password = _password_to_hash(request)
         # The state machine checks this again. Checking it here saves the hash and the log entry.
         self._auth.check_root(await self._current_user(caller))
-        if older_members := self._service.members_of_older_releases(snapshot.FORMAT_WITH_USERS):
-            reason = (
-                f"minik8s store: users and roles need the current release on all members: upgrade {older_members[0]}"
-            )
-            raise EtcdError(EtcdErrorKind("FAILED_PRECONDITION", reason))
 
         if isinstance(request, rpc_pb2.AuthUserAddRequest | rpc_pb2.AuthUserChangePasswordRequest):
             request.hashedPassword = "" if password is None else await self._passwords.hash(password)

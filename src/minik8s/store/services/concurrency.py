@@ -21,7 +21,6 @@ from minik8s.store.errors import (
 from minik8s.store.services.callers import ANONYMOUS, Caller
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.watch_stream import WatchStream
-from minik8s.store.state.key_versions import KeyVersion
 from minik8s.wire.etcd import election_pb2, kv_pb2, lock_pb2, rpc_pb2
 
 _SESSION_TTL_S = 60  # the TTL of the lease for clients without one, as in etcd
@@ -89,11 +88,6 @@ class LockQueues:
         )
         response = await self._run_txn(request, caller)
         return response.header.revision if response.succeeded else None
-
-    def first_in_queue(self, name: bytes) -> KeyVersion | None:
-        """Return the first key of a queue, in one step. The server calls `read_leader`, which lets others run."""
-        records, _ = self._service.mvcc.range(*_queue_range(name))
-        return min(records, key=lambda record: record.create_revision, default=None)
 
     async def read_leader(self, name: bytes, revision: int = 0) -> election_pb2.LeaderResponse | None:
         """Return the key that is first in a queue at a revision (0: this member's newest); None if it is empty."""

@@ -126,15 +126,9 @@ class LocalMember:
         """Return the alarms of one kind as clients see them; with NONE, all alarms."""
         return self.machine.alarms.list_alarms(kind, self.corrupt_members())
 
-    def members_of_older_releases(
-        self, state_format: int = snapshot.FORMAT, *, with_this_one: bool = False
-    ) -> list[str]:
-        """Return the names of the members that last ran a release which cannot apply the commands of a format.
-
-        This member is left out unless `with_this_one` is set. Then it is listed until it has published its new format.
-        """
-        names = (name for name in self.consensus.configuration if with_this_one or name != self.consensus.name)
-        members = map(self.member_by_name, names)
+    def members_of_older_releases(self, state_format: int = snapshot.FORMAT) -> list[str]:
+        """Return the names of the other members that last ran a release which cannot apply the commands of a format."""
+        members = [self.member_by_name(name) for name in self.consensus.configuration if name != self.consensus.name]
         return sorted(member.name for member in members if member.clientURLs and member.stateFormat < state_format)
 
     # Responses

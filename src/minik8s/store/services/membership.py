@@ -21,7 +21,6 @@ from minik8s.store.initial_cluster import (
     parse_address,
     parse_url,
 )
-from minik8s.store.raft.config import PROTOCOL_WITH_ROSTER
 from minik8s.store.services.consensus_errors import convert_consensus_errors
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.state import commands
@@ -127,7 +126,6 @@ class ClusterMembershipService:
         changes_scheme = any(is_https(url) != is_secure for url in member.peerURLs)
         if given_name or len(urls) > 1 or changes_scheme:
             raise EtcdError(_BAD_MOVE)
-        self._require_current_release("to move a member")
         with convert_consensus_errors():
             await service.consensus.move_member(name, (host, port))
 
@@ -141,7 +139,6 @@ class ClusterMembershipService:
         return member
 
     def _nameless_member(self, urls: list[str]) -> rpc_pb2.Member:
-        self._require_current_release("to add a member without NAME@ in its URL")
         # The id has 16 hexadecimal digits, because etcdctl pads a shorter one with spaces.
         new_id = self._service.rng.randrange(1 << 60, 1 << 64)
         return rpc_pb2.Member(ID=new_id, name=assigned_name(new_id), peerURLs=urls)
@@ -150,14 +147,6 @@ class ClusterMembershipService:
         used_addresses = {address for address, _ in self._service.consensus.configuration.values()}
         if any(parse_address(url) in used_addresses for url in urls):
             raise EtcdError(PEER_URLS_EXIST)
-
-    def _require_current_release(self, purpose: str) -> None:
-        service = self._service
-        for name in sorted(service.consensus.configuration.keys() - {service.consensus.name}):
-            member = service.member_by_name(name)
-            if _has_started(member) and member.peerProtocol < PROTOCOL_WITH_ROSTER:
-                reason = f"minik8s store: {purpose}, all members need the current release: upgrade {name}"
-                raise EtcdError(EtcdErrorKind("FAILED_PRECONDITION", reason))
 
     def _peer_urls(self, name: str) -> list[str]:
         """Return a member's peer URLs: those that it has published, or after a move the address that Raft has."""

@@ -4,7 +4,6 @@ All of them run in one slow loop. All changes go through the log, like requests 
 next round, and become a problem of the member if they last.
 """
 
-import math
 from asyncio import TaskGroup, sleep
 
 import msgspec
@@ -16,15 +15,12 @@ from minik8s.store.services.autocompaction import AutoCompaction, Retention
 from minik8s.store.services.consensus_errors import convert_consensus_errors
 from minik8s.store.services.pending_expiries import PendingExpiries
 from minik8s.store.services.service import KvWatchLeaseService
-from minik8s.store.state import commands, sessions, snapshot
+from minik8s.store.state import commands, sessions
 from minik8s.store.state.lease import CHECKPOINT_INTERVAL_S
 from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger(__name__)
 
-# Older releases cannot apply a checkpoint of leases, and `minik8s upgrade` returns to the older release of a member
-# that does not become healthy. So the first checkpoint waits for this time after the upgrade of the last member.
-_ROLLBACK_WINDOW_S = 600.0
 _FAILING_MAX_S = 30.0  # Failures that last longer are reported as a problem of the member.
 
 
@@ -55,7 +51,6 @@ class PeriodicTasks:
         self._checkpoint_due_s = 0.0
         self._last_tick_count: int | None = None  # of sessions
         self._tick_due_s = 0.0
-        self._rollback_possible_until_s = -math.inf
         self._compaction: AutoCompaction | None = None
         self._expiries = PendingExpiries()
         service.machine.observers.append(self._expiries)
@@ -87,7 +82,6 @@ class PeriodicTasks:
         member = self.published
         if not member:
             return
-        self._note_older_releases()  # before this member replaces what its older release has published
         if service.consensus.is_leader and not service.machine.cluster_id:
             await service.consensus.propose(commands.set_cluster_id_command(service.config.cluster_id))
         is_damaged = service.life.facts.damage or service.member_by_name(member.name).isCorrupt
@@ -98,7 +92,6 @@ class PeriodicTasks:
         self._notify_progress()
         self._end_leaderless_streams()
         self._delay_expiries_if_behind()
-        self._note_older_releases()
         if self._service.consensus.leader and not self._service.life.facts.damage:
             if self._service.life.abilities.is_ready:
                 with convert_consensus_errors():
@@ -133,17 +126,6 @@ class PeriodicTasks:
             self._service.expiry.wait_for_renewals()
         self._index_at_last_beat = consensus.last_index
 
-    def _note_older_releases(self) -> None:
-        """Record when a member of an older release was last seen, which delays sessions and the first checkpoint."""
-        service = self._service
-        now_s = self._clock.monotonic_s()
-        if not service.members_of_older_releases(snapshot.FORMAT_WITH_SESSIONS, with_this_one=True):
-            return
-        service.saw_release_without_sessions_s = now_s
-        older_members = service.members_of_older_releases(snapshot.FORMAT_WITH_USERS, with_this_one=True)
-        if older_members and not service.machine.space.leases.checkpoints:
-            self._rollback_possible_until_s = now_s + _ROLLBACK_WINDOW_S
-
     async def _auto_compact(self) -> None:
         if not self._compaction:
             return
@@ -162,12 +144,11 @@ class PeriodicTasks:
         if leases.checkpoints != self._last_checkpoint_count:
             self._last_checkpoint_count = leases.checkpoints
             self._checkpoint_due_s = now_s + CHECKPOINT_INTERVAL_S
-        is_due = now_s >= max(self._checkpoint_due_s, self._rollback_possible_until_s)
-        if not is_due or not service.consensus.is_leader:
+        if now_s < self._checkpoint_due_s or not service.consensus.is_leader:
             return
 
         self._checkpoint_due_s = now_s + CHECKPOINT_INTERVAL_S
-        if any(lease.is_long for lease in leases) and not service.members_of_older_releases(snapshot.FORMAT_WITH_USERS):
+        if any(lease.is_long for lease in leases):
             await service.propose(commands.lease_checkpoint_command(leases.checkpoints))
 
     async def _age_sessions(self) -> None:

@@ -12,7 +12,6 @@ The `caller` of a request matters only while authentication is enabled. Calls th
 for keys: the server decides who may make them.
 """
 
-import math
 import random
 from contextlib import closing
 
@@ -24,7 +23,6 @@ from minik8s.store.errors import (
     LEASE_TTL_TOO_LARGE,
     NO_SPACE,
     REQUEST_TOO_LARGE,
-    SESSION_NOT_FOUND,
     TOO_MANY_REQUESTS,
     USER_EMPTY,
     EtcdError,
@@ -82,8 +80,6 @@ class KvWatchLeaseService(LocalMember):
         self.pending = 0  # proposals in flight
         self.failed = 0  # proposals that are known to have failed
         self.comparisons = 0  # completed comparisons of this member's state with that of the others
-        # When a member was last seen to run a release without sessions.
-        self.saw_release_without_sessions_s = -math.inf
         self._kept_bytes_in_flight = 0
 
         machine.observers += [self.hub, self.expiry]
@@ -272,7 +268,7 @@ class KvWatchLeaseService(LocalMember):
         assert isinstance(result, EtcdError)
         if result.kind == USER_EMPTY and not user and self.auth.is_enabled:
             # Authentication was enabled while the command was on its way. It had no effect, and now needs its user.
-            return await KvWatchLeaseService.propose(self, command, caller or ANONYMOUS)
+            return await self.propose(command, caller or ANONYMOUS)
         if identified_write:
             identified_write.has_failed_in_log = True
         # Raise a new exception: several callers may have the same value.
@@ -287,19 +283,11 @@ class KvWatchLeaseService(LocalMember):
         """Raise EtcdError for a command that must not reach the log."""
         if caller is not None and len(command) > self.config.request_bytes_max:
             raise EtcdError(REQUEST_TOO_LARGE)
-        if isinstance(caller, IdentifiedWrite) and not self.machine.sessions.head.incarnation:
-            await self._require_sessions()
         if self.pending >= self.config.pending_max:
             raise EtcdError(TOO_MANY_REQUESTS)
         if space_quota.is_exceeded_by(command, self.config, self.mvcc):
             await space_quota.raise_alarm(self.config, self.machine, self.propose)
             raise EtcdError(NO_SPACE)
-
-    async def _require_sessions(self) -> None:
-        """Before the first session, a member may run a release that would stop at a command with an id."""
-        await self.read_index()
-        if not self.machine.sessions.head.incarnation:
-            raise EtcdError(SESSION_NOT_FOUND)
 
     # Watch
 

@@ -8,19 +8,15 @@ import zlib
 from collections.abc import Awaitable, Callable
 
 from minik8s.store import protobuf_encoding
-from minik8s.store.errors import INVALID_AUTH_TOKEN, TOO_MANY_REQUESTS, USER_EMPTY, EtcdError, EtcdErrorKind
+from minik8s.store.errors import INVALID_AUTH_TOKEN, TOO_MANY_REQUESTS, USER_EMPTY, EtcdError
 from minik8s.store.raft.life import CallKind
 from minik8s.store.services.callers import CallCredentials, Caller, IdentifiedWrite
 from minik8s.store.services.service import KvWatchLeaseService
-from minik8s.store.state import commands, sessions, snapshot, txn
+from minik8s.store.state import commands, sessions, txn
 from minik8s.store.state.response_body import Body
 from minik8s.store.write_ids import METADATA_KEY, parse_write_id
 from minik8s.wire.etcd import rpc_pb2
 from minik8s.wire.minik8s import sessions_pb2
-
-ROLLBACK_WINDOW_S = 120.0
-"""The first session waits this long after the upgrade of the last member, as earlier releases cannot apply it, and
-`minik8s upgrade` returns to the earlier release of a member that does not become healthy."""
 
 # The client repeats a write after these errors, so they are not logged as its result.
 _WORTH_REPEATING = (TOO_MANY_REQUESTS, INVALID_AUTH_TOKEN, USER_EMPTY)
@@ -38,9 +34,6 @@ class SessionService:
     async def open(self, request: sessions_pb2.OpenSessionRequest, caller: Caller) -> sessions_pb2.OpenSessionResponse:
         service = self._service
         config = service.config
-        if not service.machine.sessions.head.incarnation:
-            await service.read_index()
-            self._check_releases()
         opening = commands.SessionOpening(
             session_id=self._new_id(),
             incarnation=self._new_id(),
@@ -92,19 +85,6 @@ class SessionService:
             refusal = commands.refusal_command(error.kind)
         result = await self._service.propose(refusal, write)
         return self._service.encode_response(result)
-
-    def _check_releases(self) -> None:
-        """Raise EtcdError if the first session must wait for an upgrade."""
-        service = self._service
-        if service.machine.sessions.head.incarnation:
-            return
-        if older_members := service.members_of_older_releases(snapshot.FORMAT_WITH_SESSIONS):
-            reason = f"sessions need the current release on all members: upgrade {older_members[0]}"
-        elif service.clock.monotonic_s() < service.saw_release_without_sessions_s + ROLLBACK_WINDOW_S:
-            reason = f"sessions begin {ROLLBACK_WINDOW_S:.0f} s after the upgrade of the last member"
-        else:
-            return
-        raise EtcdError(EtcdErrorKind("UNIMPLEMENTED", f"minik8s store: {reason}"))
 
     def _new_id(self) -> int:
         """Return a random positive int64."""

@@ -3,8 +3,8 @@
 Decisions that depend on a clock or on chance (the id of a lease, which leases have expired) are made by the proposer,
 and are part of the command. So applying a command has the same result on every member.
 
-A member cannot apply a kind of command that its release does not know. So the commands of formats 2 and 3
-(`snapshot.FORMAT`) are only proposed when all members have published that they read their format.
+A member cannot apply a kind of command that its release does not know. So a new kind needs a new `snapshot.FORMAT`,
+and may only be proposed when all members have published that they read it.
 """
 
 import struct
@@ -101,12 +101,12 @@ def decode_checkpoints(payload: bytes) -> int:
 
 
 def comparison_command(comparison: rpc_pb2.StateComparison) -> bytes:
-    """Create a command of a comparison of states. It raises the alarm NONE, which has no effect in any release."""
+    """Create a command of a comparison of states. It raises the alarm NONE, which has no effect."""
     return ALARM + rpc_pb2.AlarmRequest(action=rpc_pb2.AlarmRequest.ACTIVATE, comparison=comparison).SerializeToString()
 
 
 def mark_corrupt_command(member: rpc_pb2.Member, *, is_corrupt: bool) -> bytes:
-    """Create the command that records whether a member's state differs. Older releases keep the mark, and ignore it."""
+    """Create the command that records whether a member's state differs."""
     marked = rpc_pb2.Member()
     marked.CopyFrom(member)
     marked.isCorrupt = is_corrupt

@@ -367,16 +367,11 @@ class Mvcc:
         )
 
     @classmethod
-    def from_snapshot(cls, pin: MvccSnapshot, old: Iterable[KeyVersion]) -> "Mvcc":
+    def load_steps(cls, pin: MvccSnapshot, old: Iterable[KeyVersion]) -> Steps["Mvcc"]:
         """Create the state from a snapshot, and from the `old` versions, which precede its first batch.
 
         Raises ValueError if they do not match.
         """
-        return finish(cls.load_steps(pin, old))
-
-    @classmethod
-    def load_steps(cls, pin: MvccSnapshot, old: Iterable[KeyVersion]) -> Steps["Mvcc"]:
-        """Do `from_snapshot` in steps."""
         loader = MvccLoader(pin)
         yield from loader.load_steps(old)
 

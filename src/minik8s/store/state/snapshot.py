@@ -7,9 +7,8 @@ stream has chunks without content.
 
     Head, then the versions older than the available history, by key; then the history, revision by revision
 
-Format 2 adds two chunks after the head: the users and roles, and the checkpoints of leases. A state that has neither is
-written in format 1, which members of older releases can read during an upgrade. Format 3 adds the sessions, and is
-written only after the first one was opened.
+Format 2 adds two chunks after the head: the users and roles, and the checkpoints of leases. Format 3 adds the sessions.
+Each of these is left out if it would be empty.
 
 `encode_state(state)` pins the state at the call. `decode_state` returns a new state or raises SnapshotUnreadable, and
 changes nothing else.
@@ -40,8 +39,6 @@ _VERSIONS_PER_STEP = 20_000
 _ARRAY_HEADER = struct.Struct(">BI")
 _ARRAY_32 = 0xDD
 FORMAT = 3
-FORMAT_WITH_USERS = 2
-FORMAT_WITH_SESSIONS = 3
 
 
 class SnapshotUnreadable(ValueError):
@@ -158,11 +155,6 @@ class LoadedSnapshot:
         self.raised_alarms: set[tuple[int, int]] = set()
 
 
-def needs_format_2(state: SnapshotContents) -> bool:
-    """Whether the state, and the log that led to it, contain something that format 1 lacks."""
-    return state.auth.was_changed or bool(state.space.leases.checkpoints)
-
-
 def encode_state(
     state: SnapshotContents, pin: MvccSnapshot | None = None, *, with_sessions: bool = True
 ) -> Iterator[bytes]:
@@ -176,17 +168,15 @@ def encode_state(
         renewed_at = {lease.id: lease.renewed_at_checkpoint for lease in leases}
         additions.append(_encode(_LeaseCheckpointsChunk(leases.checkpoints, renewed_at)))
 
-    format_number = FORMAT_WITH_USERS if needs_format_2(state) else 1
     sessions = []
     if with_sessions and state.sessions.head.incarnation:
-        format_number = FORMAT_WITH_SESSIONS
         additions.append(_encode(_SessionTableChunk(state.sessions.head)))
         sessions = state.sessions.pin()
     session_chunks = (_encode(_SessionsChunk(part)) for part in _split_by_size(sessions, _session_size))
 
     members = [member for _, member in sorted(state.members.items())]
     head = _HeadChunk(
-        format=format_number,
+        format=FORMAT,
         revision=pin.revision,
         compact_revision=pin.compact_revision,
         first_batch=pin.first_batch,
