@@ -48,5 +48,5 @@ def test_invalid_annotation_value_is_reported_and_the_default_is_used(name: str,
 
 
 def test_ignored_annotations_are_reported():
-    options, errors = parse({NGINX + "auth-type": "basic", "example.com/other": "1"})
-    assert (options, errors) == (IngressOptions(), [f"{NGINX}auth-type is not supported, and is ignored"])
+    options, errors = parse({NGINX + "affinity": "cookie", "example.com/other": "1"})
+    assert (options, errors) == (IngressOptions(), [f"{NGINX}affinity is not supported, and is ignored"])

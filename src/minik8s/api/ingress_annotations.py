@@ -1,7 +1,7 @@
 """Parses the annotations of Ingresses: a subset of ingress-nginx's, under the same names. Pure.
 
-Other annotations are ignored, and invalid values count as missing. Both are reported, because a user who configures a
-password, for example, must learn that there is none. An invalid source range closes the Ingress, as in ingress-nginx.
+An annotation that may ask for a protection which the controller lacks closes the Ingress, and so does an invalid source
+range. Other unknown annotations are ignored, and other invalid values count as missing. All of these are reported.
 """
 
 import re
@@ -11,7 +11,9 @@ from typing import Any
 
 import msgspec
 
-PREFIX = "nginx.ingress.kubernetes.io/"
+from minik8s.api.ingress_protection import NGINX_PREFIX, missing_protection
+
+PREFIX = NGINX_PREFIX
 _UNITS = {"": 1, "k": 1024, "m": 1024**2, "g": 1024**3}
 _SOURCE_RANGES = ("allowlist-source-range", "whitelist-source-range", "denylist-source-range")
 
@@ -33,7 +35,7 @@ class IngressOptions(msgspec.Struct, frozen=True):
     allowlist_source_range: Networks = ()
     whitelist_source_range: Networks = ()  # the older name of the allowlist
     denylist_source_range: Networks = ()
-    is_closed: bool = False  # a source range is invalid
+    is_closed: bool = False  # a protection is not supported, or a source range is invalid
     permanent_redirect: str = ""
     permanent_redirect_code: int = 301
     temporal_redirect: str = ""
@@ -66,7 +68,12 @@ def parse(annotations: Mapping[str, str]) -> tuple[IngressOptions, list[str]]:
     """Returns the options, and messages about unsupported and invalid annotations."""
     values: dict[str, Any] = {}
     unknown = {name for name in annotations if name.startswith(PREFIX)} - {PREFIX + name for name in _READERS}
-    errors = [f"{name} is not supported, and is ignored" for name in sorted(unknown)]
+    errors = []
+    if refusal := describe_missing_protection(annotations):
+        values["is_closed"] = True
+        errors.append(refusal)
+    else:
+        errors += [f"{name} is not supported, and is ignored" for name in sorted(unknown)]
     for name, read in _READERS.items():
         text = annotations.get(PREFIX + name)
         if text is None:
@@ -80,13 +87,14 @@ def parse(annotations: Mapping[str, str]) -> tuple[IngressOptions, list[str]]:
     return IngressOptions(**values), errors
 
 
-def describe_ignored_authentication(annotations: Mapping[str, str]) -> str:
-    """Returns a warning if the annotations ask to authenticate clients, which the controller cannot; else ""."""
-    names = sorted(name for name in annotations if name.startswith(f"{PREFIX}auth-"))
+def describe_missing_protection(annotations: Mapping[str, str]) -> str:
+    """Returns why the Ingress is closed, if it asks for a protection that the controller lacks; else ""."""
+    names = missing_protection(annotations, _READERS)
     if not names:
         return ""
     return (
-        f"the ingress controller of minik8s ignores {', '.join(names)}, and serves all clients without authentication"
+        f"the ingress controller of minik8s does not support {', '.join(names)}, which may protect the backend, so "
+        "it answers all requests with 503"
     )
 
 

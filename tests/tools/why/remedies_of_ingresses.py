@@ -71,9 +71,9 @@ OF_INGRESSES = (
                   [*SITE, routed("/", denylist_source_range="192.0.2.0/42"), "until GET /main 503"],
                   ["Correct the annotation", routed("/", denylist_source_range="192.0.2.0/24"), WORKS],
                   ["or remove it", routed("/"), WORKS]),
-    situation("annotation-password", WEB, "without authentication", ADVICE,
-              *SITE, routed("/", auth_type="basic", auth_secret="users"), WORKS,
-              "follow: Authenticate in the application and remove these annotations",
+    situation("annotation-password", WEB, "with 503", ADVICE,
+              *SITE, routed("/", auth_type="basic", auth_secret="users"), "until GET /main 503",
+              "follow: Protect the application itself and remove these annotations",
               deployment("site", container=command(ASKS_FOR_PASSWORD)), routed("/"), "until GET /main 401",
               reaches("-u alice:Kx7q2 -H Host:NS.example.com http://HTTP_ADDRESS/main")),
     # Classes and other Ingresses

@@ -232,7 +232,7 @@ def test_cause_of_the_failure_comes_before_a_wrong_certificate(application: Appl
 
 
 def test_cause_of_the_failure_comes_before_an_ignored_annotation(application: Application) -> None:
-    ingress = application.route({"/": "web"}, annotations={"nginx.ingress.kubernetes.io/limit-rps": "5"})
+    ingress = application.route({"/": "web"}, annotations={"nginx.ingress.kubernetes.io/affinity": "cookie"})
     application.status = 500
     application.error = "ERROR no shelf"
     answer = application.why(ingress)

@@ -27,7 +27,7 @@ def diagnosis_of(
 
 @pytest.mark.parametrize(
     ("name", "text"),
-    [("auth-type", "without authentication"), ("limit-rps", "is ignored"), ("proxy-body-size", "is not a size")],
+    [("auth-type", "with 503"), ("affinity", "is ignored"), ("proxy-body-size", "is not a size")],
 )
 def test_ignored_annotations_are_read_from_the_ingress(name: str, text: str) -> None:
     annotations = {NGINX + name: "basic"}

@@ -133,9 +133,9 @@ def _diagnose_annotations(ingress: Document, objects: ClusterObjects) -> Diagnos
             why = f"its annotation {key} lacks the prefix {_NGINX}"
             return _annotate(ingress, why, f"{name}={value}", "it should count")
     if is_served(ingress, objects.list_objects(INGRESS_CLASSES)):
-        if warning := ingress_annotations.describe_ignored_authentication(annotations):
-            advice = "Authenticate in the application and remove these annotations, or use another ingress controller."
-            return Diagnosis(warning, advice=advice).with_effect(EffectOnRequests.NONE)
+        if warning := ingress_annotations.describe_missing_protection(annotations):
+            advice = "Protect the application itself and remove these annotations, or use another ingress controller."
+            return Diagnosis(warning, advice=advice).with_effect(EffectOnRequests.POSSIBLE)
         options, errors = ingress_annotations.parse(annotations)
         if not errors:
             return None

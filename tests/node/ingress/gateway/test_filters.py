@@ -172,3 +172,10 @@ def test_unsupported_filter_invalidates_only_its_httproute_rule():
     world = filtered("rule", extension)
     assert world.reason("httproutes/r", "Accepted") == "False UnsupportedValue"
     assert world.attached("front") == [0, 0, 0]
+
+
+def test_route_with_only_an_unsupported_filter_keeps_its_requests_from_other_routes():
+    world = serving(rule(to="v2"))
+    extension = filter_of("ExtensionRef", group="x.io", kind="Login", name="x")
+    world.add(route("admin", rule("/admin", to="v1", filters=[extension])))
+    assert [world.ask(path) for path in ("/admin", "/")] == [500, "v2"]

@@ -30,7 +30,7 @@ from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.admission.escalation import EscalationCheck
 from minik8s.control.apiserver.admission.event_rate_limit import EventRateLimit
 from minik8s.control.apiserver.admission.image_policy_webhook import ImagePolicyWebhook
-from minik8s.control.apiserver.admission.ingress_authentication_warning import IngressAuthenticationWarning
+from minik8s.control.apiserver.admission.ingress_protection_warning import IngressProtectionWarning
 from minik8s.control.apiserver.admission.namespace_auto_provision import NamespaceAutoProvision
 from minik8s.control.apiserver.admission.network_policy_warning import NetworkPolicyWarning
 from minik8s.control.apiserver.admission.policy_param_access import PolicyParamAccessCheck
@@ -92,7 +92,7 @@ def build_admission_chain(
     if has_shared_network:
         plugins.append(NetworkPolicyWarning())
     if has_running_pods:
-        plugins += [IngressAuthenticationWarning(), CorefileWarning()]
+        plugins += [IngressProtectionWarning(), CorefileWarning()]
     return AdmissionChain(plugins)
 
 

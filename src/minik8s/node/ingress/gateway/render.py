@@ -113,9 +113,12 @@ class _TableBuilder:
             attachments, accepted = attach_route(kind, namespace, hostnames, reference, parent, cluster.labels)
             if accepted.is_true and not converter.has_valid_rule:
                 accepted = ConditionReason(False, "UnsupportedValue", "; ".join(converter.unsupported))
-            else:
-                for listener, served_names in attachments:
-                    self._add_entries(route, entries, listener, served_names)
+            for listener, served_names in attachments:
+                if accepted.is_true:
+                    _count_route(route, listener, served_names)
+                # A route without a valid rule keeps its requests, too. Another route would serve them unfiltered.
+                if accepted.is_true or (entries and not converter.has_valid_rule):
+                    self._add_entries(entries, listener, served_names)
             conditions = _route_conditions(accepted, converter, route.metadata.generation)
             statuses.append(RouteParentStatus(reference, CONTROLLER, conditions))
         return statuses
@@ -127,15 +130,16 @@ class _TableBuilder:
                 entries.sort(key=lambda entry: (*entry.match.precedence(), *entry.order))
         return self._table
 
-    def _add_entries(
-        self, route: Route, entries: list[RouteTableEntry], listener: ListenerState, hostnames: list[str]
-    ) -> None:
-        kind = type(route).__name__
-        listener.routes.add(f"{kind} {key_of(route)}")
-        listener.hostnames.setdefault(kind, set()).update(hostnames)
+    def _add_entries(self, entries: list[RouteTableEntry], listener: ListenerState, hostnames: list[str]) -> None:
         hosts = self._listener_routes[id(listener)].hosts
         for hostname in hostnames:
             hosts.setdefault(hostname, []).extend(entries)
+
+
+def _count_route(route: Route, listener: ListenerState, hostnames: list[str]) -> None:
+    kind = type(route).__name__
+    listener.routes.add(f"{kind} {key_of(route)}")
+    listener.hostnames.setdefault(kind, set()).update(hostnames)
 
 
 def _route_conditions(

@@ -1,0 +1,49 @@
+"""An Ingress is closed if it asks for a protection that the controller lacks, and only then."""
+
+import pytest
+
+from minik8s.api.ingress_annotations import parse
+from tests.node.ingress.factories import NGINX
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        (NGINX + "auth-type", "basic"),
+        (NGINX + "auth-url", "http://login"),
+        (NGINX + "auth-tls-secret", "default/ca"),
+        (NGINX + "enable-modsecurity", "true"),
+        (NGINX + "limit-rps", "5"),
+        (NGINX + "proxy-ssl-verify", "on"),
+        (NGINX + "canary", "true"),
+        (NGINX + "unheard-of", "yes"),
+        (NGINX + "server-snippet", "location /metrics { deny all; }"),
+        (NGINX + "server-snippet", "if ($host != a) { return 403; }"),
+        (NGINX + "configuration-snippet", 'gzip on;\nproxy_set_header X-Forwarded-User "";'),
+        (NGINX + "configuration-snippet", "rewrite ^/a#b /c; internal;"),
+        (NGINX + "configuration-snippet", "more_set_headers 'X-Frame-Options: DENY';"),
+        ("ingress.kubernetes.io/whitelist-source-range", "10.0.0.0/8"),
+        ("traefik.ingress.kubernetes.io/router.middlewares", "login@kubernetescrd"),
+        ("nginx.org/basic-auth-secret", "users"),
+    ],
+)
+def test_unsupported_protection_closes_the_ingress(key: str, value: str):
+    options, (error,) = parse({key: value})
+    assert options.is_closed
+    assert key in error
+
+
+@pytest.mark.parametrize(
+    "annotations",
+    [
+        {NGINX + "proxy-buffer-size": "16k", NGINX + "proxy-send-timeout": "60"},
+        {NGINX + "affinity": "cookie", NGINX + "session-cookie-name": "route"},
+        {NGINX + "enable-modsecurity": "false", NGINX + "auth-url": ""},
+        {NGINX + "configuration-snippet": "# deny nothing;\nproxy_set_header Upgrade $http_upgrade;"},
+        {NGINX + "configuration-snippet": 'add_header Link "</a>; rel=preload";'},
+        {NGINX + "whitelist-source-range": "::/0", "ingress.kubernetes.io/whitelist-source-range": "::/0"},
+        {"cert-manager.io/cluster-issuer": "a", "example.com/author": "b", "helm.sh/resource-policy": "keep"},
+    ],
+)
+def test_annotations_that_protect_nothing_leave_it_open(annotations: dict[str, str]):
+    assert not parse(annotations)[0].is_closed
