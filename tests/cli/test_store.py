@@ -174,3 +174,9 @@ def test_only_member_of_a_store_takes_the_name_of_its_start(tmp_path, monkeypatc
         write_cluster(tmp_path, cluster, is_synced=False)
     done = CliRunner().invoke(main, ["store", "--name=new", f"--data-dir={tmp_path}", *flags])
     assert (done.exit_code, list(read_cluster(tmp_path).peer_urls)) == (0, [name]), done.output
+
+
+def test_variable_of_etcd_is_refused_unless_its_flag_is_given(tmp_path):
+    variables = {"ETCD_DATA_DIR": "elsewhere", "ETCD_NAME": "a", "ETCD_CIPHER_SUITES": "a"}
+    done = CliRunner().invoke(main, ["store", f"--data-dir={tmp_path}/data", "--election-timeout=1"], env=variables)
+    assert "does not read ETCD_CIPHER_SUITES, ETCD_NAME:" in done.output

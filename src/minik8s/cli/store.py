@@ -17,15 +17,14 @@ from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.process.errors import StartError
-from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
+    from minik8s.kit.crypto.tls_policy import TlsPolicy
     from minik8s.kit.process.run import Component
     from minik8s.store.member import Config, Member
     from minik8s.store.services.autocompaction import Retention
 
-log = get_logger(__name__)
 
 _KEY_COMMANDS = {
     "put": "Write a key.",
@@ -100,7 +99,7 @@ Example, a cluster of one without certificates:
     show_default=True,
     metavar="URL,…",
     help="URLs at which the member serves clients, separated by commas: all http or all https. https URLs require "
-    "--cert-file, --key-file and --trusted-ca-file.",
+    "--cert-file and --key-file.",
 )
 @click.option(
     "--advertise-client-urls",
@@ -167,15 +166,14 @@ Example, a cluster of one without certificates:
 @click.option(
     "--trusted-ca-file",
     type=click.Path(path_type=Path),
-    help="CA certificate that signs the certificates of clients. Required with https URLs in --listen-client-urls, "
-    "ignored with http URLs, the default.  [default: none]",
+    help="CA certificate that signs the certificates of clients. As in etcd, clients without such a certificate are "
+    "refused. Ignored with http URLs in --listen-client-urls, the default.  [default: ask no client for a certificate]",
 )
 @_switch(
     "--client-cert-auth",
     show_default=True,
-    help="Refuse clients without a certificate that --trusted-ca-file has signed. With false, clients may connect "
-    "without a certificate, and a certificate does not name a user after `etcdctl auth enable`. Ignored with http URLs "
-    "in --listen-client-urls, as by default. All clients may then connect.",
+    help="Let the common name in a client's certificate name its user after `etcdctl auth enable`. Requires "
+    "--trusted-ca-file. Ignored with http URLs in --listen-client-urls, as by default.",
 )
 @click.option(
     "--peer-cert-file",
@@ -358,6 +356,8 @@ def command(
     from minik8s.store.member import Config
 
     data_dir = (data_dir or Path(f"{name}.etcd")).absolute()
+    if not (data_dir.parent / "cluster.json").exists():  # The variables are not meant for a member of `minik8s up`.
+        _refuse_variables_of_etcd()
     recorded_urls = ""
     if force_new_cluster:
         name, recorded_urls = _forced_member(data_dir, name, initial_cluster)
@@ -378,8 +378,8 @@ def command(
         )
     if not client_urls or len(peer_listen_urls) != 1:
         raise click.UsageError("at least one --listen-client-urls and exactly one --listen-peer-urls are required")
-    client_identity = _tls_identity_from_flags("", client_urls, cert_file, key_file, trusted_ca_file)
-    if client_identity is None and any(url.startswith("https:") for url in metrics_urls):
+    client_tls = _client_tls(client_urls, cert_file, key_file, trusted_ca_file, names_users=client_cert_auth)
+    if client_tls is None and any(url.startswith("https:") for url in metrics_urls):
         raise click.UsageError("--listen-metrics-urls: https URLs need https URLs in --listen-client-urls")
     if election_timeout < 5 * heartbeat_interval:
         raise click.UsageError("--election-timeout must be at least five times --heartbeat-interval")
@@ -394,11 +394,10 @@ def command(
         metrics_urls=metrics_urls,
         joins=initial_cluster_state == "existing",
         forces_new_cluster=force_new_cluster,
-        client_identity=client_identity,
+        client_identity=client_tls if isinstance(client_tls, Identity) else None,
+        client_tls=None if isinstance(client_tls, Identity) else client_tls,
         client_certificate_required=client_cert_auth,
-        peer_identity=_tls_identity_from_flags(
-            "peer-", peer_listen_urls, peer_cert_file, peer_key_file, peer_trusted_ca_file
-        ),
+        peer_identity=_peer_identity(peer_listen_urls, peer_cert_file, peer_key_file, peer_trusted_ca_file),
         heartbeat_s=heartbeat_interval / 1000,
         election_timeout_s=election_timeout / 1000,
         request_bytes_max=max_request_bytes,
@@ -412,10 +411,6 @@ def command(
         corrupt_check_interval_s=corrupt_check_time,
         measures_call_durations=metrics == "extensive",
     )
-    if variables := sorted(variable for variable in VARIABLES if os.environ.get(variable)):
-        log.warning("these variables are ignored: use flags, or `minik8s envtest --etcd`", names=",".join(variables))
-    if client_identity and not client_cert_auth:
-        log.warning("unlike in etcd, --trusted-ca-file admits clients without a certificate: add --client-cert-auth")
 
     _take_name(config, cluster.peer_urls if initial_cluster else {})
     member = _build_member(config)
@@ -499,15 +494,49 @@ def parse_retention(mode: str, text: str) -> "Retention | None":
     return Retention(mode, amount) if amount else None
 
 
-def _tls_identity_from_flags(
-    prefix: str, urls: tuple[str, ...], cert: Path | None, key: Path | None, authority: Path | None
-) -> Identity | None:
-    """Returns the certificates for https URLs; None for http URLs. `prefix` begins the flags' names: "peer-" or ""."""
-    schemes = {url.partition(":")[0] for url in urls}
-    if schemes == {"http"}:
+def _refuse_variables_of_etcd() -> None:
+    """Raises UsageError for a variable that would configure etcd, unless its flag is given."""
+    context = click.get_current_context()
+    sources = {flag: context.get_parameter_source(flag.replace("-", "_")) for flag in VARIABLES.values()}
+    given = {flag for flag, source in sources.items() if source is click.core.ParameterSource.COMMANDLINE}
+    if names := sorted(name for name, flag in VARIABLES.items() if os.environ.get(name) and flag not in given):
+        raise click.UsageError(
+            f"minik8s store does not read {', '.join(names)}: use flags and unset these variables, or run the etcd of "
+            "`minik8s envtest --etcd`"
+        )
+
+
+def _client_tls(
+    urls: tuple[str, ...], cert: Path | None, key: Path | None, authority: Path | None, *, names_users: bool
+) -> "Identity | TlsPolicy | None":
+    """Returns how clients are served: an Identity if their certificates name users, and None for http URLs."""
+    from minik8s.kit.crypto.tls_policy import TlsPolicy
+
+    if not _is_https(urls):
         return None
+    if not (cert and key):
+        raise click.UsageError(f"{urls[0]} needs --cert-file and --key-file")
+    if not names_users:
+        files = cert, key
+        return TlsPolicy(serving_files=files, dialling_files=files, ca_file=authority, verifies_clients=bool(authority))
+    if not authority:
+        raise click.UsageError("--client-cert-auth needs --trusted-ca-file")
+    return Identity(cert, key, authority)
+
+
+def _peer_identity(
+    urls: tuple[str, ...], cert: Path | None, key: Path | None, authority: Path | None
+) -> Identity | None:
+    """Returns the certificates for https URLs; None for http URLs."""
+    if not _is_https(urls):
+        return None
+    if not (cert and key and authority):
+        raise click.UsageError(f"{urls[0]} needs --peer-cert-file, --peer-key-file and --peer-trusted-ca-file")
+    return Identity(cert, key, authority)
+
+
+def _is_https(urls: tuple[str, ...]) -> bool:
+    schemes = {url.partition(":")[0] for url in urls}
     if len(schemes) > 1:
         raise click.UsageError(f"{', '.join(urls)}: use https for all or for none")
-    if not (cert and key and authority):
-        raise click.UsageError(f"{urls[0]} needs --{prefix}cert-file, --{prefix}key-file and --{prefix}trusted-ca-file")
-    return Identity(cert, key, authority)
+    return schemes != {"http"}

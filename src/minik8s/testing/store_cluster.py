@@ -201,7 +201,8 @@ class StoreCluster:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                env=os.environ | {exit_guard.VARIABLE: self._exit_guard_mark},
+                env={name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
+                | {exit_guard.VARIABLE: self._exit_guard_mark},
                 start_new_session=True,  # After Ctrl-C, clients still need the store to release their locks.
             )
 

@@ -11,6 +11,7 @@ import sys
 import textwrap
 import urllib.request
 from collections.abc import Sequence
+from contextlib import nullcontext
 from functools import cached_property
 from pathlib import Path
 
@@ -184,12 +185,14 @@ def test_peer_with_the_certificate_of_another_host_is_refused(members, tmp_path)
     assert READY not in members.log("b")
 
 
-def test_minik8s_store_warns_of_variables_and_of_a_ca_that_admits_everybody(members, tmp_path):
+@pytest.mark.parametrize("has_ca", [True, False])
+def test_minik8s_store_demands_a_certificate_if_it_has_a_ca(members, tmp_path, has_ca):
     own = tls.CertificateAuthority(tmp_path).issue("own", user="own", hosts=["127.0.0.1"])
-    url = members.start("a", *certificate_flags(own), program=STORE, scheme="https", ETCD_INITIAL_CLUSTER="nonsense")
-    wait_until(lambda: call(url, "put", tls.unverified_context()), failures=OSError)
-    assert "ETCD_INITIAL_CLUSTER" in members.log("a")
-    assert "--client-cert-auth" in members.log("a")
+    flags = [flag for flag in certificate_flags(own) if has_ca or "trusted-ca" not in flag]
+    url = members.start("a", *flags, program=STORE, scheme="https")
+    wait_until(lambda: call(url, "put", tls.client_context(own)), failures=OSError)
+    with pytest.raises(OSError, match=r".") if has_ca else nullcontext():
+        call(url, "put", tls.unverified_context())
 
 
 @needs_etcd
