@@ -253,6 +253,7 @@ class RehearsalFlags:
             extra_config=self.extra_config or {},
             installation=installation,
             report=_print_to_stderr,
+            has_host_network=True,  # A rehearsal has no flag for it.
         )
 
 

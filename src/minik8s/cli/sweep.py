@@ -302,6 +302,7 @@ def command(
         scenario = Scenario(
             (), (), (), crds, given, namespace=namespace, engine=engine, extra_config=extra_config or {}
         )
+        scenario = replace(scenario, has_host_network=install.has_host_network)
         scenario = replace(scenario, search_until_s=progress.begun_s + (budget_s or inf) * _SEARCH_SHARE)
         with _exit_if_interrupted():
             project = sweep_project.infer_missing_flags(

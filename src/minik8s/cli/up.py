@@ -484,6 +484,8 @@ class _Startup(msgspec.Struct, frozen=True, kw_only=True):
 
 def _check_program(program: tuple[str, ...], install: InstallFlags) -> None:
     """Refuses arguments without --install."""
+    if install.has_host_network and not install.paths:
+        raise click.UsageError("--host-network needs --install")
     if program and not install.paths:
         looks_like_program = "/" in program[0] or len(program) > 1
         hint = ": a PROGRAM needs --install" if looks_like_program else ""

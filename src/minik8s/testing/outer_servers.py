@@ -63,7 +63,7 @@ def find_outer_servers(environment: Environment) -> dict[Address, str]:
         servers |= dict.fromkeys([(name, 443) for name in _IN_CLUSTER_HOSTS], "the cluster in which the tests run")
     if environment.get("ETCDCTL_ENDPOINTS"):  # Clients turn to it when the variable is hidden.
         servers = DEFAULT_STORE | servers
-    for path in _kubeconfig_files(environment):
+    for path in kubeconfig_files(environment):
         with suppress(CommandError, OSError):  # No client can use such a file either.
             for entry in read_kubeconfig(path).get("clusters") or []:
                 addresses = _cluster_addresses(entry.get("cluster") or {}, environment)
@@ -113,7 +113,7 @@ def _addresses_in(variable: str, environment: Environment) -> set[Address]:
     return parse_addresses(value.split(","))
 
 
-def _kubeconfig_files(environment: Environment) -> Iterator[Path]:
+def kubeconfig_files(environment: Environment) -> Iterator[Path]:
     """Yield the files in $KUBECONFIG, and the default file, which some clients read although the variable is set."""
     for name in ("~/.kube/config", *environment.get("KUBECONFIG", "").split(os.pathsep)):
         with suppress(OSError, RuntimeError):  # The user may have no home.

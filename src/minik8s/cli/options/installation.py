@@ -40,7 +40,7 @@ _OPTIONS = option_group(
         "--host-network",
         is_flag=True,
         help="Let PROGRAM use the network of this machine, to reach servers other than the API server. Its ports must "
-        "then be free. Only with --install.  [default: with simulated pods, it has a network of its own]",
+        "then be free.  [default: with simulated pods, it has a network of its own]",
     ),
 )
 
@@ -59,8 +59,8 @@ class InstallFlags:
     ) -> "InstallationPlan | None":
         """Read and check the manifests; None without --install. Raises ClickException."""
         if not self.paths:
-            if self.values or self.deployments or self.has_host_network:
-                raise click.UsageError("--values, --deployment and --host-network need --install")
+            if self.values or self.deployments:
+                raise click.UsageError("--values and --deployment need --install")
             return None
         from minik8s.tools.install import project
         from minik8s.tools.install.errors import InstallError

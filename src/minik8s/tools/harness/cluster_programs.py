@@ -1,6 +1,6 @@
 """Prepares the programs of a setup for one cluster: their credentials, variables, ports and pods."""
 
-import os
+import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
@@ -12,6 +12,7 @@ from minik8s.testing.exit_guard import VARIABLE
 from minik8s.tools.harness.cluster_setup import ClusterSetup
 from minik8s.tools.harness.leases import ProgramLeases
 from minik8s.tools.harness.program import ProgramSupervisor, ProgramUnderTest
+from minik8s.tools.harness.program_isolation import inherited_environment, isolate_program, user_kubeconfigs
 from minik8s.tools.install.local_pod import LocalPodEnvironment
 from minik8s.tools.install.operator_runner import fill_placeholders
 
@@ -29,9 +30,18 @@ def prepare_programs(
         programs = []
         for number, command in enumerate(setup.programs):
             pod = None
+            prefix: list[str] = []
             if setup.installation and containers:
                 container = containers[number % len(containers)]  # Further programs are standby replicas.
-                pod = stack.enter_context(LocalPodEnvironment(cluster, setup.installation, container, number))
+                pod = LocalPodEnvironment(
+                    cluster,
+                    setup.installation,
+                    container,
+                    number,
+                    inherited=inherited_environment(),
+                    hidden_kubeconfigs=user_kubeconfigs(),
+                )
+                stack.enter_context(pod)
                 command_line = pod.command
                 user = container.user
                 environment = pod.environment | setup.environment
@@ -43,8 +53,10 @@ def prepare_programs(
                     path, kubeconfig.admin_kubeconfig("sweep", cluster.url, certificates.named_admin_identity(user))
                 )
                 paths = {"KUBECONFIG": str(path), "TMPDIR": str(directory / "tmp")}
-                environment = os.environ | setup.environment | paths
+                environment = inherited_environment() | setup.environment | paths
                 environment |= bypass_proxy(environment)
+                if shutil.which(command[0]):  # Otherwise its start reports that it is missing.
+                    prefix = isolate_program(stack, cluster, setup, path)
 
             previous_line = []  # that of the previous release
             if setup.previous_release:
@@ -52,6 +64,8 @@ def prepare_programs(
                 previous_line = replace_command_arguments(command_line, old_words, new_words)
             command_line = [fill_placeholders(word, environment["KUBECONFIG"]) for word in command_line]
             previous_line = [fill_placeholders(word, environment["KUBECONFIG"]) for word in previous_line]
+            command_line = [*prefix, *command_line]
+            previous_line = [*prefix, *previous_line] if previous_line else []
             log = directory / f"program-{number}.log"
             programs.append(
                 ProgramUnderTest(command_line, environment | {VARIABLE: mark}, log, user, pod, previous_line)

@@ -39,6 +39,8 @@ class ClusterSetup:
     """Is called with a line for each part of the manifests that has no effect."""
     has_all_permissions: bool = False
     """Whether the installed programs may make any request, whatever their roles allow."""
+    has_host_network: bool = False
+    """Whether programs without an installation share the network of this machine."""
 
     @property
     def program_username_prefix(self) -> str:

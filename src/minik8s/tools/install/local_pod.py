@@ -10,7 +10,7 @@ import os
 import shutil
 import sys
 import threading
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, suppress
 from functools import partial
 from pathlib import Path
@@ -44,7 +44,7 @@ from minik8s.tools.install.helm_charts import helm_hooks
 from minik8s.tools.install.image_command import NAMESPACE_VARIABLE, module_folders
 from minik8s.tools.install.installation_plan import InstallationPlan, ReplacedContainer
 from minik8s.tools.install.manifest_lookup import jobs_naming
-from minik8s.tools.install.sandbox import ProgramSandbox, open_sandbox, why_no_sandbox
+from minik8s.tools.install.sandbox import ProgramSandbox, open_sandbox, prefix_hiding, why_no_sandbox
 
 _LOOPBACK = "127.0.0.1"
 _ADDRESSES = NodeFieldValues(_LOOPBACK, _LOOPBACK, {"cpu": str(os.cpu_count()), "memory": "16Gi"})
@@ -84,9 +84,18 @@ class LocalPodEnvironment:
     """All variables of the program: those of the image, of this process, of the container, and of the cluster."""
 
     def __init__(
-        self, cluster: TargetCluster, installation: InstallationPlan, container: ReplacedContainer, number: int
+        self,
+        cluster: TargetCluster,
+        installation: InstallationPlan,
+        container: ReplacedContainer,
+        number: int,
+        *,
+        inherited: Mapping[str, str] = os.environ,
+        hidden_kubeconfigs: Sequence[Path] = (),
     ) -> None:
-        """Prepare a pod. `number` distinguishes the pods of one cluster."""
+        """Prepare a pod. `number` distinguishes the pods of one cluster. `inherited` are variables of this process."""
+        self._inherited = inherited
+        self._hidden_kubeconfigs = hidden_kubeconfigs
         self._cluster = cluster
         self._installation = installation
         self._replaced = container
@@ -241,7 +250,7 @@ class LocalPodEnvironment:
 
         ports = self._needed_ports()
         if why_no_sandbox():
-            self._sandbox = ProgramSandbox({port: port for port in ports})
+            self._sandbox = ProgramSandbox({port: port for port in ports}, prefix_hiding(self._hidden_kubeconfigs))
             command = [
                 pod_files.replace_mount_paths(word, mounts) for word in pod_files.without_leader_election(command)
             ]
@@ -284,7 +293,7 @@ class LocalPodEnvironment:
         declared_ports = {*ports, *(port.containerPort for port in self._container.ports or ())}
         return open_sandbox(
             self._directory / "root",
-            mounts | image_mounts,
+            dict.fromkeys(self._hidden_kubeconfigs, self._write_kubeconfig()) | mounts | image_mounts,
             hostname=self.name,
             ports=ports,
             api=self._api_address(),
@@ -297,7 +306,7 @@ class LocalPodEnvironment:
         """Return all variables of the program. `variables` are those of its container."""
         # The image's PATH does not lead to the programs of this machine. The machine's TMPDIR is not the pod's.
         of_container = {key: value for key, value in variables.items() if key != "PATH"}
-        of_process = {key: value for key, value in os.environ.items() if key != "TMPDIR"}
+        of_process = {key: value for key, value in self._inherited.items() if key != "TMPDIR"}
         environment = self._image.variables | of_process | of_container
 
         # Python searches the folders of the shell, of the container, and of the command's own modules.

@@ -18,7 +18,7 @@ from pathlib import Path
 from minik8s.kit.linux.proc_files import read_tcp_sockets
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.node.runtime.engines.mount_namespace import mirror_host_directory
-from minik8s.tools.install import enter_sandbox
+from minik8s.tools.install import enter_sandbox, hide_files
 from minik8s.tools.install.errors import InstallError
 
 
@@ -84,6 +84,11 @@ def open_sandbox(
             yield ProgramSandbox(dict(zip(ports, json.loads(response), strict=True)), prefix, str(process.pid))
         finally:
             process.kill()
+
+
+def prefix_hiding(files: Sequence[Path]) -> list[str]:
+    """Return the words that keep a command without a sandbox from reading these files, as far as the kernel can."""
+    return [sys.executable, "-IS", hide_files.__file__, *map(str, files), "--"] if files else []
 
 
 @functools.cache

@@ -36,6 +36,7 @@ def sweep(
     ignore: str | Sequence[str] = (),
     accepted: Mapping[str, str] | None = None,
     strict: bool = False,
+    host_network: bool = False,
     checks: int = CHECKS_VERSION,
 ) -> Callable[[Test], Test]:
     """Repeat a test with one disturbance of `program` at a time. The test fails if one of them breaks the program.
@@ -49,6 +50,7 @@ def sweep(
     they must be as in undisturbed runs. `only` repeats single disturbances, as a report names them. `ignore`
     is as `--ignore` of the command. `accepted` has the ID of each finding that does not fail the test, with the reason.
     With `strict`, questions fail the test, too. `checks` is the version of the checks, which can only be 3.
+    With `host_network`, the program shares the network of this machine. Otherwise it reaches only the API server.
     """
     if checks != CHECKS_VERSION:
         raise ValueError(f"checks must be {CHECKS_VERSION}, and not {checks}: remove the argument")
@@ -69,7 +71,15 @@ def sweep(
 
             name = f"{inspect.getfile(test)}::{test.__qualname__}"
             programs = [program] if program else []
-            scenario = Scenario(programs, [(name, step)], (), _as_paths(crds), _as_paths(given), engine=engine)
+            scenario = Scenario(
+                programs,
+                [(name, step)],
+                (),
+                _as_paths(crds),
+                _as_paths(given),
+                engine=engine,
+                has_host_network=host_network,
+            )
             findings_file = known_findings.findings_file(scenario)
             wanted = [only] if isinstance(only, str) else only
             known = known_findings.load(findings_file)
