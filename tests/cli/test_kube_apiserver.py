@@ -19,9 +19,9 @@ from minik8s.cli.kube_apiserver import command, main, translate_arguments
         ),
         (["--allow-privileged=true"], [], []),
         (["--allow-privileged=false"], ["--allow-privileged=false"], []),
-        (["--feature-gates=A=true", "-v=4"], [], ["feature-gates", "v"]),
+        (["--feature-gates=A=true", "-v=4"], ["--feature-gates=A=true"], ["v"]),
         (["--a-switch=true", "--a-switch=false"], ["--a-switch"], []),
-        (["--secure-port", "1", "--feature-gates", "A=true", "-v", "4"], ["--secure-port=1"], ["feature-gates", "v"]),
+        (["--secure-port", "1", "--vmodule", "a=1", "-v", "4"], ["--secure-port=1"], ["vmodule", "v"]),
         (["--unheard-of=1"], ["--unheard-of=1"], []),
     ],
 )
@@ -46,3 +46,24 @@ def test_help_lists_the_flags_that_envtest_looks_for(
     shown = capsys.readouterr().out
     assert "--secure-port" in shown
     assert "--insecure-port" not in shown, "envtest would give it"
+
+
+@pytest.mark.parametrize(
+    ("flag", "message"),
+    [
+        ("--etcd-prefix=/two", "only /registry"),
+        ("--feature-gates=WatchList=false", "WatchList is always on"),
+        ("--runtime-config=batch/v1/cronjobs=false", "batch/v1/cronjobs is served"),
+        ("--runtime-config=api/all=false,v1", "api/all is served"),
+        ("--runtime-config=batch/v1beta1", "batch/v1beta1 is not served"),
+        ("--runtime-config=v1=perhaps", "use true or false"),
+    ],
+)
+def test_flag_that_would_not_have_its_effect_is_refused(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], flag: str, message: str
+) -> None:
+    files = [f"--tls-cert-file={__file__}", f"--tls-private-key-file={__file__}"]
+    monkeypatch.setattr(sys, "argv", ["kube-apiserver", "--etcd-servers=http://127.0.0.1:1", *files, flag])
+    with pytest.raises(SystemExit):
+        main()
+    assert message in capsys.readouterr().err

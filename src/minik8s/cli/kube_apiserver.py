@@ -13,6 +13,7 @@ import click
 
 from minik8s.cli.apiserver import apiserver_flags, build_apiserver
 from minik8s.cli.options.component import as_component_command
+from minik8s.cli.options.runtime_config import check_runtime_config, parse_runtime_config
 from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.process.run import Component
 
@@ -23,11 +24,11 @@ if TYPE_CHECKING:
 WITH_CONTROLLERS = "--with-controllers"
 WITHOUT_EFFECT = frozenset({
     "v", "vmodule", "log-flush-frequency", "logging-format", "profiling", "contention-profiling",
-    "feature-gates", "runtime-config", "storage-backend", "storage-media-type", "watch-cache",
-    "endpoint-reconciler-type", "apiserver-count", "etcd-prefix", "enable-aggregator-routing",
+    "storage-backend", "storage-media-type", "watch-cache",
+    "endpoint-reconciler-type", "apiserver-count", "enable-aggregator-routing",
     "max-connection-bytes-per-sec", "http2-max-streams-per-connection", "goaway-chance",
 })  # fmt: skip
-"""Flags of kube-apiserver that are accepted and have no effect."""
+"""Flags of kube-apiserver that only tune it. They are accepted, and have no effect."""
 
 
 def translate_arguments(args: Sequence[str], switches: Iterable[str]) -> tuple[list[str], list[str]]:
@@ -105,9 +106,28 @@ class _ApiServerWithControllers:
     is_flag=True,
     help="Run controllers and garbage collection in the same process.  [default: run only the API server]",
 )
+@click.option(
+    "--runtime-config",
+    multiple=True,
+    metavar="API=BOOL,…",
+    help="API versions that you rely on, or rule out. The command fails if it would serve others.  "
+    "[default: check none]",
+)
+@click.option(
+    "--etcd-prefix",
+    default="/registry",
+    show_default=True,
+    help="Prefix of the keys in the store. No other one is supported.",
+)
 @as_component_command
-def command(with_controllers: bool, **flags: Any) -> Component:
+def command(with_controllers: bool, runtime_config: tuple[str, ...], etcd_prefix: str, **flags: Any) -> Component:
     """An API server that takes kube-apiserver's command line."""
+    if etcd_prefix.strip("/") != "registry":
+        raise click.UsageError("--etcd-prefix: only /registry is supported here, so give each API server its own etcd")
+    try:
+        check_runtime_config(parse_runtime_config(",".join(runtime_config)), flags["kubernetes_version"])
+    except ValueError as error:
+        raise click.UsageError(f"--runtime-config: {error}") from None
     server = build_apiserver(**flags)
     return _ApiServerWithControllers(server) if with_controllers else server
 

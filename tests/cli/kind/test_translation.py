@@ -109,7 +109,6 @@ def test_mounts_belong_to_their_node_and_get_absolute_paths() -> None:
         ("networking: {serviceSubnet: 10.96.0.0/12}", "serviceSubnet"),
         ("networking: {apiServerAddress: 0.0.0.0}", "apiServerAddress"),
         ("networking: {kubeProxyMode: iptables}", "kubeProxyMode"),
-        ("runtimeConfig: {api/all: true}", "api/all"),
         ("nodes: [{extraPortMappings: [{containerPort: 80}]}]", "hostPort"),
         ("nodes: [{extraMounts: [{hostPath: /a, containerPath: /var/lib/kubelet/config.json}]}]", "config.json"),
         (f"nodes: [{{}}, {{role: worker, {patches(_PATCH)}}}]", "InitConfiguration"),
@@ -211,9 +210,10 @@ def test_empty_file_is_refused() -> None:
         parse_config(b"# nothing\n")
 
 
-def test_api_version_is_wanted_unless_it_is_turned_off() -> None:
-    versions = plan("runtimeConfig: {api/v1: , batch/v1: 'False', apps/v1: 'YES', api/all: true}").api_versions
-    assert versions == {"v1": True, "batch/v1": False, "apps/v1": True}
+def test_runtime_config_is_refused_unless_the_cluster_serves_just_that() -> None:
+    plan("runtimeConfig: {api/v1: , batch/v1beta1: 'False', apps/v1: 'YES', api/alpha: false}")
+    with pytest.raises(ClusterError, match="api/all is not served, batch/v1 is served"):
+        plan("runtimeConfig: {batch/v1: 'False', api/all: true}")
 
 
 @pytest.mark.parametrize("minor", [releases.OLDEST, releases.NEWEST])

@@ -23,7 +23,7 @@ def test_list_has_exactly_the_flags_of_the_stock_program_that_are_not_defined(na
     defined = {flag.removeprefix("--") for option in command.params for flag in (*option.opts, *option.secondary_opts)}
     stock = recorded_flags().get(command.upstream, set())
     listed = set(IN_HELP.get(command.upstream, "").split())
-    if name == "nodes":  # It has further flags of its own.
+    if name in ("nodes", "kube_apiserver"):  # They have further flags of their own.
         listed -= defined
     assert listed == stock - defined
     from_source = set(IN_SOURCE.get(command.upstream, "").split())

@@ -4,7 +4,6 @@ They are ordinary clusters whose record has a `kind_name`. Nothing here lists or
 """
 
 import os
-from collections.abc import Iterator
 from contextlib import suppress
 from http import HTTPStatus
 from pathlib import Path
@@ -13,7 +12,6 @@ import msgspec
 
 from minik8s.api.core_v1 import NODES
 from minik8s.api.documents import Document
-from minik8s.api.kind import resource_path
 from minik8s.cli.kind.node_plans import KindNodePlan
 from minik8s.cli.kind.translation import KindClusterPlan, check_name
 from minik8s.cluster.clients.api import ApiClient, ApiRefusal, admin_api
@@ -39,7 +37,6 @@ from minik8s.kubectl.connection.clientconfig import kubeconfig_paths
 
 _LOCK_TIMEOUT_S = 120.0  # how long to wait for another command that works on the same cluster
 _CONFLICTS_MAX = 10
-_REQUEST_TIMEOUT_S = 30.0
 _EMPTY_KUBECONFIG = b"apiVersion: v1\nkind: Config\n"
 
 
@@ -100,8 +97,6 @@ def create_cluster(plan: KindClusterPlan, progress: StartupProgress, *, wait_s: 
             api = admin_api(launcher.cluster, directory)
             for node_name, node in zip(launcher.cluster.registered_names, plan.nodes, strict=True):
                 _label_and_taint(api, node_name, node)
-            for warning in _api_version_warnings(api, plan):
-                progress.print_line(f"warning: {warning}")
         except BaseException:
             if not retain and load_cluster(directory):
                 progress.print_line("deleting the cluster, whose creation has failed; --retain keeps it with its logs")
@@ -152,14 +147,6 @@ def _create_mount_sources(plan: KindClusterPlan) -> None:
             except OSError as error:
                 reason = f"{path} is missing, and cannot be created: {error.strerror}"
                 raise ClusterError(f"--config: extraMounts: {reason}") from None
-
-
-def _api_version_warnings(api: ApiClient, plan: KindClusterPlan) -> Iterator[str]:
-    for version, is_wanted in plan.api_versions.items():
-        code, _ = api.send("GET", resource_path(version), None, _REQUEST_TIMEOUT_S)
-        is_served = code == HTTPStatus.OK
-        if is_served != is_wanted:
-            yield f"runtimeConfig: {version} has no effect: the cluster {'serves' if is_served else 'lacks'} this API"
 
 
 def _label_and_taint(api: ApiClient, name: str, plan: KindNodePlan) -> None:

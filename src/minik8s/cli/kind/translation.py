@@ -17,12 +17,12 @@ from minik8s.cli.kind.kubeadm_patches import KubeadmPatch, applies_to_node, pars
 from minik8s.cli.kind.node_images import choose_release
 from minik8s.cli.kind.node_plans import KindNodePlan
 from minik8s.cli.kind.yaml_fields import parse_boolean
+from minik8s.cli.options.runtime_config import check_runtime_config
 from minik8s.cluster.directory.cluster import ClusterError, KindNodeRecord, PublishedPort
 from minik8s.cluster.directory.kind_names import cluster_name_for_kind
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 
 DEFAULT_NAME = "kind"
-_API_VERSION = re.compile(r"([-.a-z0-9]+/)?v\d+((alpha|beta)\d+)?")  # v1, or batch/v1beta1
 
 
 class KindClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,7 +30,6 @@ class KindClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     settings: RequestedSettings
     nodes: list[KindNodePlan]
-    api_versions: dict[str, bool]  # whether `runtimeConfig` wants each to be served; only the cluster knows if it is
     notes: list[str]
 
 
@@ -73,12 +72,13 @@ def plan_cluster(
         extra_config=kubeadm_patches.component_flags(patches[first]),
         certificate_names=kubeadm_patches.certificate_names(patches[first]),
     )
+    _check_runtime_config(config, release)
     warnings = list(dict.fromkeys(_warnings(config)))
     if node_names == local_names:
         warnings.append(f"the nodes are called node-0 and so on, because {name}-control-plane is not a name for a Node")
     notes = [f"this kind is minik8s, whose own commands select the cluster with --name {settings.name}", *release_notes]
     notes += [f"warning: {warning}" for warning in warnings]
-    return KindClusterPlan(settings=settings, nodes=plans, api_versions=_api_versions(config), notes=notes)
+    return KindClusterPlan(settings=settings, nodes=plans, notes=notes)
 
 
 def check_name(name: str) -> None:
@@ -126,13 +126,16 @@ def _subnets(networking: KindNetworking) -> dict[str, str]:
     return {field: subnet for field, subnet in subnets.items() if subnet}
 
 
-def _api_versions(config: KindConfig) -> dict[str, bool]:
-    versions = {}
-    for key, value in config.runtime_config.items():
-        is_wanted = parse_boolean(value or "true", field=f"runtimeConfig: {key}")
-        if _API_VERSION.fullmatch(key):
-            versions[key.removeprefix("api/")] = is_wanted
-    return versions
+def _check_runtime_config(config: KindConfig, release: str | None) -> None:
+    settings = {
+        key: parse_boolean(value or "true", field=f"runtimeConfig: {key}")
+        for key, value in config.runtime_config.items()
+    }
+    try:
+        if settings:
+            check_runtime_config(settings, release)
+    except ValueError as error:
+        raise ClusterError(f"--config: runtimeConfig: {error}") from None
 
 
 def _warnings(config: KindConfig) -> Iterator[str]:
@@ -144,9 +147,6 @@ def _warnings(config: KindConfig) -> Iterator[str]:
         yield f"apiServerAddress {networking.api_server_address} has no effect: the API listens on 127.0.0.1"
     if networking.kube_proxy_mode != "nftables":
         yield f"kubeProxyMode {networking.kube_proxy_mode} has no effect: the proxies use nftables"
-    for key in config.runtime_config:
-        if not _API_VERSION.fullmatch(key):
-            yield f"runtimeConfig: {key} has no effect: `kubectl api-resources` shows what is served"
     for index, node in enumerate(config.nodes):
         yield from node_plans.node_warnings(node)
         is_first = index == _first_control_plane(config)

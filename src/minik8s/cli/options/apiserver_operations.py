@@ -126,10 +126,10 @@ operations_flags = option_group(
     click.option(
         "--audit-log-mode",
         type=click.Choice(["batch", "blocking"]),
-        default="batch",
+        default="blocking",
         show_default=True,
-        help="`batch` writes the audit log in the background. With `blocking`, which is kube-apiserver's default, each "
-        "request waits until its events are in the file. Ignored without --audit-log-path.",
+        help="With `blocking`, each request waits until its events are in the audit log. `batch` writes them in the "
+        "background, so a killed server loses the last ones. Ignored without --audit-log-path.",
     ),
     click.option(
         "--audit-webhook-config-file",

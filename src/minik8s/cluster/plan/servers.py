@@ -129,7 +129,9 @@ def _apiserver_feature_flags(site: SharedFlagBuilder, name: str) -> Flags:
     if cluster.logs_requests:
         flags["audit-log-path"] = audit_log_path(site.directory, name)
         flags["audit-policy-file"] = Path(__file__).with_name("requests.audit.yaml")
-        flags["audit-log-maxbackup"] = 1
+        if "apiserver.audit-log-path" not in cluster.extra_config:  # The user's own log must lose nothing.
+            flags["audit-log-maxbackup"] = 1
+            flags["audit-log-mode"] = "batch"
     if cluster.engine == "fake":
         flags["pods-run-nothing"] = "true"
     if cluster.is_realistic:

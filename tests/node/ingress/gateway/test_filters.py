@@ -175,7 +175,7 @@ def test_unsupported_filter_invalidates_only_its_httproute_rule():
 
 
 def test_route_with_only_an_unsupported_filter_keeps_its_requests_from_other_routes():
-    world = serving(rule(to="v2"))
     extension = filter_of("ExtensionRef", group="x.io", kind="Login", name="x")
-    world.add(route("admin", rule("/admin", to="v1", filters=[extension])))
+    admin = route("admin", rule("/admin", to="v1", filters=[extension]))
+    world = World(gateway("front", listener("http")), route("shop", rule(to="v2")), admin)
     assert [world.ask(path) for path in ("/admin", "/")] == [500, "v2"]
