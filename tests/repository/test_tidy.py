@@ -131,7 +131,7 @@ ORDER = {
         installation_plan project manifest_repair inferred_definitions foreign_kinds makefile image_command
         usual_places manifest_discovery program_discovery sample_discovery
         sample_references sample_candidates sample_repair
-        apply_objects enter_sandbox sandbox_process sandbox pod_files local_pod operator_runner
+        apply_objects enter_sandbox hide_files sandbox_process sandbox pod_files local_pod operator_runner
     """,
     "kit": "linux time data crypto net process rootless machine rpc spdy",
     "kubectl": """
