@@ -297,7 +297,7 @@ spec:
 
 
 def test_pod_saves_its_data_although_all_processes_are_told_to_end_at_once(small: Cluster, tmp_path: Path) -> None:
-    small.up(*SMALL)
+    small.up(*SMALL, "--mount", str(tmp_path))
     small.kubectl("apply", "-f", "-", stdin=DATABASE.replace("DATA", str(tmp_path)))
     wait_until((tmp_path / "ready").exists)
     state = read_state(small.directory)

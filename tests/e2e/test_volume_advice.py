@@ -2,7 +2,9 @@
 
 import os
 import signal
+import tempfile
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 
 import pytest
 
@@ -20,7 +22,8 @@ pytestmark = [pytest.mark.long, pytest.mark.skipif(not IS_THOROUGH, reason="need
 
 @pytest.fixture(scope="module")
 def learner() -> Iterator[Learner]:
-    with running_learner("--nodes=2") as learner:
+    with tempfile.TemporaryDirectory() as shared, running_learner("--nodes=2", f"--mount={shared}:/mnt") as learner:
+        Path(shared).chmod(0o777)
         learner.call(load, learner.cluster, IMAGE, box())
         learner.call(load, learner.cluster, DATABASE_IMAGE, box(Volumes={"/data": {}}))
         yield learner

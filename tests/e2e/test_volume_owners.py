@@ -30,8 +30,9 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     layers = [busybox_layer(), tar(directory("data", 0o777))]
     archive = oci_archive(home / "image.tar", *image(layers, Env=["PATH=/bin"], Volumes={"/data": {}}), IMAGE)
     cluster = Cluster(home)
+    mount = f"--mount={tmp_path_factory.getbasetemp()}"
     try:
-        cluster.up("--stores=1", "--apiservers=1", "--schedulers=1", "--controllers=1", "--nodes=2")
+        cluster.up("--stores=1", "--apiservers=1", "--schedulers=1", "--controllers=1", "--nodes=2", mount)
         cluster.minik8s("image load", str(archive))
         yield cluster
     finally:

@@ -88,10 +88,11 @@ def readme_example(cluster: GuestCluster) -> str:
 
 def service_name(cluster: GuestCluster) -> str:
     """A pod calls the README's Service after the machine has replaced its files, as it does in a new network."""
-    signal = Path(cluster.run("mktemp -d").strip(), "replaced")
+    home = cluster.run("echo $HOME").strip()
+    signal = Path(home, ".local/share/minik8s", cluster.engine, "volumes/host-paths-node-0/signal/replaced")
     script = "echo waiting; until [ -e /data/replaced ]; do sleep 0.3; done"
     script += "; curl -sSm 20 --retry 3 --retry-all-errors web:8080"  # Root's runtime first restores the mounts.
-    cluster.create_pod("client", script, volume={"hostPath": {"path": str(signal.parent)}})
+    cluster.create_pod("client", script, volume={"hostPath": {"path": "/signal"}})
     wait_for(lambda: cluster.log("client"), "the start of the pod")
     run("for file in /etc/hosts /run/systemd/resolve/*.conf; do cp -p $file $file.new; mv $file.new $file; done")
     signal.touch()

@@ -99,7 +99,8 @@ ORDER = {
     "cli": "options * etcd kind",
     "client": "transport client * context manager",
     "cluster": """
-        processes directory clients loadbalancer plan addons startup teardown machines backups snapshots * faults
+        processes directory clients loadbalancer plan addons startup teardown conversion machines
+        backups snapshots * faults
     """,
     "cluster/addons": "* gateway_api",
     "tools/cluster_copy": "errors sources copy_plan documents source_addresses stored_form draft repairs *",
@@ -121,8 +122,8 @@ ORDER = {
     """,
     "control/csi": "context storage_class_parameters topology snapshot_kinds * manager",
     "control/scheduler": """
-        affinity pod_info config devices * plugins queueing_hints extenders profile volume_binder device_binder
-        node_fit_explanations scheduling_attempts scheduler
+        affinity pod_info config devices * plugins queueing_hints extenders profile volume_ties volume_binder
+        device_binder node_fit_explanations scheduling_attempts scheduler
     """,
     "tools/install": """
         errors stream_copies lookup_server manifest_lookup render_programs helm_charts

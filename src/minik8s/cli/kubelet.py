@@ -22,13 +22,13 @@ from minik8s.cli.options.node import (
     node_labels_flag,
     restart_backoff_flag,
 )
-from minik8s.cli.options.node_mounts import node_isolation, node_mounts_flag
+from minik8s.cli.options.node_mounts import machine_paths_flag, node_isolation, node_mounts_flag
 from minik8s.cli.options.option_types import PORT, POSITIVE_DURATION, parse_key_value_pairs
 from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.linux import kernel
-from minik8s.kit.linux.node_mounts import NodeMount
+from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount
 from minik8s.kit.linux.platforms import machine_architecture
 from minik8s.kit.process import log
 from minik8s.kit.process.run import Component
@@ -148,13 +148,18 @@ Example:
     help="Current path of the directory in --local-volumes-dir of `minik8s controllers`, if it was moved or copied "
     "after volumes had been created in it.  [default: use the paths in the PersistentVolumes]",
 )
+@machine_paths_flag(
+    'Keep every hostPath for the node, but for the "mounts" of this object, which are as in --node-mounts. "own" lists '
+    'paths that are the node\'s even in a mount, and "withheld" those for which pods wait.  [default: pods get every '
+    "path that the machine has]"
+)
 @node_mounts_flag
 @click.option(
     "--volume-reader-certificate",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="Client certificate of a user who may list PersistentVolumes and get pods. The nodes of `minik8s up` share "
-    "their volumes, and read with it who else has a volume's files. Must be used together with --volume-reader-key.  "
-    "[default: report no volumes with the same path]",
+    help="Client certificate of a user who may get all pods. The nodes of `minik8s up` can share volumes, and read "
+    "with it whether another pod with a volume's files is deleted. Must be used together with --volume-reader-key.  "
+    "[default: none]",
 )
 @click.option(
     "--volume-reader-key",
@@ -312,6 +317,7 @@ def command(
     volume_reader_certificate: Path | None,
     volume_reader_key: Path | None,
     storage_network: Path | None,
+    machine_paths: MachinePaths | None,
     node_mounts: list[NodeMount] | None,
     sync_frequency: float,
     cluster_dns: str,
@@ -403,7 +409,7 @@ def command(
         components=host_component_watcher(cluster_dir, machine.name, is_kind=node_mounts is not None),
         local_volumes=local_volumes_dir.absolute() if local_volumes_dir else None,
         storage_network=storage_network,
-        isolation=node_isolation(node_mounts, root_dir, local_volumes_dir),
+        isolation=node_isolation(machine_paths, node_mounts, root_dir, local_volumes_dir),
         resolv_conf=_resolv_conf_path(resolv_conf),
         rotated=rotated,
         allowed_sysctls=allowed_unsafe_sysctls,

@@ -116,6 +116,13 @@ Example:
     "--engine oci.  [default: the runtime's own]",
 )
 @click.option(
+    "--node-files",
+    type=click.Path(path_type=Path),
+    metavar="DIRECTORY",
+    help="Directory that stands for `/` in the hostPaths of the node. CDI specifications in its /etc/cdi and "
+    "/var/run/cdi take precedence over the machine's.  [default: read only the machine's]",
+)
+@click.option(
     "--stop-grace",
     default=GRACE_S_MAX,
     show_default=True,
@@ -138,6 +145,7 @@ def command(
     registry_network: Path | None,
     mount_namespaces: bool | None,
     program_path: str,
+    node_files: Path | None,
     stop_grace: float,
 ) -> Component:
     """Run a container runtime that serves CRI.
@@ -174,6 +182,7 @@ def command(
             image_pool=current_user_subdirectory(image_pool.absolute()) if image_pool else None,
         ),
         stop_grace_s=stop_grace,
+        node_files=node_files.absolute() if node_files else None,
     )
     return RuntimeServer(config, clock=SystemClock(), rng=ids.system_random())
 

@@ -11,8 +11,10 @@ from minik8s.cli.options.client import build_grpc_transport, client_flags
 from minik8s.cli.options.component import as_component_command, leader_election_flags
 from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.machine_route import current_machine_route, machine_route_flag
+from minik8s.cli.options.node_mounts import machine_paths_flag
 from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.kit.data import ids
+from minik8s.kit.linux.node_mounts import MachinePaths
 from minik8s.kit.net.proxies import settings_from_environment
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -85,6 +87,10 @@ Example:
     help="For the copy of a cluster: also schedule pods with any other spec.schedulerName, by the first profile. "
     "Copied pods that were waiting for their scheduler keep waiting.",
 )
+@machine_paths_flag(
+    "Enables the plugin HostPathTies, which brings pods back to the files of their hostPaths. It ignores the paths "
+    "that all nodes have from the machine, which this flag lists as that of the kubelet does.  [default: disabled]"
+)
 @feature_gates_flag
 @machine_route_flag
 @as_component_command
@@ -95,6 +101,7 @@ def command(
     settings: "Configuration | None",
     scheduler_name: str,
     replace_other_schedulers: bool,
+    machine_paths: MachinePaths | None,
     **server: Any,
 ) -> Component:
     """Run the scheduler, which assigns pods to nodes.
@@ -121,6 +128,7 @@ def command(
                 proxies=settings_from_environment(os.environ),
                 machine=current_machine_route(),
                 replaces_other_schedulers=replace_other_schedulers,
+                machine_paths=machine_paths,
             ),
             Client(transport, field_manager="kube-scheduler", component="scheduler"),
             clock=SystemClock(),

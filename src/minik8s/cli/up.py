@@ -23,6 +23,7 @@ from minik8s.cli.options.extra_config import extra_config, resolve_extra_config
 from minik8s.cli.options.feature_gates import feature_gates_flag
 from minik8s.cli.options.flag_groups import CommandWithFlagGroups
 from minik8s.cli.options.installation import InstallFlags, install_flags, split_program_command_lines
+from minik8s.cli.options.node_mounts import mount_flag, unmount_flag
 from minik8s.cli.options.option_types import PORT_OR_0, SIZE, exit_with_message_on_error
 from minik8s.cli.options.published_ports import open_port_flag, publish_flag
 from minik8s.cli.options.source_limits import parse_source_limits, source_limit
@@ -50,6 +51,7 @@ from minik8s.cluster.launch import ClusterLauncher, start_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.kit.process.advice import advised_deletion
 from minik8s.kit.process.errors import StartError
 from minik8s.kubectl.connection import kubeconfig
@@ -70,7 +72,7 @@ _GROUPS = {
     "Size": ("--stores", "--apiservers", "--schedulers", "--controllers", "--nodes"),
     "Pods": ("--engine", "--simulation", "--pod-lifecycle", "--ip-families"),
     "Ports of this machine": ("--publish", "--open-port"),
-    "Files": ("--kubeconfig", "--data-dir"),
+    "Files": ("--mount", "--unmount", "--kubeconfig", "--data-dir"),
     "APIs and controllers": ("--kubernetes-version", "--feature-gates", "--gateway-api", "--no-cloud"),
     "The address of the API": ("--apiserver-port", "--apiserver-names"),
     "Testing": ("--fault-injection", "--history-limit"),
@@ -206,6 +208,8 @@ _SUMMARIES = {
 @feature_gates_flag
 @publish_flag
 @open_port_flag
+@mount_flag
+@unmount_flag
 @click.option(
     "--apiserver-port",
     type=PORT_OR_0,
@@ -316,6 +320,8 @@ def command(
     kubernetes_version: str | None,
     published_ports: list[PublishedPort] | None,
     open_ports: list[int] | None,
+    mounts: list[NodeMount],
+    unmounted_paths: list[str],
     apiserver_port: int | None,
     apiserver_names: tuple[str, ...],
     advertise_address: str | None,
@@ -368,6 +374,8 @@ def command(
         certificate_names=_split_names(apiserver_names),
         published_ports=published_ports,
         open_ports=open_ports,
+        mounts=mounts,
+        unmounted_paths=unmounted_paths,
         has_fault_injection=fault_injection,
         history_bytes=history_limit,
         advertise_address=advertise_address,

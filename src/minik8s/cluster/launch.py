@@ -2,8 +2,8 @@
 
 import signal
 import subprocess
-from collections.abc import Callable
-from contextlib import ExitStack, closing, suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from types import FrameType
@@ -172,6 +172,8 @@ class ClusterLauncher:
         certificates = self._renew_certificates()
         self._check_membership()
         try:
+            if self.cluster.needs_own_files and not self._runs_pods():  # Its start has found no quorum.
+                self._convert_and_start_nodes(certificates, self.is_running, wait_s)
             self._wait_until_ready(certificates, self.is_running, wait_s)
         except StartupTimeoutError as error:
             if majority_error := self._missing_majority_error():
@@ -230,12 +232,16 @@ class ClusterLauncher:
             plan = supervisor_plan.build_supervisor_plan(
                 cluster, directory, supervisor.pid, follow_parent=follow_parent
             )
+            if cluster.needs_own_files:
+                plan = supervisor_plan.without_pods(plan)
             supervisor.stdin.write(msgspec.json.encode(plan) + b"\n")
             if keep_supervisor and not cluster.has_networks:  # Otherwise it is in namespaces.
                 supervisor.stdin.flush()
             else:
                 supervisor.stdin.close()
 
+            if cluster.needs_own_files:
+                self._convert_and_start_nodes(certificates, lambda: supervisor.poll() is None, wait_s)
             self._wait_until_ready(certificates, lambda: supervisor.poll() is None, wait_s, is_starting=True)
             self._check_membership()  # The other machines may have started meanwhile.
             self._write_kubeconfig_and_report(certificates)
@@ -250,6 +256,37 @@ class ClusterLauncher:
             self._stop(supervisor)
             raise
         return supervisor
+
+    def _convert_and_start_nodes(
+        self, certificates: ClusterCertificates, is_supervised: Callable[[], bool], wait_s: float
+    ) -> None:
+        """Convert a stored cluster that runs without kubelets and schedulers, and start them. Raises StartupError."""
+        from minik8s.cluster.conversion.own_files import convert_to_own_files  # Few starts need it.
+
+        api = ApiClient(self.cluster.api_url, certificates.admin_identity())
+        waiter = StartupWaiter(self.cluster, self._directory, api, self._progress, is_supervised, wait_s, b"")
+        with self._explaining_store_failures():
+            waiter.wait_for_api()
+        self.cluster = convert_to_own_files(self.cluster, self._directory, self._progress.print_line)
+        supervisor_plan.apply_plan(self.cluster, self._directory)
+
+    def _runs_pods(self) -> bool:
+        state = read_state(self._directory)
+        return state is not None and any(supervisor_plan.starts_pods(task.name) for task in state.tasks)
+
+    @contextmanager
+    def _explaining_store_failures(self) -> Iterator[None]:
+        """Add to the StartupError of a wait if the store has no quorum, or raise that of a port that was taken."""
+        try:
+            yield
+        except StartupError as error:
+            if isinstance(error, StartupTimeoutError):
+                self._check_ports()  # A program may have taken one since the start.
+            # When another component fails early, the members may simply not have started yet.
+            may_be_the_store = isinstance(error, StartupTimeoutError) or self._has_failing_member()
+            if may_be_the_store and (lost_quorum := self.lost_quorum_error()):
+                raise type(error)(f"{lost_quorum}\n{error}") from error
+            raise
 
     def _prepare_machine(self) -> None:
         """Check that this machine can run the cluster, and end what is left of an earlier run. Raises StartupError."""
@@ -364,16 +401,8 @@ class ClusterLauncher:
         deadline_s = SystemClock().monotonic_s() + wait_s
         with closing(ApiClient(self.cluster.api_url, certificates.admin_identity(), keep_alive=True)) as api:
             waiter = StartupWaiter(self.cluster, self._directory, api, self._progress, is_supervised, wait_s, authority)
-            try:
+            with self._explaining_store_failures():
                 waiter.wait(checks_firewall=is_starting)  # A running cluster may have a node that a fault cuts off.
-            except StartupError as error:
-                if isinstance(error, StartupTimeoutError):
-                    self._check_ports()  # A program may have taken one since the start.
-                # When another component fails early, the members may simply not have started yet.
-                may_be_the_store = isinstance(error, StartupTimeoutError) or self._has_failing_member()
-                if may_be_the_store and (lost_quorum := self.lost_quorum_error()):
-                    raise type(error)(f"{lost_quorum}\n{error}") from error
-                raise
         for member in self.cluster.initial_store_members:
             store_data_loss_guard.mark_member_has_data(self._directory, member)
         for busy in busy_ports.find_busy_ports(self.cluster, self._directory):

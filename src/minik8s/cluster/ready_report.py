@@ -23,6 +23,7 @@ def ready_report(cluster: Cluster, directory: Path, kubeconfig_file: Path, elaps
     """Yield the lines for a cluster whose context has been added to `kubeconfig_file`."""
     yield f"ready in {elapsed_s:.2f} s: context {cluster.context} in {kubeconfig_file}"
     yield from _port_notes(cluster)
+    yield from _mount_notes(cluster)
     yield from _engine_notes(cluster, directory)
     if warning := machine_network.overlap_warning(machine_network.routed_ranges(cluster)):
         yield f"warning: {warning}"
@@ -39,6 +40,23 @@ def _port_notes(cluster: Cluster) -> Iterator[str]:
         yield f"{published.ip}:{published.port} is published for {target}"
     for port in cluster.open_ports:
         yield f"127.0.0.1:{port} is open to pods, as {MACHINE_HOST}:{port}"
+
+
+def _mount_notes(cluster: Cluster) -> Iterator[str]:
+    for mount in cluster.mounts:
+        verb = "read" if mount.is_read_only else "change"
+        yield f"pods can {verb} {mount.machine_path} of this machine, as the hostPath {mount.node_path}"
+    yield from withheld_path_warnings(cluster)
+
+
+def withheld_path_warnings(cluster: Cluster) -> Iterator[str]:
+    """Yield a line for each path of the machine for which pods wait."""
+    for path in cluster.withheld_paths:
+        quoted = shlex.quote(path)
+        yield (
+            f"warning: pods with the hostPath {path} do not start, as it is too wide to stay mounted unasked. Start "
+            f"the cluster with --mount {quoted} for the machine's, or with --unmount {quoted} for the node's"
+        )
 
 
 def _mapped_target(port: PublishedPort, cluster: Cluster) -> str:

@@ -45,6 +45,17 @@ def build_supervisor_plan(
     return _with_node_tasks(full_plan, node, cluster, directory)
 
 
+def without_pods(plan: SupervisorPlan) -> SupervisorPlan:
+    """Return a plan without the processes of kubelets and schedulers, so that no pod starts or gets a node."""
+    tasks = [task for task in plan.tasks if not any(map(starts_pods, task.component_names))]
+    return msgspec.structs.replace(plan, tasks=tasks)
+
+
+def starts_pods(component: str) -> bool:
+    """Whether a component is a kubelet or a scheduler."""
+    return component.startswith(("kubelet-", "scheduler"))
+
+
 def _with_node_tasks(
     full_plan: SupervisorPlan, node: node_record.NodeRecord, cluster: Cluster, directory: Path
 ) -> SupervisorPlan:

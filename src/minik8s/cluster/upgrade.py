@@ -22,6 +22,7 @@ from minik8s.cluster.clients import health
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.membership import member_urls
 from minik8s.cluster.clients.store_members import StoreMemberStatus, fetch_member_status, stable_leader
+from minik8s.cluster.conversion.own_files import convert_to_own_files
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.certificate_renewal import renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -45,6 +46,7 @@ from minik8s.cluster.processes.supervisor_state import (
     read_state,
     spawn_supervisor,
 )
+from minik8s.cluster.ready_report import withheld_path_warnings
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.cluster.teardown import KUBELET_HEALTH_PORT
@@ -306,6 +308,10 @@ class _ControlPlaneUpgrade(MachineUpgrade):
         self._certificates.issue_all()  # Certificates that only this release needs.
         if self._cluster.has_networks:
             network.write_node_cni_configs(self._cluster, self.directory)
+        if self._cluster.needs_own_files:
+            self._cluster = convert_to_own_files(self._cluster, self.directory, self.progress.print_line)
+            for warning in withheld_path_warnings(self._cluster):
+                self.progress.print_line(warning)
         super().upgrade()
         ClusterLauncher(self._cluster, self.directory, self.progress).ensure_ready(self.wait_s, selects_context=False)
 

@@ -15,6 +15,7 @@ import msgspec
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
+from minik8s.cluster.directory.mounts import parse_mount
 from minik8s.cluster.directory.published_ports import parse_port
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.cluster.launch import ClusterLauncher, start_cluster
@@ -24,6 +25,7 @@ from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.kit.data import ids
+from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.kit.process.advice import advised_command, advised_deletion
 from minik8s.kubectl.connection import kubeconfig
 from minik8s.testing import kubectl_fork_server, notices
@@ -77,6 +79,7 @@ class Cluster(FaultInjection):
         simulation: str | None = None,
         logs_dir: str | Path | None = None,
         open_ports: Sequence[int] | None = None,
+        mounts: Sequence[str | Path] = (),
     ) -> None:
         """Set the size of the cluster, and how its nodes run pods. The cluster starts with the `with` block.
 
@@ -102,7 +105,11 @@ class Cluster(FaultInjection):
 
         `open_ports`: TCP ports of this machine's 127.0.0.1 that pods, Ingresses and the control plane can reach, as for
         `minik8s up --open-port`. Default: none.
+
+        `mounts`: directories and files of this machine that pods can have as a `hostPath`, such as `[tmp_path]`.
+        A string is PATH[:NODE_PATH][:ro], as for `minik8s up --mount`. Default: none.
         """
+        self._mounts = _checked_mounts(mounts)
         self._open_ports = None if open_ports is None else _checked_ports(open_ports)
         self._logs_dir = Path(logs_dir).absolute() if logs_dir else None
         self._simulation = simulation
@@ -223,6 +230,7 @@ class Cluster(FaultInjection):
             has_fault_injection=True,
             is_compact=self._compact,
             open_ports=self._open_ports,
+            mounts=self._mounts,
         )
         if self._plan is None:
             return settings
@@ -247,6 +255,16 @@ def _best_engine(directory: Path) -> str:
     if choice.engine != "oci":
         notices.tell("\n  ".join(choice.notes), subject="engine")
     return choice.engine
+
+
+def _checked_mounts(mounts: Sequence[str | Path]) -> list[NodeMount]:
+    """Return the mounts with absolute paths. Raises ClusterError."""
+    if isinstance(mounts, str | bytes | Path):
+        raise ClusterError(f"mounts must be a list of paths, such as [tmp_path], not {mounts!r}")
+    try:
+        return [parse_mount(mount) for mount in mounts]
+    except (TypeError, ValueError) as error:
+        raise ClusterError(f"mounts: {error}") from None
 
 
 def _checked_ports(ports: Sequence[int]) -> list[int]:

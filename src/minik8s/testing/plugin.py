@@ -93,6 +93,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "TCP ports of 127.0.0.1 that pods, Ingresses and the control plane can reach, separated by spaces (none).",
         type="args",
     )
+    parser.addini(
+        "minik8s_mounts",
+        "Paths of the machine that pods can have as a hostPath, each as PATH[:NODE_PATH][:ro] in a line (none).",
+        type="linelist",
+    )
     group = parser.getgroup("minik8s")
     group.addoption(
         "--minik8s-isolate",
@@ -612,6 +617,7 @@ def _new_cluster(config: pytest.Config) -> "Cluster":
         compact=config.getini("minik8s_compact"),
         kubernetes_version=config.getini("minik8s_kubernetes_version") or None,
         open_ports=config.getini("minik8s_open_ports") or None,
+        mounts=[str(config.rootpath / os.path.expanduser(line)) for line in config.getini("minik8s_mounts")],  # noqa: PTH111
         logs_dir=_logs_directory(config),
     )
 

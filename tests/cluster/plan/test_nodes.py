@@ -18,6 +18,7 @@ KUBELET_HERE = {
     "--local-volumes-dir",
     "--pod-manifest-path",
     "--storage-network",
+    "--machine-paths",
     "--volume-reader-certificate",
     "--volume-reader-key",
 }
@@ -37,7 +38,9 @@ def test_joined_machine_runs_the_same_components_as_a_local_node(tmp_path: Path)
     assert flags(here["kubelet-node-0"]) - KUBELET_HERE == flags(there["kubelet"]) - KUBELET_JOINED
     for component in ("proxy", "policy"):
         assert flags(here[f"{component}-node-0"]) - {"--injected-faults"} == flags(there[component])
-    assert flags(here["runtime-node-0"]) - {"--health-port", "--registry-network"} == flags(there["runtime"])
+    assert flags(here["runtime-node-0"]) - {"--health-port", "--registry-network", "--node-files"} == flags(
+        there["runtime"]
+    )
 
 
 @pytest.mark.usefixtures("planned_as_root")

@@ -12,6 +12,7 @@ from minik8s.control.apiserver.cel.device_selectors import compile_selector
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.scheduler.config.parsing import parse_configuration
 from minik8s.control.scheduler.scheduler import Config, Scheduler
+from minik8s.kit.linux.node_mounts import MachinePaths
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.helpers.waiting import until
@@ -65,6 +66,7 @@ async def scheduling(
     plugins: Mapping[str, Any] | None = None,
     others: Sequence[str] = (),
     through: Callable[[Any], Any] = lambda transport: transport,
+    machine_paths: MachinePaths | None = None,
     **nodes: Mapping[str, str],
 ) -> AsyncIterator[Cluster]:
     """A cluster of nodes with these labels and 4 cpus; `text` is the configuration, whose head is not written.
@@ -84,7 +86,9 @@ async def scheduling(
         find = (plugins or {}).get
 
         def scheduler(text: str) -> Scheduler:
-            config = Config(settings=parse_configuration((HEAD + text).encode()), leader_elect=False)
+            config = Config(
+                settings=parse_configuration((HEAD + text).encode()), leader_elect=False, machine_paths=machine_paths
+            )
             return Scheduler(
                 config, own, clock=clock, rng=rng, identity="test", compile_selector=compile_selector, find=find
             )

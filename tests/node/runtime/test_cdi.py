@@ -1,10 +1,19 @@
 """Devices that drivers describe by CDI specifications."""
 
 import json
+from pathlib import Path
 
 import pytest
 
-from minik8s.node.runtime.cdi import DeviceNode, OciContainerEdits, config_with_cdi_devices, oci_edits, read_specs
+from minik8s.node.kubelet.volumes.node_files import NodeFiles
+from minik8s.node.runtime.cdi import (
+    DeviceNode,
+    OciContainerEdits,
+    config_with_cdi_devices,
+    oci_edits,
+    read_specs,
+    spec_directories,
+)
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci import users
 from minik8s.node.runtime.engines.oci.devices import container_devices
@@ -135,3 +144,10 @@ def test_cdi_device_with_permissions_none_is_created_but_denied_by_the_cgroup():
     ]
     assert [device["path"] for device in linux["devices"]] == ["/dev/null"]
     assert not any(rule["allow"] for rule in linux["resources"]["devices"])
+
+
+def test_specification_that_a_driver_has_written_to_its_node_is_read(tmp_path):
+    directory = NodeFiles(tmp_path, tmp_path / "files").own_path(Path("/var/run/cdi"))
+    directory.mkdir(parents=True)
+    (directory / "a.json").write_text('{"kind": "example.com/gpu", "devices": [{"name": "of-node"}]}')
+    assert "example.com/gpu=of-node" in read_specs(spec_directories(tmp_path / "files"))

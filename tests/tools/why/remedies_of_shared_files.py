@@ -16,7 +16,7 @@ REPLACE_PODS = ("rollout restart deployment/web", "until deployment/web")
 
 
 def static_claim(name: str, path: str, mode: str = "ReadWriteOnce") -> tuple[str, str]:
-    """A claim, and its volume at a path that the machine lacks."""
+    """A claim, and its volume in /mnt, which all nodes have from the machine."""
     source = f"hostPath: {{path: /mnt/NS/{path}, type: DirectoryOrCreate}}"
     spec = f"spec: {{storageClassName: NS-{name}, capacity: {{storage: 1Gi}}, accessModes: [{mode}], {source}}}"
     return manifest("PersistentVolume", f"NS-{name}", spec), claim(name, f", storageClassName: NS-{name}", mode)

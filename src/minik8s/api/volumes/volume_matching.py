@@ -21,6 +21,7 @@ BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 LOCAL_DIRECTORY = "minik8s.io/local-directory"  # provisioner of volumes that are directories on this machine
 LOCAL_DISKS = "disks.minik8s.io"  # provisioner and CSI driver of volumes that are disk images on this machine
+RECYCLER_PREFIX = "recycler-for-"  # with the name of a volume: the pod that empties it
 RECYCLED_CLAIM = "minik8s.io/recycled-claim"  # of the pod that empties a volume: the UID of its former claim
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 STORAGE_PROVISIONER = "volume.kubernetes.io/storage-provisioner"

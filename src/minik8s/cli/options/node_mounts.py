@@ -1,42 +1,95 @@
-"""The kubelet's flag `--node-mounts`, with which a node keeps all other hostPaths for itself."""
+"""The flags that choose which paths of the machine nodes have: those of `up`, and those that it gives to components."""
 
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
 
-from minik8s.kit.linux.node_mounts import NodeMount
+from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount
 
 if TYPE_CHECKING:
     from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 
 
-def node_isolation(mounts: list[NodeMount] | None, root: Path, local_volumes: Path | None) -> "NodeIsolation | None":
-    """Returns what the kubelet with these directories takes from the machine; None if the flag was not given."""
+def node_isolation(
+    paths: MachinePaths | None, kind_mounts: list[NodeMount] | None, root: Path, local_volumes: Path | None
+) -> "NodeIsolation | None":
+    """Returns what the kubelet with these directories takes from the machine; None if neither flag was given."""
     from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 
-    if mounts is None:
+    if kind_mounts is not None:
+        if paths is not None:
+            raise click.UsageError("--machine-paths and --node-mounts cannot be used together")
+        paths = MachinePaths(mounts=kind_mounts)
+    if paths is None:
         return None
     directories = [root.absolute()]
     if local_volumes:
         directories.append(local_volumes.absolute().parent)  # the cluster's directory
-    return NodeIsolation(mounts=mounts, cluster_directories=directories)
+    return NodeIsolation(paths=paths, is_of_kind=kind_mounts is not None, cluster_directories=directories)
 
 
-def _parse_mounts(ctx: click.Context, param: click.Parameter, text: str) -> list[NodeMount] | None:
+def machine_paths_flag(help_: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
+    """Returns the flag `--machine-paths` of a component."""
+    return click.option(
+        "--machine-paths", default="", callback=partial(_parse_json, MachinePaths), metavar="JSON", help=help_
+    )
+
+
+def _parse_json(type_: Any, ctx: click.Context, param: click.Parameter, text: str) -> Any:
     try:
-        return msgspec.json.decode(text, type=list[NodeMount]) if text else None
+        return msgspec.json.decode(text, type=type_) if text else None
     except msgspec.DecodeError as error:
         raise click.BadParameter(str(error)) from None
+
+
+def _parse_mounts(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> list[NodeMount]:
+    from minik8s.cluster.directory.mounts import parse_mount  # Components start without it.
+
+    try:
+        return [parse_mount(value) for value in values]
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+
+
+def _parse_paths(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> list[str]:
+    from minik8s.cluster.directory.mounts import absolute_path
+
+    if not all(values):
+        raise click.BadParameter("the path is empty")
+    return [absolute_path(value) for value in values]
 
 
 node_mounts_flag = click.option(
     "--node-mounts",
     default="",
-    callback=_parse_mounts,
+    callback=partial(_parse_json, list[NodeMount]),
     metavar="JSON",
-    help='Paths of the machine that pods can mount as a hostPath, such as [{"node_path": "/data", "machine_path": '
-    '"/home/me/data", "is_read_only": true}], or []. With this flag, the node keeps all other paths for itself, but '
-    "for /proc, /dev and the others in docs/reference/kind.md.  [default: pods get every path that the machine has]",
+    help='The extraMounts of a node of `kind`, such as [{"node_path": "/data", "machine_path": "/home/me/data", '
+    '"is_read_only": true}], or []. The node keeps all other paths for itself, but for those in '
+    "docs/reference/node-files.md.  [default: see --machine-paths]",
+)
+
+mount_flag = click.option(
+    "--mount",
+    "mounts",
+    multiple=True,
+    callback=_parse_mounts,
+    metavar="PATH[:NODE_PATH][:ro]",
+    help="Give all nodes this directory or file of the machine, so that pods can have it as a hostPath. With `ro`, "
+    "they can only read it. May be repeated, and adds to the earlier mounts. To change them, stop the cluster first.  "
+    "[default: none; an existing cluster keeps its mounts]",
+)
+
+unmount_flag = click.option(
+    "--unmount",
+    "unmounted_paths",
+    multiple=True,
+    callback=_parse_paths,
+    metavar="NODE_PATH",
+    help="Remove the mount at this path, and give each node its own directory there, even if the machine has the path. "
+    "May be repeated. Stop the cluster first.  [default: none]",
 )

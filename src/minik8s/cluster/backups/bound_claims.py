@@ -17,6 +17,7 @@ from minik8s.cluster.clients.api import API_FAILURES, admin_api
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS
+from minik8s.kit.linux.node_mounts import normalized_path
 from minik8s.wire.etcd import rpc_pb2
 
 NAMED_MAX = 20  # how many claims a message lists
@@ -90,11 +91,13 @@ def _read_stored_volumes(cluster: Cluster, directory: Path, urls: Sequence[str])
 def _node_folder(volume: Document, folders: Iterable[Path], cluster: Cluster) -> PurePosixPath | None:
     """Return the folder of the node that keeps the volume's hostPath; None if there is none.
 
-    A hostPath that this machine lacks, such as /data, is looked for below the folder of each node, as FOLDER/data.
-    The nodes of `kind` also keep those that the machine has.
+    A path that is in no mount, such as /data, is looked for below the folder of each node, as FOLDER/data.
     """
-    path = (volume["spec"].get("hostPath") or {}).get("path")
-    if path and (cluster.kind_nodes or not os.path.lexists(path)):
+    path = (volume["spec"].get("hostPath") or volume["spec"].get("local") or {}).get("path")
+    if not path:
+        return None
+    is_mounted = cluster.machine_paths.mount_around(normalized_path(path))
+    if not (os.path.lexists(path) if cluster.needs_own_files else is_mounted):
         for folder in folders:
             if os.path.lexists(f"{folder}{os.path.realpath(path)}"):
                 return PurePosixPath("volumes", folder.name)

@@ -5,7 +5,7 @@ import math
 import msgspec
 
 from minik8s.cluster.directory.kind_names import KIND_PREFIX
-from minik8s.kit.linux.node_mounts import NodeMount
+from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount
 
 CONTEXT_PREFIX = "minik8s-"
 NODES_PER_PROCESS = 1000  # simulated nodes; each needs five open files
@@ -74,8 +74,13 @@ class ClusterRecord(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     kind_name: str = ""  # its name in the executable `kind`, if that has created it
     kind_nodes: list[KindNodeRecord] = []
-    """The nodes with which `kind` has created the cluster; empty if that was 0.8.0. With these, all nodes keep their
-    hostPaths for themselves. Unlike `kind_name`, they stay in a restored or renamed cluster, whose data needs them."""
+    """The nodes with which `kind` has created the cluster; empty if that was 0.8.0. Unlike `kind_name`,
+    they stay in a restored or renamed cluster, whose data needs them."""
+    has_own_files: bool = False
+    """Whether nodes keep their hostPaths for themselves. False until cluster/conversion has seen an earlier cluster."""
+    mounts: list[NodeMount] = []  # of all nodes
+    own_paths: list[str] = []  # as in MachinePaths
+    withheld_paths: list[str] = []  # likewise
     stores: int  # the number of stores at the creation; `members` contains the current ones
     first: int = 0  # the number of the first store; above 0 after force_new_cluster.py
     apiservers: int
@@ -240,6 +245,21 @@ class ClusterRecord(msgspec.Struct, frozen=True, kw_only=True):
     def kind_nodes_by_name(self) -> dict[str, KindNodeRecord]:
         """`kind_nodes` by their names in `node_names`, including those that the cluster has lost by shrinking."""
         return {f"node-{i}": node for i, node in enumerate(self.kind_nodes)}
+
+    @property
+    def machine_paths(self) -> MachinePaths:
+        """What all nodes have of the machine's files."""
+        return MachinePaths(mounts=self.mounts, own=self.own_paths, withheld=self.withheld_paths)
+
+    @property
+    def needs_own_files(self) -> bool:
+        """Whether an earlier release has given the pods of this machine every path that it has."""
+        return not self.has_own_files and not self.kind_nodes and self.engine != "fake" and not self.machine
+
+    def mounts_of(self, node: str) -> list[NodeMount]:
+        """Return the mounts of one of `node_names`, including those that `kind` has given to it alone."""
+        kind_node = self.kind_nodes_by_name.get(node)
+        return [*(kind_node.mounts if kind_node else []), *self.mounts]
 
     def registered_name(self, node: str) -> str:
         """Return the name of the Node for one of `node_names`. It differs only in clusters of `kind`."""

@@ -11,7 +11,7 @@ from minik8s.kit.process.advice import find_default_data_directory
 
 RECORD = "cluster.json"
 JOINED_RECORD = "node.json"  # the record of a machine that is a node of another machine's cluster (node_record.py)
-FORMAT = 6  # the newest of both records; increased if an earlier release would misinterpret a new record
+FORMAT = 7  # the newest of both records; increased if an earlier release would misinterpret a new record
 T = TypeVar("T")
 
 

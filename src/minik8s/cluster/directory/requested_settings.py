@@ -42,10 +42,12 @@ from minik8s.cluster.directory.cluster import (
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.fault_injection_flag import why_flag_is_refused
 from minik8s.cluster.directory.kubelet_directories import check_kubelet_directory
+from minik8s.cluster.directory.mounts import with_mounts
 from minik8s.cluster.directory.network_checks import check_advertise_address, check_endpoint, check_ip_families
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import is_running, read_state, reserve_host_wide_name
 from minik8s.kit.data import ids
+from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.kit.process.advice import advised_command, advised_deletion
 
 ENGINES = ("process", "oci", "fake")
@@ -59,7 +61,7 @@ _OTHER_COMMAND_S = 60.0  # how long to wait for another command that changes the
 _CHANGEABLE_FIELDS = (
     "apiservers", "nodes", "schedulers", "controllers", "store", "kubeconfig", "extra_config",
     "control_plane_endpoint", "kubernetes_version", "history_bytes", "pod_lifecycle", "has_fault_injection",
-    "format", "api_port", "certificate_names", "published_ports", "open_ports",
+    "format", "api_port", "certificate_names", "published_ports", "open_ports", "mounts", "own_paths", "withheld_paths",
 )  # fmt: skip
 _USUAL_PORTS = {"ingress": 80, "ingress/https": 443, "advertised": 6443}  # the usual ports for browsers and kubeadm
 # These listeners may get another port at a start, because clients find it in the Ingresses. Joined machines would not
@@ -98,6 +100,8 @@ class RequestedSettings(msgspec.Struct, frozen=True, kw_only=True):
     certificate_names: list[str] | None = None
     published_ports: list[PublishedPort] | None = None
     open_ports: list[int] | None = None
+    mounts: list[NodeMount] = []  # in addition to the recorded ones
+    unmounted_paths: list[str] = []
 
 
 def resolve_settings(
@@ -152,7 +156,7 @@ def _record_with_settings(
         cluster = _assign_ports(cluster, settings, kept_ports, neighbours)
     except NoFreeAddressError as error:
         raise ClusterError(str(error)) from error
-    cluster = _with_changeable_settings(cluster, settings)
+    cluster = _with_changeable_settings(with_mounts(cluster, settings.mounts, settings.unmounted_paths), settings)
     if previous and is_running(directory):
         return cluster  # Its components may be of the last release, and read the record.
     return msgspec.structs.replace(cluster, format=FORMAT)
@@ -167,6 +171,9 @@ def restore_settings(previous: Cluster, directory: Path) -> bool:
     if cluster is None:
         return False
     restored = msgspec.structs.replace(cluster, **{name: getattr(previous, name) for name in _CHANGEABLE_FIELDS})
+    if cluster.has_own_files != previous.has_own_files:  # Pods depend on the mounts of the conversion.
+        paths = {name: getattr(cluster, name) for name in ("mounts", "own_paths", "withheld_paths")}
+        restored = msgspec.structs.replace(restored, **paths)
     if cluster.api_port != previous.api_port:
         restored = msgspec.structs.replace(restored, ports=api_address.ports_as_before(cluster, previous))
     if restored != cluster:
@@ -214,6 +221,7 @@ def _check_against_record(directory: Path, settings: RequestedSettings) -> tuple
     cluster = previous or _new_cluster_record(settings, size, network=0)
     check_advertise_address(cluster, size["nodes"])
     check_ip_families(cluster, size["nodes"])
+    with_mounts(cluster, settings.mounts, settings.unmounted_paths)
     if settings.control_plane_endpoint:
         check_endpoint(cluster, settings.control_plane_endpoint)
     if unwritable := why_unwritable(directory):
@@ -395,6 +403,7 @@ def _new_cluster_record(settings: RequestedSettings, size: dict[str, int], netwo
         name=settings.name,
         kind_name=settings.kind_name,
         kind_nodes=settings.kind_nodes,
+        has_own_files=True,
         stores=size["stores"],
         apiservers=size["apiservers"],
         nodes=size["nodes"],

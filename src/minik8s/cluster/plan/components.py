@@ -14,7 +14,7 @@ from minik8s.cluster.directory.addresses import network_lock_names
 from minik8s.cluster.directory.certificates import FRONT_PROXY, ClusterCertificates
 from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, KUBELETS, NODES_PER_PROCESS, Cluster
 from minik8s.cluster.directory.kubelet_directories import kubelet_directory
-from minik8s.cluster.directory.volume_inventory import claim_records_directory
+from minik8s.cluster.directory.volume_inventory import HOST_PATHS, claim_records_directory
 from minik8s.cluster.plan import copies, network_components, nodes, servers
 from minik8s.cluster.plan.network import egress_link_addresses, ingress_source_addresses, plan_network_namespaces
 from minik8s.cluster.plan.network_components import egress_socket_path
@@ -39,6 +39,7 @@ from minik8s.cluster.processes.component_locks import (
 )
 from minik8s.cluster.processes.pod_cgroups import cgroup_root
 from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan
+from minik8s.kit.linux.node_mounts import MachinePaths
 
 _COMPACT_COMPONENTS = frozenset({"controllers", "nodes", "metrics", "scheduler", "cloud", "proxy", "dns", "ingress"})
 """The components that share a process in a compact cluster, which has no standby instances of them."""
@@ -231,13 +232,19 @@ class _TaskBuilder:
             own={
                 "proxy": nodes.BETWEEN_MACHINES if cluster.advertise_address else {},
                 "policy": self._ingress_controller_flag() if cluster.has_networks else {},
-                "runtime": {"registry-network": self._host_network} if cluster.has_networks else {},
+                "runtime": self._runtime_flags(name),
                 "kubelet": self._kubelet_flags(name),
             },
             suffix=f"-{name}",
             network=name if cluster.has_networks else "",
             cgroup=cgroup_root(directory, name) if cluster.engine == "oci" else "",
         )
+
+    def _runtime_flags(self, node: str) -> Flags:
+        flags: Flags = {"node-files": self._directory / f"volumes/{HOST_PATHS}{node}"}
+        if self._cluster.has_networks:
+            flags["registry-network"] = self._host_network
+        return flags
 
     def _kubelet_flags(self, node: str) -> Flags:
         cluster = self._cluster
@@ -257,8 +264,9 @@ class _TaskBuilder:
         if cluster.has_networks:
             flags["storage-network"] = self._host_network
         if cluster.kind_nodes:
-            kind_node = cluster.kind_nodes_by_name.get(node)
-            flags["node-mounts"] = msgspec.json.encode(kind_node.mounts if kind_node else []).decode()
+            flags["node-mounts"] = msgspec.json.encode(cluster.mounts_of(node)).decode()
+        elif cluster.has_own_files:
+            flags["machine-paths"] = msgspec.json.encode(cluster.machine_paths).decode()
         return flags
 
     def _client_flags(self, component: str) -> Flags:
@@ -387,6 +395,10 @@ class _TaskBuilder:
         flags = self._client_flags("scheduler") | self._shared.leader_election_flags("scheduler", name)
         flags["health-port"] = self._shared.listener_port(f"{name}/health")
         flags |= network_components.machine_route_flags(self._shared)
+        cluster = self._cluster
+        if cluster.engine != "fake" and not (cluster.kind_nodes or cluster.kind_name or cluster.needs_own_files):
+            paths = MachinePaths() if cluster.advertise_address else cluster.machine_paths  # Other machines lack them.
+            flags["machine-paths"] = msgspec.json.encode(paths).decode()
         return build_task(name, "scheduler", flags, stage=STAGE_CLIENT, imports=["minik8s.control.scheduler"])
 
     def _metrics_server_task(self) -> SupervisedTask:

@@ -104,6 +104,12 @@ class StartupWaiter:
             self._wait_briefly(self._has_metrics_or_timed_out, _METRICS_S, deadline_s, "the metrics server")
         self._wait_for_component_pods_and_taints(deadline_s)
 
+    def wait_for_api(self) -> None:
+        """Return when the API is ready. Raises StartupError."""
+        deadline_s = self.clock.monotonic_s() + self.wait_s
+        self._wait_until(lambda: read_state(self.directory) is not None, deadline_s, "the supervisor")
+        self._wait_until(self.api.is_ready, deadline_s, "the API")
+
     def _wait_for_component_pods_and_taints(self, deadline_s: float) -> None:
         # The user hides the pods of the components by setting this flag to the empty string.
         shows_components = self.cluster.extra_config.get("kubelet.cluster-dir") != "" and not self.cluster.is_realistic

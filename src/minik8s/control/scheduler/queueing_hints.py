@@ -7,6 +7,7 @@ here, such pods keep waiting although a node is free, until the queue retries th
 from minik8s.api.core_v1 import Node
 from minik8s.control.scheduler.plugins import (
     dynamicresources,
+    hostpathties,
     interpodaffinity,
     nodeaffinity,
     nodedeclaredfeatures,
@@ -28,7 +29,9 @@ NEIGHBOURS = frozenset({podtopologyspread.NAME, interpodaffinity.NAME})
 ROOM = NEIGHBOURS | {noderesources.FIT, nodeports.NAME, nodevolumelimits.NAME, volumerestrictions.NAME}
 """The plugins that depend on the resources of other pods, and may accept a pod when another one has left a node."""
 
-VOLUMES = frozenset({volumebinding.NAME, volumezone.NAME, nodevolumelimits.NAME, volumerestrictions.NAME})
+VOLUMES = frozenset(
+    {volumebinding.NAME, volumezone.NAME, nodevolumelimits.NAME, volumerestrictions.NAME, hostpathties.NAME}
+)
 """The plugins that depend on claims, volumes and StorageClasses."""
 
 DEVICES = frozenset({dynamicresources.NAME})

@@ -49,6 +49,7 @@ from minik8s.control.scheduler.snapshot import Snapshot, is_finished
 from minik8s.control.scheduler.volume_binder import PodVolumeBinder
 from minik8s.control.scheduler.waiting_pods import WaitingPods
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.linux.node_mounts import MachinePaths
 from minik8s.kit.net.machine_route import NO_MACHINE_ROUTE, MachineRoute
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.kit.process.health import Check
@@ -70,6 +71,7 @@ class Config(msgspec.Struct, frozen=True):
     proxies: ProxySettings = NO_PROXIES  # HTTP proxies for requests to extenders
     replaces_other_schedulers: bool = False  # the first profile also takes the new pods of unknown schedulers
     machine: MachineRoute = NO_MACHINE_ROUTE  # for requests to extenders
+    machine_paths: MachinePaths | None = None  # enables the plugin HostPathTies
 
 
 class Scheduler:
@@ -115,7 +117,11 @@ class Scheduler:
         self._pods: Informer[Pod] = Informer(client, PODS if has_user_code else COMPACT_PODS, clock=clock, rng=rng)
         self._nodes: Informer[Node] = Informer(client, NODES if has_user_code else COMPACT_NODES, clock=clock, rng=rng)
         self._volumes = PodVolumeBinder(
-            client, clock=clock, rng=rng, on_change=lambda: self._queue.on_cluster_change(queueing_hints.VOLUMES)
+            client,
+            clock=clock,
+            rng=rng,
+            on_change=lambda: self._queue.on_cluster_change(queueing_hints.VOLUMES),
+            machine_paths=config.machine_paths,
         )
         self._devices = PodDeviceBinder(
             client,
@@ -140,6 +146,8 @@ class Scheduler:
         )
 
         self._pods.add_handler(self._on_pod_change)
+        if self._volumes.ties:
+            self._pods.add_handler(self._volumes.ties.on_pod_change)
         self._nodes.add_handler(self._on_node_change)
         self._namespaces.add_handler(self._on_namespace_change)
         self._services.add_handler(self._on_service_change)
@@ -215,6 +223,8 @@ class Scheduler:
             bindings_max=self._config.bindings_max,
         )
         async with asyncio.TaskGroup() as tasks:
+            if self._volumes.ties:
+                tasks.create_task(self._volumes.ties.tie_volumes_of_placed_pods())
             while True:
                 key = await self._queue.pop()
                 pod_key, _, _ = key.partition(" ")  # See `_queue_key`.

@@ -30,7 +30,13 @@ from minik8s.control.scheduler.device_binder import PodDeviceBinder
 from minik8s.control.scheduler.extenders import Extenders
 from minik8s.control.scheduler.metrics import SchedulerMetrics
 from minik8s.control.scheduler.nominations import PodNominator
-from minik8s.control.scheduler.plugins import defaultpreemption, dynamicresources, nodeaffinity, volumebinding
+from minik8s.control.scheduler.plugins import (
+    defaultpreemption,
+    dynamicresources,
+    hostpathties,
+    nodeaffinity,
+    volumebinding,
+)
 from minik8s.control.scheduler.plugins.defaultpreemption import PreemptionResult
 from minik8s.control.scheduler.pod_info import EXPECTED, GOING, PodInfo, pod_info
 from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
@@ -200,7 +206,7 @@ class SchedulingAttemptRunner:
                 normalized_scores=profile.normalized_scores,
                 prepared=self._prepare_filters(profile, info, self._snapshot),
                 rng=self._rng,
-                percentage=profile.percentage,
+                percentage=100 if self._may_have_files_on_node(info) else profile.percentage,
             )
             if not self._extenders or not feasible.nodes:
                 return self._select_node(profile, info, feasible)
@@ -221,13 +227,28 @@ class SchedulingAttemptRunner:
         rankings = profile.score_functions_for_pod(info, self._snapshot)
         if weight := profile.enabled["score"].get(dynamicresources.NAME):
             rankings |= self._devices.weighted_score_functions(info, weight)
+        has_files_on_node = bool(feasible.nodes) and self._has_files_on_node(info, feasible.nodes[0])
+        if has_files_on_node:
+            feasible = hostpathties.without_load(feasible, info, profile.scores)
+            rankings = {name: ranking for name, ranking in rankings.items() if name not in hostpathties.LOAD}
         return scheduling_cycle.select_best_node(
             feasible,
             normalized_scores=profile.normalized_scores,
             rankings=rankings,
-            rng=self._rng,
+            rng=None if has_files_on_node else self._rng,
             extender_scores=extender_scores,
         )
+
+    def _may_have_files_on_node(self, info: PodInfo) -> bool:
+        volumes = info.pod.spec.volumes or ()
+        has_source = any(volume.hostPath or volume.persistentVolumeClaim or volume.ephemeral for volume in volumes)
+        return has_source and self._volumes.ties is not None
+
+    def _has_files_on_node(self, info: PodInfo, node: NodeInfo) -> bool:
+        ties = self._volumes.ties
+        if ties is None or node.node is None or not self._may_have_files_on_node(info):
+            return False
+        return hostpathties.has_files_on_node(info.pod, self._volumes.volume_needs(info.pod), node.node, ties.paths)
 
     def _prepare_filters(
         self, profile: Profile, info: PodInfo, snapshot: Snapshot
@@ -337,6 +358,8 @@ class SchedulingAttemptRunner:
                     raise SchedulingError(f'binding rejected: node "{node}" no longer exists')
                 if self._volumes.has_claims_to_bind(info):
                     await self._bind_volumes(profile, info, node)
+                if self._volumes.ties:
+                    await self._volumes.ties.write_assumed(info.pod, node)
             elif plugin == dynamicresources.NAME:
                 if not await self._devices.bind(info):
                     await self._wait_for_devices(profile, info, node)

@@ -153,10 +153,13 @@ def select_best_node(
     *,
     normalized_scores: Mapping[str, NormalizedScore],
     rankings: Mapping[str, tuple[Ranking, int]],
-    rng: random.Random,
+    rng: random.Random | None,
     extender_scores: Mapping[str, int] | None = None,
 ) -> ScheduleResult:
-    """Returns the feasible node with the highest total score. `rankings` were created for this cycle."""
+    """Returns the feasible node with the highest total score. `rankings` were created for this cycle.
+
+    Of equal nodes, `rng` chooses one. Without it, the first by name wins.
+    """
     nodes = feasible.nodes
     if not nodes:
         return ScheduleResult(reasons=feasible.reasons, plugins=frozenset(feasible.plugins))
@@ -169,6 +172,8 @@ def select_best_node(
 
     highest = max(totals)
     best_indexes = [index for index, total in enumerate(totals) if total == highest]
+    if rng is None:
+        return ScheduleResult(min(nodes[index].name for index in best_indexes))
     return ScheduleResult(nodes[rng.choice(best_indexes)].name)
 
 

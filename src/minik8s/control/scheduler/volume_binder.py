@@ -25,14 +25,22 @@ from minik8s.api.core_v1 import (
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import CSIDRIVERS, CSINODES, CSISTORAGECAPACITIES, STORAGECLASSES, VOLUMEATTACHMENTS
-from minik8s.api.volumes import volume_matching
+from minik8s.api.volumes import host_path_ties, volume_matching
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
 from minik8s.control.scheduler.assume_cache import AssumeCache
-from minik8s.control.scheduler.plugins import nodevolumelimits, volumebinding, volumerestrictions, volumezone
+from minik8s.control.scheduler.plugins import (
+    hostpathties,
+    nodevolumelimits,
+    volumebinding,
+    volumerestrictions,
+    volumezone,
+)
 from minik8s.control.scheduler.pod_info import PodInfo
 from minik8s.control.scheduler.scheduling_cycle import Filter, PodRejected, SchedulingError
 from minik8s.control.scheduler.snapshot import Snapshot
+from minik8s.control.scheduler.volume_ties import VolumeTies
+from minik8s.kit.linux.node_mounts import MachinePaths
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock
 
@@ -45,10 +53,18 @@ _Choice = tuple[PersistentVolumeClaim, PersistentVolume | None]
 class PodVolumeBinder:
     """Binds the volumes of pods that are being scheduled, and caches claims, volumes and StorageClasses.
 
-    Calls `on_change` when any of the cached objects changes.
+    Calls `on_change` when any of the cached objects changes. With `machine_paths`, it also ties hostPath volumes.
     """
 
-    def __init__(self, client: Client, *, clock: Clock, rng: random.Random, on_change: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        client: Client,
+        *,
+        clock: Clock,
+        rng: random.Random,
+        on_change: Callable[[], None],
+        machine_paths: MachinePaths | None = None,
+    ) -> None:
         self._client = client
         self._on_change = on_change
         self._changed = asyncio.Event()  # set and replaced at every change
@@ -84,6 +100,7 @@ class PodVolumeBinder:
             capacities=capacities.items,
         )
         self._attached = nodevolumelimits.AttachedVolumes(nodes.items, attachments.items)
+        self.ties = None if machine_paths is None else VolumeTies(client, self._storage, machine_paths)
 
     def volume_needs(self, pod: Pod) -> volumebinding.PodVolumeNeeds:
         """Returns what the pod's claims require of its node."""
@@ -91,7 +108,8 @@ class PodVolumeBinder:
 
     def filters(self, info: PodInfo, snapshot: Snapshot, plugins: Container[str]) -> dict[str, Filter]:
         """Creates the volume filters that the pod needs, in order, of the enabled `plugins`."""
-        return volume_filters(info, snapshot, plugins, self._storage, self._attached)
+        tied_node = self.ties.tied_node if self.ties else None
+        return volume_filters(info, snapshot, plugins, self._storage, self._attached, tied_node)
 
     def assume(self, info: PodInfo, node: Node) -> None:
         """Chooses volumes on a node for the pod's unbound claims, and counts them as taken. Raises PodRejected."""
@@ -100,6 +118,8 @@ class PodVolumeBinder:
         # A string is the reason for a refusal: the volumes have changed while an extender or a plugin ran.
         if isinstance(choices, str):
             raise _rejection(choices)
+        if self.ties:
+            self.ties.assume(info.pod, node)
         if not choices:
             return
 
@@ -147,6 +167,8 @@ class PodVolumeBinder:
     def release(self, info: PodInfo) -> None:
         """Forgets the choices for a pod whose attempt ends. Those that were not written are free again."""
         self._choices.pop(info.uid, None)
+        if self.ties and self.ties.release(info.uid):
+            self._on_change()
         if unwritten := self._unwritten.pop(info.uid, None):
             for claim, volume in unwritten:
                 if volume is None:
@@ -162,6 +184,8 @@ class PodVolumeBinder:
         self._unwritten.clear()
         self._claims.restore_all()
         self._volumes.restore_all()
+        if self.ties:
+            self.ties.forget_assumed()
 
     def wake_waiting_pods(self) -> None:
         """Lets `wait_until_bound` check again, for example after a node was deleted."""
@@ -205,6 +229,8 @@ class PodVolumeBinder:
         await self._client.patch(kind, name, volume_matching.patch_with_precondition(obj, change), namespace=namespace)
 
     def _on_storage_change(self, type_: str, old: object, new: object) -> None:
+        if self.ties:
+            self.ties.on_storage_change()
         self.wake_waiting_pods()
         self._on_change()
 
@@ -215,6 +241,7 @@ def volume_filters(
     plugins: Container[str],
     storage: volumebinding.StorageObjects,
     attached: nodevolumelimits.AttachedVolumes,
+    tied_node: hostpathties.TiedNode | None = host_path_ties.tied_node,
 ) -> dict[str, Filter]:
     """Creates the volume filters that a pod needs, in order, of the enabled `plugins`."""
     if not info.pod.spec.volumes:
@@ -227,7 +254,14 @@ def volume_filters(
         volumebinding.NAME: needs.filter_node if needs.bound or needs.waiting else None,
         volumezone.NAME: volumezone.prepare_filter(volume for volume in bound if volume),
     }
-    return {name: filter_ for name, filter_ in filters_by_plugin.items() if filter_ is not None and name in plugins}
+    filters = {name: filter_ for name, filter_ in filters_by_plugin.items() if filter_ is not None and name in plugins}
+    if (
+        tied_node
+        and volumebinding.NAME in filters
+        and (ties := hostpathties.prepare_filter(info.pod, needs, tied_node))
+    ):
+        filters[hostpathties.NAME] = ties
+    return filters
 
 
 def _rejection(problem: str) -> PodRejected:

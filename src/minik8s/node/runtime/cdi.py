@@ -64,6 +64,13 @@ class OciContainerEdits(msgspec.Struct, frozen=True):
     file_systems: Sequence[dict[str, Any]] = ()  # the other mounts, such as a tmpfs, as in an OCI configuration
 
 
+def spec_directories(node_files: Path | None) -> list[Path]:
+    """Returns the machine's directories, and then those below the directory that stands for the node's `/`."""
+    if node_files is None:
+        return list(DIRECTORIES)
+    return [*DIRECTORIES, *(node_files / directory.resolve().relative_to("/") for directory in DIRECTORIES)]
+
+
 def read_specs(directories: Iterable[Path] = DIRECTORIES) -> Specs:
     """Returns the devices of all valid specifications. An invalid file concerns only its own devices.
 

@@ -64,6 +64,7 @@ class Config(msgspec.Struct, frozen=True):
     options: EngineOptions = msgspec.field(default_factory=EngineOptions)
     stop_grace_s: float | None = GRACE_S_MAX
     """The limit for the grace periods of containers when the runtime stops; None: they continue to run."""
+    node_files: Path | None = None  # stands for `/` in the hostPaths of its node
     message_bytes_max: int = 32 * 1024 * 1024  # two ExecSync outputs of the maximum size
     stream_idle_s: float = 4 * 3600.0  # after this time without data, exec, attach and port-forward end; as upstream
 
@@ -131,7 +132,9 @@ class RuntimeServer:
         self._streams = StreamServer(clock=self._clock, rng=self._rng, idle_s=config.stream_idle_s)
         state = RuntimeJournal(config.root) if config.engine == "fake" else RuntimeStateStore(config.root)
         engine = ENGINES[config.engine](state, config.options, self._clock)
-        service = RuntimeService(engine, state, self._streams, clock=self._clock, rng=self._rng)
+        service = RuntimeService(
+            engine, state, self._streams, clock=self._clock, rng=self._rng, node_files=config.node_files
+        )
         await service.restore_state(group.create_task)
 
         services = {"RuntimeService": service, "ImageService": engine.image_service}

@@ -54,8 +54,16 @@ class RuntimeService:
     """Handles the CRI calls for all sandboxes and containers of one root directory."""
 
     def __init__(
-        self, engine: Engine, state: RuntimeStateStore, streams: StreamServer, *, clock: Clock, rng: random.Random
+        self,
+        engine: Engine,
+        state: RuntimeStateStore,
+        streams: StreamServer,
+        *,
+        clock: Clock,
+        rng: random.Random,
+        node_files: Path | None = None,
     ) -> None:
+        self._node_files = node_files
         self._engine = engine
         self._stats = RuntimeStatsCollector(engine, clock)
         self._state = state
@@ -179,7 +187,7 @@ class RuntimeService:
         config = request.config
         device_edits = cdi.OciContainerEdits()
         if cdi.device_names(config):
-            specs = await asyncio.to_thread(cdi.read_specs)
+            specs = await asyncio.to_thread(lambda: cdi.read_specs(cdi.spec_directories(self._node_files)))
             device_edits = cdi.oci_edits(config, specs)
             config = cdi.config_with_cdi_devices(config, specs)
         sandbox = self._index.get_sandbox(request.pod_sandbox_id)

@@ -243,6 +243,8 @@ def _diagnose_set_up(pod: Document, waiting: list[Document], objects: ClusterObj
         advice = "Correct the path or its type. With the type DirectoryOrCreate, the node creates a missing directory."
     if "no extraMounts" in failures[0]:
         advice = EXTRA_MOUNTS_ADVICE
+    if "no --mount" in failures[0]:
+        advice = "Stop the cluster, and start it with that path in --mount. In a test, give it to Cluster(mounts=…)."
     return Diagnosis(f"{failures[0]}{_tiny_memory_text(pod)}", advice=advice)
 
 

@@ -12,7 +12,6 @@ EXTRA_MOUNTS_ADVICE = (
 )
 # By the reason of the event, the weightiest first.
 _ADVICE = {
-    "HostPathDiverged": "Compare the directories, and keep a copy of each before you change one.",
     "HostPathHidden": "Look at the files that the warning names, because the pod does not see them.",
     "HostPathNotInExtraMounts": EXTRA_MOUNTS_ADVICE,
     "HostPathShared": (

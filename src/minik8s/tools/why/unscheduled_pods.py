@@ -32,6 +32,7 @@ from minik8s.control.scheduler.config.schema import Configuration
 from minik8s.control.scheduler.node_fit_explanations import NodeFitResult, fit_results_per_node
 from minik8s.control.scheduler.plugins import (
     dynamicresources,
+    hostpathties,
     nodeaffinity,
     podtopologyspread,
     volumebinding,
@@ -65,7 +66,7 @@ from minik8s.tools.why.nodes import diagnose_node
 from minik8s.tools.why.pod_template import PodTemplate, template_of
 from minik8s.tools.why.previous_revision import replicasets_of
 from minik8s.tools.why.spec_edits import FieldEdit, patch_operations
-from minik8s.tools.why.volume_attachments import volume_locations
+from minik8s.tools.why.volume_attachments import UNTIE_ADVICE, diagnose_tie, volume_locations
 from minik8s.tools.why.volume_claims import diagnose_claims_of, diagnose_refused_claims_of
 
 T = TypeVar("T")
@@ -186,6 +187,8 @@ def _diagnose_no_fitting_node(
         return Diagnosis(why, advice="Create it. The pod then gets its ResourceClaim.")
     if rollout := _diagnose_rollout(pod, scheduling, results, objects):
         return rollout.with_subject(f"{subject} is pending")
+    if any(result.plugin == hostpathties.NAME for result in results) and (tie := diagnose_tie(pod, objects)):
+        return tie.with_subject(f"{subject} is pending")
     return _diagnose_obstacles(pod, scheduling, results, objects)
 
 
@@ -196,7 +199,9 @@ def _diagnose_obstacles(
     subject = display_name(pod)
     # A pod of a DaemonSet is meant for one node.
     results = [result for result in results if result.reasons != nodeaffinity.NOT_NAMED] or results
-    has_volume_conflict = any(result.plugin in (volumebinding.NAME, volumezone.NAME) for result in results)
+    has_volume_conflict = any(
+        result.plugin in (volumebinding.NAME, volumezone.NAME, hostpathties.NAME) for result in results
+    )
     if has_volume_conflict and (locations := volume_locations(pod, objects)):
         subject = f"{subject} ({locations})"
     if waiting := _diagnose_unavailable_nodes(pod, scheduling, results, objects):
@@ -273,7 +278,8 @@ def _diagnose_unavailable_nodes(
             why += ". Its topologySpreadConstraints also count nodes that are out of service"
             fix = template_of(pod, objects).change_command(edits, pod)
             return Diagnosis(why, fix, assumption="its pods may be replaced, and only be spread over usable nodes")
-    advice = node.advice or "Or add a node that accepts the pod."
+    is_tied = any(result.plugin == hostpathties.NAME for result in others)
+    advice = node.advice or (UNTIE_ADVICE if is_tied else "Or add a node that accepts the pod.")
     return Diagnosis(why, node.fix, advice, assumption=node.assumption, origin=node.origin)
 
 

@@ -2,6 +2,7 @@
 
 from minik8s.api.core_v1 import Node, PersistentVolume
 from minik8s.api.documents import Document, all_items, controller_of, has_ended, is_active, is_ready, labels_of, name_of
+from minik8s.api.volumes.host_path_ties import TIED_NODE, tied_node
 from minik8s.api.volumes.volume_matching import is_accessible_from_node
 from minik8s.tools.why.cluster_objects import ClusterObjects, key_of, to_model
 from minik8s.tools.why.diagnosis import Diagnosis, kubectl_command, unknown_diagnosis
@@ -9,6 +10,7 @@ from minik8s.tools.why.event_log import event_messages
 from minik8s.tools.why.pod_template import recreate_strategy_diagnosis, template_of
 from minik8s.tools.why.volume_claims import bound_volumes_of, pods_using, waiting_volumes_of
 
+UNTIE_ADVICE = f"To start on another node without the files, remove the volume's annotation {TIED_NODE}."
 _ATTACHMENTS = "volumeattachments.storage.k8s.io"
 _ZONE_LABELS = ("topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone")
 _OUT_OF_SERVICE = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
@@ -61,9 +63,28 @@ def _diagnose_holder(pod: Document, node_name: str, user: Document | None, objec
     return Diagnosis(f"the pod {name} of the same {owner['kind']} uses it there", advice=advice)
 
 
+def diagnose_tie(pod: Document, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns the answer if a hostPath volume of a pod is tied to a node that does not exist, or to several."""
+    for name, tie in _ties_of(pod, objects).items():
+        if "," in tie:
+            why = f"its hostPath volume {name} has different files on the nodes {tie.replace(',', ' and ')}"
+            return Diagnosis(why, advice=f"Compare them, and set the volume's annotation {TIED_NODE} to one node.")
+        if objects.get("nodes", tie) is None:
+            why = f"the files of its hostPath volume {name} are on the node {tie}, and there is no such node"
+            return Diagnosis(why, advice=f"Bring that node back. {UNTIE_ADVICE}")
+    return None
+
+
+def _ties_of(pod: Document, objects: ClusterObjects) -> dict[str, str]:
+    """Returns the nodes to which a pod's volumes are tied, by the names of these volumes."""
+    volumes = [volume for _, volume in (*bound_volumes_of(pod, objects), *waiting_volumes_of(pod, objects))]
+    return {name_of(volume): tie for volume in volumes if (tie := tied_node(to_model(volume, PersistentVolume)))}
+
+
 def volume_locations(pod: Document, objects: ClusterObjects) -> str:
     """Returns to which nodes the volumes of a pod are tied; "" if any node can have them."""
-    texts = []
+    ties = _ties_of(pod, objects)
+    texts = [f"the files of its hostPath volume {name} are on the node {tie}" for name, tie in ties.items()]
     for claim, volume in (*bound_volumes_of(pod, objects), *waiting_volumes_of(pod, objects)):
         terms = ((volume["spec"].get("nodeAffinity") or {}).get("required") or {}).get("nodeSelectorTerms") or ()
         rules = [rule for rule in all_items(terms, "matchExpressions") if rule["operator"] == "In"]

@@ -10,22 +10,25 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import EphemeralContainer, PersistentVolumeClaim, VolumeMount
+from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods import holder_wait
 from minik8s.node.kubelet.pods.volume_setup import set_up_volumes
 from minik8s.node.kubelet.volumes.volume_holders import announcing_start
 from tests.helpers.factories import make_pod
+from tests.node.kubelet.pods.claim_machine import Claim, Machine, Pause, Writer
 from tests.sim.control.steered import in_virtual_time
-from tests.sim.volumes.machine import Claim, Machine, Pause, Writer
 
 
 @pytest.fixture
 def machine(tmp_path) -> Machine:
     """Two nodes, and the claims `data` and `other`, whose volumes have the same files."""
-    machine = Machine(tmp_path, "current")
+    machine = Machine(
+        tmp_path, MachinePaths(mounts=[NodeMount(node_path="/files", machine_path=str(tmp_path / "files"))])
+    )
     (tmp_path / "files").mkdir()
     for name in ("data", "other"):
-        machine.claims[name] = Claim(name, name, tmp_path / "files", "ReadWriteOnce", "current", machine.now_s)
+        machine.claims[name] = Claim(name, name, Path("/files"), "ReadWriteOnce")
     for node in ("node-0", "node-1"):
         machine.start_kubelet(node)
     return machine

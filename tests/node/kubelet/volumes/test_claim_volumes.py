@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.api.core_v1 import PodSecurityContext
-from minik8s.kit.linux.node_mounts import NodeMount
+from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError, NodeFieldValues
 from minik8s.node.kubelet.volumes import claim_volumes, volumes
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
@@ -202,7 +202,7 @@ def test_fs_group_leaves_what_the_node_may_only_read(place, is_read_only, modes,
     inner = NodeMount(node_path="/data/keys", machine_path=f"{place.disk}/keys", is_read_only=True)
     one = pod_with_claim()
     one.spec.securityContext = PodSecurityContext(fsGroup=os.getegid())
-    isolation = NodeIsolation(mounts=[outer, inner])
+    isolation = NodeIsolation(paths=MachinePaths(mounts=[outer, inner]))
     volumes.set_up(place.home, one, {}, {}, ADDRESSES, {"v": place.volume}, isolation=isolation)
     assert [file.stat().st_mode & 0o7777 for file in files] == modes
 

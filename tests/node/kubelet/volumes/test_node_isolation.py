@@ -8,22 +8,17 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import HostPathVolumeSource, Volume, VolumeMount
-from minik8s.kit.linux.node_mounts import NodeMount
+from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount
 from minik8s.node.kubelet.pods.host_path_setup import locate_mounts
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.volumes.claim_volumes import claim_link
 from minik8s.node.kubelet.volumes.host_path_records import HostPathRecords
 from minik8s.node.kubelet.volumes.node_files import HostPathUse, NodeFiles
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
-from minik8s.node.kubelet.volumes.placement_plan import ListAge
 from minik8s.node.kubelet.volumes.read_only_mounts import with_read_only_mounts
-from minik8s.node.kubelet.volumes.shared_host_paths import MountingPod, locate_shared
 from minik8s.node.kubelet.volumes.system_logs import compose_system_logs
-from minik8s.node.kubelet.volumes.volume_placement import PathVolume
 from minik8s.node.kubelet.volumes.volumes import VolumeError
-from minik8s.node.kubelet.volumes.volumes_by_path import VolumesByPath
 from tests.helpers.factories import make_pod
-from tests.node.kubelet.volumes.machine_files import started
 
 
 @pytest.fixture
@@ -44,7 +39,7 @@ def files(tmp_path: Path, machine: Path) -> NodeFiles:
         NodeMount(node_path="/var/run/notes", machine_path=f"{machine}/notes"),
         NodeMount(node_path="/host/proc", machine_path="/proc", is_read_only=True),
     ]
-    isolation = NodeIsolation(mounts=mounts, cluster_directories=[root.parent])
+    isolation = NodeIsolation(paths=MachinePaths(mounts=mounts), is_of_kind=True, cluster_directories=[root.parent])
     return NodeFiles(root, root.parent / "volumes/host-paths-node-0", isolation)
 
 
@@ -132,7 +127,9 @@ def test_only_an_existing_sub_path_of_a_read_only_mount_is_mounted(files: NodeFi
 def test_volume_is_only_read_if_one_of_two_mounts_of_its_folder_is_read_only(machine: Path, order: int) -> None:
     writable = NodeMount(node_path="/writable", machine_path=str(machine))
     read_only = NodeMount(node_path="/read-only", machine_path=str(machine), is_read_only=True)
-    assert NodeIsolation(mounts=[writable, read_only][::order]).is_read_only_on_machine(machine / "src")
+    assert NodeIsolation(paths=MachinePaths(mounts=[writable, read_only][::order])).is_read_only_on_machine(
+        machine / "src"
+    )
 
 
 @pytest.mark.parametrize(
@@ -157,7 +154,7 @@ def test_read_only_mount_within_a_writable_one_covers_its_files(
 ) -> None:
     outer = NodeMount(node_path="/home", machine_path=str(machine))
     inner = NodeMount(node_path=inner_path, machine_path=f"{machine}/src/out", is_read_only=True)
-    files = replace(files, isolation=NodeIsolation(mounts=[outer, inner]))
+    files = replace(files, isolation=NodeIsolation(paths=MachinePaths(mounts=[outer, inner])))
     cover = {"/v/out": ("src/out", True)} if is_covered else {}
     assert mounts_of(files, "/home", subPath="src") == {"/v": ("src", False)} | cover
     assert mounts_of(files, "/home", subPath="src/out") == {"/v": ("src/out", is_covered)}
@@ -174,7 +171,7 @@ def with_nested_mounts(files: NodeFiles, outer: Path, inner: str) -> NodeFiles:
         NodeMount(node_path="/home", machine_path=str(outer)),
         NodeMount(node_path=f"/home/{inner}", machine_path=f"{outer}/{inner}", is_read_only=True),
     ]
-    return replace(files, isolation=NodeIsolation(mounts=mounts))
+    return replace(files, isolation=NodeIsolation(paths=MachinePaths(mounts=mounts)))
 
 
 def test_link_into_an_inner_read_only_mount_is_only_read(files: NodeFiles, machine: Path) -> None:
@@ -223,48 +220,6 @@ def test_link_of_a_pod_does_not_lead_to_the_machine(files: NodeFiles, machine: P
         locate(files, "/data/link/new")
 
 
-def test_volume_on_a_path_that_the_machine_has_follows_its_pods(files: NodeFiles, machine: Path) -> None:
-    other = replace(
-        files, root=files.root.with_name("kubelet-node-1"), directory=files.directory.with_name("host-paths-node-1")
-    )
-    other.root.mkdir()
-    use = HostPathUse(path=str(machine), volume_created_s=2**40)
-    volume = PathVolume(name="data", uid="1", path=machine, created_s=2**40)
-    places = [
-        locate_shared(node, use, volume, VolumesByPath([volume]), MountingPod(), ListAge(), pytest.fail).path
-        for node in (files, other)
-    ]
-    assert places == [files.own_path(machine)] * 2
-
-    HostPathRecords(files.root).begin(now_s=1)
-    later = replace(volume, name="later", uid="2")
-    place = locate_shared(files, use, later, VolumesByPath([volume, later]), MountingPod(), ListAge(), pytest.fail).path
-    assert place.is_dir()
-    assert place.is_relative_to(files.directory.with_name("host-paths-volume_later_1"))
-
-
-def mount_volume(files: NodeFiles, number: int, volumes: list[PathVolume], type_: str = "") -> Path:
-    """Returns the place of the last of these volumes on a node of the same cluster."""
-    node = replace(started(files.root.parent, number), isolation=files.isolation)
-    use = HostPathUse(path=str(volumes[-1].path), type=type_, volume_created_s=2**40)
-    return locate_shared(node, use, volumes[-1], VolumesByPath(volumes), MountingPod(), ListAge(), pytest.fail).path
-
-
-def test_node_that_lacks_the_directory_of_a_volume_does_not_become_its_home(files: NodeFiles) -> None:
-    volume = PathVolume(name="data", uid="1", path=Path("/mnt/data"), created_s=2**40)
-    assert not mount_volume(files, 1, [volume], "Directory").exists()
-    prepared = locate(files, "/mnt/data")
-    assert mount_volume(files, 0, [volume], "Directory") == prepared
-
-
-def test_refused_mounts_do_not_create_one_directory_each(files: NodeFiles) -> None:
-    moved = PathVolume(name="moved", uid="1", path=Path("/mnt/data"), created_s=2**40)
-    inner = PathVolume(name="inner", uid="2", path=Path("/mnt/data/missing"), created_s=2**40)
-    for number in (0, 1):
-        mount_volume(files, number, [moved])
-    assert mount_volume(files, 0, [moved, inner], "Directory") == mount_volume(files, 0, [moved, inner], "Directory")
-
-
 def test_claim_in_a_read_only_mount_is_read_only(files: NodeFiles, machine: Path) -> None:
     home = files.root / "pods/1"
     names = ["src", "src/out"]
@@ -293,7 +248,7 @@ def test_shared_memory_is_the_nodes_and_writable_but_other_devices_are_the_machi
 
 def test_read_only_mount_of_the_home_does_not_freeze_the_volumes_of_a_cluster_in_it(tmp_path: Path) -> None:
     home = NodeMount(node_path="/home", machine_path=str(tmp_path), is_read_only=True)
-    isolation = NodeIsolation(mounts=[home], cluster_directories=[tmp_path / "cluster"])
+    isolation = NodeIsolation(paths=MachinePaths(mounts=[home]), cluster_directories=[tmp_path / "cluster"])
     assert isolation.is_read_only_on_machine(tmp_path / "notes")
     assert not isolation.is_read_only_on_machine(tmp_path / "cluster/volumes")
 
@@ -305,7 +260,7 @@ def test_only_a_read_only_mount_of_the_same_files_covers_a_part_of_an_outer_one(
         NodeMount(node_path="/work/notes", machine_path=f"{machine}/notes"),
         NodeMount(node_path="/work/out", machine_path=f"{machine}/src/out", is_read_only=True),
     ]
-    assert NodeIsolation(mounts=mounts).read_only_parts() == [(machine / "src").resolve()]
+    assert NodeIsolation(paths=MachinePaths(mounts=mounts)).read_only_parts() == [(machine / "src").resolve()]
 
 
 def test_link_from_a_writable_mount_into_a_read_only_one_is_only_read(files: NodeFiles, machine: Path) -> None:
@@ -341,4 +296,42 @@ def test_container_on_a_node_of_kind_gets_its_read_only_mounts_and_hears_of_a_pa
         ("home", False),
     ]
     assert node.warn.call_args.args[1] == "HostPathNotInExtraMounts"
-    assert node.events.event.call_args.args[3].startswith(f'No extraMounts name "{machine}", so this node keeps')
+    assert node.events.event.call_args.args[3].endswith(f"is in {files.own_path(machine)} on the machine")
+
+
+def with_paths(files: NodeFiles, **paths) -> NodeFiles:
+    return replace(files, isolation=NodeIsolation(paths=MachinePaths(**paths)))
+
+
+def test_withheld_path_is_refused_but_not_a_path_within_it(files: NodeFiles) -> None:
+    files = with_paths(files, withheld=["/tmp"])
+    with pytest.raises(ContainerConfigError, match="--mount /tmp, or with --unmount /tmp"):
+        files.locate(HostPathUse(path="/tmp/"), pytest.fail)
+    assert files.locate(HostPathUse(path="/tmp/a"), pytest.fail) == files.own_path(Path("/tmp/a"))
+
+
+def test_own_path_within_a_mount_is_the_nodes(files: NodeFiles, tmp_path: Path) -> None:
+    files = with_paths(files, mounts=[NodeMount(node_path="/no", machine_path=str(tmp_path))], own=["/no/disk"])
+    assert files.locate(HostPathUse(path="/no/disk/a"), pytest.fail) == files.directory / "no/disk/a"
+
+
+def test_volume_in_a_mount_is_created_once_and_no_missing_mount_is_created(files: NodeFiles, tmp_path: Path) -> None:
+    disk = tmp_path / "disk"
+    files = with_paths(files, mounts=[NodeMount(node_path="/no", machine_path=str(disk))])
+    HostPathRecords(files.root).begin(0)
+    with pytest.raises(ContainerConfigError, match="disk that is missing"):
+        files.locate(HostPathUse(path="/no/a", type="DirectoryOrCreate"), pytest.fail)
+    disk.mkdir()
+    use = HostPathUse(path="/no/a", volume_created_s=1)
+    files.locate(use, pytest.fail).rmdir()
+    with pytest.raises(ContainerConfigError, match="disk that is missing"):
+        files.locate(use, pytest.fail)
+
+
+def test_volume_that_a_restore_has_brought_to_no_node_is_not_created(files: NodeFiles) -> None:
+    records = HostPathRecords(files.root)
+    records.mark_incomplete()
+    records.begin(100)
+    with pytest.raises(ContainerConfigError, match="older than the restore"):
+        files.locate(HostPathUse(path="/no/disk", volume_created_s=99), pytest.fail)
+    assert files.locate(HostPathUse(path="/no/disk", volume_created_s=100), pytest.fail).is_dir()

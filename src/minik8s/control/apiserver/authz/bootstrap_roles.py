@@ -218,7 +218,6 @@ system:minik8s:storage
     patch @snapshot.storage.k8s.io volumesnapshots/status volumesnapshotcontents/status
     create,delete,get,list,patch,watch @snapshot.storage.k8s.io volumesnapshotcontents
 system:minik8s:volume-reader
-    list persistentvolumes
     get pods
 system:minik8s:policy
     list,watch namespaces pods

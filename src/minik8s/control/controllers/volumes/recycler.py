@@ -15,7 +15,7 @@ import msgspec
 from minik8s.api.core_v1 import PERSISTENTVOLUMES, PODS, PersistentVolume, Pod
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.api.syntax import quantity
-from minik8s.api.volumes import volume_matching
+from minik8s.api.volumes import host_path_ties, volume_matching
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
@@ -26,7 +26,6 @@ from minik8s.control.controllers.volumes.claim_binder import patch_claim_or_volu
 from minik8s.control.controllers.volumes.volume_binder import can_recycle
 
 _NAMESPACE = "default"
-_PREFIX = "recycler-for-"
 _IMAGE = "registry.k8s.io/build-image/debian-base:bookworm-v1.0.6"
 _SCRIPT = 'test -e /scrub && find /scrub -mindepth 1 -delete && test -z "$(ls -A /scrub)" || exit 1'
 _TIMEOUTS_S = {"hostPath": (60, 30), "nfs": (300, 30)}  # minimum, and additional seconds for each GiB
@@ -83,10 +82,12 @@ def _recycler_pod(volume: PersistentVolume) -> dict[str, Any]:
         spec["affinity"] = {
             "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": document_of(node_selector)}
         }
-    meta = {
-        "name": f"{_PREFIX}{key_of(volume)}",
-        "annotations": {volume_matching.RECYCLED_CLAIM: volume.spec.claimRef.uid},
-    }
+    elif node := host_path_ties.tied_node(volume):
+        spec["nodeSelector"] = {"kubernetes.io/hostname": node.replace(",", "_")}  # No node matches a tie to several.
+    annotations = {volume_matching.RECYCLED_CLAIM: volume.spec.claimRef.uid}
+    if volume_matching.get_annotation(volume, host_path_ties.UNRECORDED):
+        annotations[host_path_ties.UNRECORDED] = "true"
+    meta = {"name": f"{volume_matching.RECYCLER_PREFIX}{key_of(volume)}", "annotations": annotations}
     return {"metadata": meta, "spec": spec}
 
 
@@ -111,7 +112,7 @@ class VolumeRecycler:
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
-        name = f"{_PREFIX}{key}"
+        name = f"{volume_matching.RECYCLER_PREFIX}{key}"
         pod = self._pods.get(f"{_NAMESPACE}/{name}")
         volume = self._volumes.get(key)
         if pod is not None and not volume_matching.get_annotation(pod, volume_matching.RECYCLED_CLAIM):
@@ -153,5 +154,5 @@ def _plan_even_if_deleted(volume: PersistentVolume | None, pod: Pod | None) -> R
 
 def _volumes_of_pod(pod: Pod) -> list[str]:
     name = pod.metadata.name
-    is_recycler = pod.metadata.namespace == _NAMESPACE and name.startswith(_PREFIX)
-    return [name.removeprefix(_PREFIX)] if is_recycler else []
+    is_recycler = pod.metadata.namespace == _NAMESPACE and name.startswith(volume_matching.RECYCLER_PREFIX)
+    return [name.removeprefix(volume_matching.RECYCLER_PREFIX)] if is_recycler else []

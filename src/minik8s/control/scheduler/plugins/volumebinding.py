@@ -57,6 +57,13 @@ class PodVolumeNeeds(msgspec.Struct, frozen=True):
         choice_or_refusal = self.choose_volumes(node.node)
         return (choice_or_refusal,) if isinstance(choice_or_refusal, str) else ()
 
+    def volumes_on(self, node: Node) -> list[PersistentVolume]:
+        """Returns the existing volumes that the pod would have on a node."""
+        choices = self.choose_volumes(node)
+        volumes = [self.storage.volumes.get(_volume_name(claim)) for claim in self.bound]
+        volumes += [] if isinstance(choices, str) else [volume for _, volume in choices]
+        return [volume for volume in volumes if volume]
+
     def choose_volumes(self, node: Node) -> list[tuple[PersistentVolumeClaim, PersistentVolume | None]] | str:
         """Returns a volume for each waiting claim, or None where one has to be provisioned.
 

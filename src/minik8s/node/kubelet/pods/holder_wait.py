@@ -1,6 +1,6 @@
 """Keeps a container from starting to write to a ReadWriteOnce volume while an outdated pod can still do so.
 
-The nodes of a machine share their volumes, so nothing else would keep the database of a node that is cut off from
+The nodes of a machine can share volumes, so nothing else would keep the database of a node that is cut off from
 writing beside its replacement. A *holder* is another pod that runs or starts a container, and can write to the files:
 
     volume_holders.py: who has the files ─▶ runtimes: who runs ─▶ API: is the holder outdated ─▶ start, or FailedMount

@@ -1,13 +1,11 @@
 """Replaces the hostPaths in a pod or a PersistentVolume by their locations.
 
-node_files.py and volume_placement.py decide them. volume_setup.py and container_setup.py then treat them as plain paths
-of the machine.
+node_files.py decides them. volume_setup.py and container_setup.py then treat them as plain paths of the machine.
 """
 
 import asyncio
 import os
-from collections.abc import Callable, Mapping
-from functools import partial
+from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 
 from msgspec.structs import replace
@@ -20,33 +18,26 @@ from minik8s.api.core_v1 import (
     Volume,
     VolumeMount,
 )
-from minik8s.api.errors import StatusError
-from minik8s.api.volumes.volume_matching import RECYCLED_CLAIM, get_annotation
+from minik8s.api.volumes.host_path_ties import UNRECORDED
+from minik8s.api.volumes.volume_matching import (
+    LOCAL_DIRECTORY,
+    PROVISIONED_BY,
+    RECYCLED_CLAIM,
+    RECYCLER_PREFIX,
+    get_annotation,
+)
 from minik8s.client.events import NORMAL
-from minik8s.node.kubelet.peer_roots import peer_roots
+from minik8s.node.kubelet.pods.host_path_warnings import warn_if_hidden, warn_if_shared
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
 from minik8s.node.kubelet.pods.machine_only_paths import report_if_only_on_machine
-from minik8s.node.kubelet.pods.path_sharing_events import sharing_events
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers, event_reference
 from minik8s.node.kubelet.volumes.claim_volumes import claim_link
+from minik8s.node.kubelet.volumes.earlier_homes import VolumeIdentity, files_of_volume
 from minik8s.node.kubelet.volumes.node_files import HostPathUse, NodeFiles
-from minik8s.node.kubelet.volumes.path_locks import PathLockedError
-from minik8s.node.kubelet.volumes.placement_plan import ListAge, OutdatedListError
 from minik8s.node.kubelet.volumes.read_only_mounts import with_read_only_mounts
-from minik8s.node.kubelet.volumes.shared_host_paths import (
-    HostPathPlace,
-    MountingPod,
-    locate_shared,
-    place_on_machine,
-)
 from minik8s.node.kubelet.volumes.system_logs import SYSTEM_LOGS, compose_system_logs, system_logs_place
-from minik8s.node.kubelet.volumes.volume_list import VolumeList, path_volume_of
-from minik8s.node.kubelet.volumes.volume_placement import PathVolume
 from minik8s.node.kubelet.volumes.volumes import sub_path_of
-
-_PLACEMENT_TRIES = 50
-_LOCK_RETRY_S = 0.1
 
 
 async def locate_volume(node: LaunchContext, pod: Pod, volume: Volume, *, is_quiet: bool = False) -> Volume:
@@ -56,56 +47,49 @@ async def locate_volume(node: LaunchContext, pod: Pod, volume: Volume, *, is_qui
         return volume
     use = HostPathUse(path=source.path, type=source.type or "", was_mounted=_was_mounted(pod, volume.name))
     recycled = None
-    if claim_uid := get_annotation(pod, RECYCLED_CLAIM):  # The pod empties a PersistentVolume, and must get its files.
-        listed = await _list_volumes(node, pod, volume.name)
-        recycled = listed.by_claim_uid.get(claim_uid) if listed else None
-        peers = await asyncio.to_thread(peer_roots, node.files.root)
-        if recycled is None and peers:
-            message = f'MountVolume.SetUp failed for volume "{volume.name}": cannot find the volume to recycle'
-            raise node.report_mount_failure(pod, message)  # This node's directory may be that of another volume.
-    if recycled:
-        empty = node.pod_directory(pod.metadata.uid) / "never-mounted"
-        mounting = MountingPod(empty_directory=empty)
-        place = await _locate_claimed(node, node.files, pod, volume.name, use, recycled, mounting, is_quiet=is_quiet)
-    else:
-        locate = partial(_locate_on_node, node.files, use)
-        place = await _locate(node, node.files, pod, volume.name, use, None, locate, is_quiet=is_quiet)
+    if get_annotation(pod, RECYCLED_CLAIM):  # The pod empties a PersistentVolume, and must get its files.
+        recycled = VolumeIdentity(
+            name=pod.metadata.name.removeprefix(RECYCLER_PREFIX),
+            is_per_node=pod.spec.affinity is not None,
+            is_unrecorded=bool(get_annotation(pod, UNRECORDED)),
+        )
+    place = await _locate(node, node.files, pod, volume.name, use, recycled, is_quiet=is_quiet)
     return replace(volume, hostPath=replace(source, path=str(place)))
 
 
 async def locate_persistent_volume(
     node: LaunchContext, pod: Pod, name: str, volume: PersistentVolume, *, is_for_one_node: bool, is_refresh: bool
 ) -> PersistentVolume:
-    """Returns the PersistentVolume behind the pod's volume `name` with its hostPath's place. Raises LaunchError.
+    """Returns the PersistentVolume behind the pod's volume `name` with its path's place. Raises LaunchError.
 
     `is_for_one_node` is what its claim asks for.
     """
-    path_volume = path_volume_of(volume)
-    if path_volume is None or node.files is None:
+    spec = volume.spec
+    use = _use_of_volume(volume, was_mounted=_was_mounted(pod, name))
+    if use is None or node.files is None:
         return volume
-    path_volume = replace(path_volume, is_for_one_node=is_for_one_node)
-    mounting = MountingPod(link=claim_link(node.pod_directory(pod.metadata.uid), name), is_refresh=is_refresh)
-    source = volume.spec.hostPath
-    if volume.spec.local and node.files.isolation:
-        use = HostPathUse(path=volume.spec.local.path, type="Directory")  # A local volume is never created.
-        path = await _locate_claimed(node, node.files, pod, name, use, path_volume, mounting, is_quiet=is_refresh)
-        return replace(volume, spec=replace(volume.spec, local=replace(volume.spec.local, path=str(path))))
-    if source is None:  # The path of a local volume is otherwise the machine's.
-        if not await asyncio.to_thread(node.files.is_on_machine, path_volume.path):
-            return volume  # The caller refuses it, so it shares no files.
-        listed = await _list_volumes(node, pod, name, age_s_max=node.refresh_s if is_refresh else 0)
-        place = await asyncio.to_thread(place_on_machine, node.files, path_volume, listed.by_path if listed else None)
-        _report_sharing(node, pod, path_volume, place)
-        return volume
+    place = await _locate(node, node.files, pod, name, use, VolumeIdentity.of(volume), is_quiet=is_refresh)
+    if is_for_one_node:  # A running pod learns of a later volume in a refresh.
+        await warn_if_shared(node, pod, name, volume, place)
+    if not is_refresh:
+        await warn_if_hidden(node, node.files, pod, volume, place)
+    if spec.hostPath:
+        return replace(volume, spec=replace(spec, hostPath=replace(spec.hostPath, path=str(place))))
+    assert spec.local is not None
+    return replace(volume, spec=replace(spec, local=replace(spec.local, path=str(place))))
 
-    use = HostPathUse(
-        path=source.path,
-        type=source.type or "",
-        volume_created_s=path_volume.created_s,
-        was_mounted=_was_mounted(pod, name),
-    )
-    path = await _locate_claimed(node, node.files, pod, name, use, path_volume, mounting, is_quiet=is_refresh)
-    return replace(volume, spec=replace(volume.spec, hostPath=replace(source, path=str(path))))
+
+def _use_of_volume(volume: PersistentVolume, *, was_mounted: bool) -> HostPathUse | None:
+    """Returns None for a volume that has no path of the node, or is a directory of the cluster's own provisioner."""
+    spec = volume.spec
+    created = volume.metadata.creationTimestamp
+    created_s = created.timestamp() if created else 0
+    if spec.hostPath:
+        type_ = spec.hostPath.type or ""
+        return HostPathUse(path=spec.hostPath.path, type=type_, volume_created_s=created_s, was_mounted=was_mounted)
+    if spec.local and get_annotation(volume, PROVISIONED_BY) != LOCAL_DIRECTORY:
+        return HostPathUse(path=spec.local.path, type="Directory", volume_created_s=created_s)  # It is never created.
+    return None
 
 
 async def locate_mounts(
@@ -165,87 +149,43 @@ def _system_log_mounts(mount: VolumeMount, sub_path: str, parts: Mapping[str, Pa
     return [mount if os.path.lexists(SYSTEM_LOGS / first) else replace(mount, name="/")]
 
 
-async def _locate_claimed(
-    node: LaunchContext,
-    files: NodeFiles,
-    pod: Pod,
-    name: str,
-    use: HostPathUse,
-    volume: PathVolume,
-    mounting: MountingPod,
-    *,
-    is_quiet: bool,
-) -> Path:
-    """Returns where the files of a claim are. The refreshes of a node share one list a period. Raises LaunchError."""
-    listed = await _list_volumes(node, pod, name, age_s_max=node.refresh_s if mounting.is_refresh else 0)
-    age = ListAge(is_current=not mounting.is_refresh)
-    for _ in range(_PLACEMENT_TRIES):
-        locate = partial(locate_shared, files, use, volume, listed.by_path if listed else None, mounting, age)
-        try:
-            return await _locate(node, files, pod, name, use, volume, locate, is_quiet=is_quiet)
-        except OutdatedListError as error:
-            age = error.next_age
-            listed = await _list_volumes(node, pod, name)
-        except PathLockedError:
-            await asyncio.sleep(_LOCK_RETRY_S)
-    cause = f'another node has begun to mount a volume at "{use.path}". Check whether a node is paused'
-    raise node.report_mount_failure(pod, f'MountVolume.SetUp failed for volume "{name}": {cause}')
-
-
-def _locate_on_node(files: NodeFiles, use: HostPathUse, warn: Callable[[str], None]) -> HostPathPlace:
-    return HostPathPlace(path=files.locate(use, warn), node=files)
-
-
 async def _locate(
     node: LaunchContext,
     files: NodeFiles,
     pod: Pod,
     name: str,
     use: HostPathUse,
-    volume: PathVolume | None,
-    locate: Callable[[Callable[[str], None]], HostPathPlace],
+    volume: VolumeIdentity | None,
     *,
     is_quiet: bool,
 ) -> Path:
     """Returns where the files of the pod's volume `name` are, and emits the events about that. Raises LaunchError.
 
-    `volume` is None for a hostPath in the pod itself. `locate` blocks, and gets a function that takes its warnings.
+    `volume` is None for a hostPath in the pod itself.
     """
     warnings: list[str] = []
+
+    def locate() -> tuple[NodeFiles, Path]:
+        home = files
+        if volume and not files.is_on_machine(use.normalized_path):
+            link = claim_link(node.pod_directory(pod.metadata.uid), name)
+            home = files_of_volume(files, volume, use.normalized_path, link.readlink() if link.is_symlink() else None)
+        return home, home.locate(use, warnings.append)
+
     try:
-        place = await asyncio.to_thread(locate, warnings.append)
+        home, place = await asyncio.to_thread(locate)
     except (ContainerConfigError, OSError, ValueError) as error:
         raise node.report_mount_failure(pod, f'MountVolume.SetUp failed for volume "{name}": {error}') from error
 
     if files.isolation:
-        await report_if_only_on_machine(node, files, pod, name, use, place.path, is_quiet=is_quiet)
-    if volume:  # A running pod learns of a later volume, or of the rule after an upgrade, in a refresh.
-        _report_sharing(node, pod, volume, place)
+        await report_if_only_on_machine(node, files, pod, name, use, place, is_quiet=is_quiet)
     if not is_quiet:
         for warning in warnings:
             node.warn(pod, "HostPathHidden", warning)
-        if place.path.is_relative_to(place.node.directory):
-            keeper = "this node" if place.node == files else "the cluster" if place.is_own_home else "another node"
-            reason = f'No extraMounts name "{use.path}"' if files.isolation else f'The machine has no "{use.path}"'
-            message = f"{reason}, so {keeper} keeps that hostPath in {place.path}"
+        if place.is_relative_to(home.directory):
+            message = f'The hostPath "{use.path}" is in {place} on the machine'
             node.events.event(event_reference(pod), NORMAL, "HostPathOnNode", message)
-    return place.path
-
-
-def _report_sharing(node: LaunchContext, pod: Pod, volume: PathVolume, place: HostPathPlace) -> None:
-    for type_, reason, message in sharing_events(volume, place):
-        node.emit_lasting(pod, type_, reason, message)
-
-
-async def _list_volumes(node: LaunchContext, pod: Pod, name: str, *, age_s_max: float = 0) -> VolumeList | None:
-    """Returns the cluster's PersistentVolumes; None if the kubelet may not read them. Raises LaunchError."""
-    if node.volume_reader is None:
-        return None
-    try:
-        return await node.volume_lister.read(node.volume_reader, age_s_max=age_s_max)
-    except StatusError as error:
-        message = f'MountVolume.SetUp failed for volume "{name}": cannot list PersistentVolumes: {error.message}'
-        raise node.report_mount_failure(pod, message, is_passing=error.code >= 500) from error
+    return place
 
 
 def _was_mounted(pod: Pod, name: str) -> bool:

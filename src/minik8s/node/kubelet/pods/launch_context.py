@@ -34,7 +34,6 @@ from minik8s.node.kubelet.volumes.csi.volumes import CsiVolumeMounter
 from minik8s.node.kubelet.volumes.node_files import NodeFiles
 from minik8s.node.kubelet.volumes.ready_volumes import ReadyVolumes
 from minik8s.node.kubelet.volumes.tokens import TokenManager
-from minik8s.node.kubelet.volumes.volume_list import VolumeLister
 
 _LASTING_EVENT_S = 1800.0  # Events expire after an hour.
 
@@ -66,8 +65,7 @@ class LaunchContext(msgspec.Struct, frozen=True):
     runs_as_root: bool = False  # root in containers is root of this machine, not that of a user namespace
     ready: dict[str, ReadyVolumes] = msgspec.field(default_factory=dict)  # by the pod's uid
     files: NodeFiles | None = None  # None: every hostPath is the machine's
-    volume_reader: Client | None = None  # may list PersistentVolumes, and get the pods of other nodes
-    volume_lister: VolumeLister = msgspec.field(default_factory=VolumeLister)
+    volume_reader: Client | None = None  # may get the pods of other nodes
     find_pod: Callable[[str], Pod | None] = lambda uid: None  # returns a pod of this node, unless it is deleted
     find_running_pod: Callable[[str, str], str] | None = None  # as in `Config`
     registered_names: Mapping[str, str] = {}  # likewise

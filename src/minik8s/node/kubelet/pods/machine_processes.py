@@ -1,6 +1,6 @@
-"""Finds the containers on a node of `kind` that could write to the machine's files through its processes.
+"""Finds the containers on a node with its own files that could write to the machine's files through its processes.
 
-In the original kind, process 1 belongs to the node, and scripts enter it to set the node up. Here it is the machine's,
+In kind, process 1 belongs to the node, and scripts enter it to set the node up. Here it is the machine's,
 or the supervisor's. The kernel guards all ways into a process with one check: its links in /proc, its namespaces, and
 tracing. Without CAP_SYS_PTRACE, that check fails for a process that has this capability or another user. Lists of
 processes and their statistics need no such check.

@@ -1,10 +1,8 @@
 """Records which hostPaths pods have used, so that node_files.py can tell a new path from a disk that has vanished.
 
     ROOT/host-paths/since        when the records began
-    ROOT/host-paths/placements   when the records of placement_records.py began; 0: with the machine
     ROOT/host-paths/incomplete   pods ran before that: the cluster was upgraded or restored
     ROOT/host-paths/USE-HASH     an empty file for each use of a path
-    ROOT/host-paths/lock-HASH    an empty file for path_locks.py
 
 All methods block.
 """
@@ -40,11 +38,8 @@ class HostPathRecords(msgspec.Struct, frozen=True):
             if (self.root / "pods").exists() and not (directory / "since").exists():
                 self.mark_incomplete()
             directory.mkdir(exist_ok=True, mode=0o700)
-            # On a new machine no volume is older than its record, even if it was created before this kubelet started.
-            has_past = self.are_incomplete() or any((root / "pods").exists() for root in self._roots())
-            for file, time_s in ((directory / "since", now_s), (directory / "placements", now_s if has_past else 0)):
-                if not file.exists():
-                    durable_files.replace_file(file, b"%d" % time_s)
+            if not (directory / "since").exists():
+                durable_files.replace_file(directory / "since", b"%d" % now_s)
 
     def mark_incomplete(self) -> None:
         """Records that pods may have used paths which have no record. Raises OSError."""
@@ -58,11 +53,11 @@ class HostPathRecords(msgspec.Struct, frozen=True):
 
     def since_s(self) -> float:
         """Returns the time from which each use on this machine is recorded; infinity if there are no records."""
-        return self._earliest_time_s("since")
-
-    def placements_since_s(self) -> float:
-        """As `since_s`, for the records of which node has the files of a PersistentVolume."""
-        return self._earliest_time_s("placements")
+        times = [math.inf]
+        for file in self._files_of_machine("since"):
+            with suppress(OSError, ValueError):
+                times.append(int(file.read_text()))
+        return min(times)
 
     def add(self, use: PathUse, paths: Iterable[Path]) -> None:
         """Records a use of these paths."""
@@ -83,18 +78,8 @@ class HostPathRecords(msgspec.Struct, frozen=True):
         """Returns the file that records a use on this node."""
         return self.root / DIRECTORY / _file_name(use, path)
 
-    def _earliest_time_s(self, name: str) -> float:
-        times = [math.inf]
-        for file in self._files_of_machine(name):
-            with suppress(OSError, ValueError):
-                times.append(int(file.read_text()))
-        return min(times)
-
     def _files_of_machine(self, name: str) -> list[Path]:
-        return [root / DIRECTORY / name for root in self._roots()]
-
-    def _roots(self) -> list[Path]:
-        return [self.root, *peer_roots(self.root)]
+        return [root / DIRECTORY / name for root in (self.root, *peer_roots(self.root))]
 
 
 def _file_name(use: PathUse, path: Path) -> str:

@@ -1,17 +1,15 @@
 """Decides where a hostPath is: on the machine, or among the files that the node has for itself.
 
-Nodes share a machine, and often run without root, while charts expect that a kubelet can create any path. The first
-rule that applies decides:
+The directories of the kubelet, such as /var/log/pods, are always the node's. For a node of a cluster, node_isolation.py
+decides the rest. A kubelet that is started by hand or by `join` is the machine's node, but may run without root, while
+charts expect that it can create any path. For it, the first rule that applies decides:
 
-1. The directories of the kubelet, such as /var/log/pods, are the node's.
-2. A path that exists on the machine is the machine's.
-3. A path that exists among the node's files is the node's.
-4. A path that may be on a disk which has vanished is refused.
-5. A new path is created on the machine if the user may do that, and otherwise among the node's files.
+1. A path that exists on the machine is the machine's.
+2. A path that exists among the node's files is the node's.
+3. A path that may be on a disk which has vanished is refused.
+4. A new path is created on the machine if the user may do that, and otherwise among the node's files.
 
-A node with an `isolation` has only the first rule, and those of node_isolation.py.
-
-For a PersistentVolume, shared_host_paths.py first chooses the home. All functions block.
+All functions block.
 """
 
 import hashlib
@@ -23,12 +21,16 @@ from pathlib import Path
 import msgspec
 
 from minik8s.kit.linux import durable_files
+from minik8s.kit.linux.node_mounts import normalized_path
 from minik8s.node.kubelet.logs import log_links
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.volumes import host_path_records
 from minik8s.node.kubelet.volumes.host_path_records import HostPathRecords
-from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation, usual_directories_for
+from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation, is_usual_directory, usual_directories_for
 from minik8s.node.kubelet.volumes.plugin_paths import path_on_node
+
+FOLDER_PREFIX = f"{host_path_records.DIRECTORY}-"
+"""With the name of a node, its `directory` among the cluster's volumes."""
 
 _ROOT = Path("/")
 _CREATING_TYPES = ("", "DirectoryOrCreate", "FileOrCreate")
@@ -51,7 +53,7 @@ class HostPathUse(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def normalized_path(self) -> Path:
         """The absolute path without `.` and `..`."""
-        return Path("/", os.path.normpath(self.path).lstrip("/"))
+        return normalized_path(self.path)
 
     @property
     def must_last(self) -> bool:
@@ -69,23 +71,23 @@ class NodeFiles(msgspec.Struct, frozen=True):
     def locate(self, use: HostPathUse, warn: Callable[[str], None]) -> Path:
         """Returns where a hostPath is; the caller checks its type. Raises ContainerConfigError or OSError."""
         path = use.normalized_path
-        if kubelet_path := self.kubelet_path(path, use):  # rule 1
+        if kubelet_path := self.kubelet_path(path, use):
             return kubelet_path
         if self.isolation:
-            return self._locate_isolated(self.isolation, use)
+            return self._locate_isolated(self.isolation, use, warn)
         missing = _first_missing(path)
-        if missing is None:  # rule 2
+        if missing is None:  # rule 1
             return self._use_existing_machine_path(path, warn)
 
         records = HostPathRecords(self.root)
         node_path = self.own_path(path)
-        if node_path.exists() and not records.has("hidden", path):  # rule 3
+        if node_path.exists() and not records.has("hidden", path):  # rule 2
             records.add("node", [_ROOT, path])
             return node_path
 
         if use.type not in _CREATING_TYPES:
             return path  # The caller reports that it is missing.
-        if os.access(missing.parent, os.W_OK | os.X_OK):  # rules 4 and 5
+        if os.access(missing.parent, os.W_OK | os.X_OK):  # rules 3 and 4
             return self._create_on_machine(use, path, missing)
         return self._create_on_node(use, path, missing)
 
@@ -96,6 +98,10 @@ class NodeFiles(msgspec.Struct, frozen=True):
     def own_path(self, path: Path) -> Path:
         """Returns where the node would keep a path. The machine's links apply, so /var/run and /run are the same."""
         return self.directory / os.path.realpath(path).lstrip("/")
+
+    def other_directories(self) -> list[Path]:
+        """Returns the `directory` of the machine's other nodes, also of former ones."""
+        return sorted(set(self.directory.parent.glob(f"{FOLDER_PREFIX}*")) - {self.directory})
 
     def create_directory(self, path: Path) -> Path:
         """Creates a directory among the node's files, and returns its place. Raises ContainerConfigError or OSError."""
@@ -133,12 +139,18 @@ class NodeFiles(msgspec.Struct, frozen=True):
             return stand_in
         return None
 
-    def _locate_isolated(self, isolation: NodeIsolation, use: HostPathUse) -> Path:
+    def _locate_isolated(self, isolation: NodeIsolation, use: HostPathUse, warn: Callable[[str], None]) -> Path:
         path = use.normalized_path
         if machine_path := isolation.machine_path(path):
-            if isolation.is_read_only(path) and not machine_path.exists():
-                raise ContainerConfigError(f'hostPath "{path}" does not exist, and is within a read-only mount')
+            if isolation.paths.mount_around(path):
+                self._prepare_in_mount(isolation, use, machine_path, warn)
             return machine_path
+        if str(path) in isolation.paths.withheld:
+            quoted = shlex.quote(str(path))
+            raise ContainerConfigError(
+                f'pods of an earlier release have had "{path}" of the machine, and no --mount gives it to the nodes. '
+                f"Start the cluster with --mount {quoted}, or with --unmount {quoted} for a directory of the node"
+            )
         if path.is_relative_to(_PODS) or path == _PODS.parent:
             raise ContainerConfigError(f'the node has no "{path}": the directory of its kubelet is {self.root}')
 
@@ -148,11 +160,42 @@ class NodeFiles(msgspec.Struct, frozen=True):
         self._create_usual_directories(path)
         if node_path.exists():
             return node_path
+        if use.type in _CREATING_TYPES and self._is_lost_by_restore(use):
+            raise ContainerConfigError(
+                f'no node has "{path}", and its volume is older than the restore or upgrade of this cluster. Restore a '
+                f"backup that has the files, or start with an empty directory: mkdir -p {shlex.quote(str(node_path))}"
+            )
         if use.type in ("", "DirectoryOrCreate"):
             self.create_directory(path)
         elif use.type == "FileOrCreate" and node_path.parent.is_dir():
             node_path.touch()
         return node_path  # The caller reports it if it is missing.
+
+    def _prepare_in_mount(
+        self, isolation: NodeIsolation, use: HostPathUse, machine_path: Path, warn: Callable[[str], None]
+    ) -> None:
+        """Creates a path that must last, unless it may be on a disk that is missing. Raises ContainerConfigError."""
+        path = use.normalized_path
+        records = HostPathRecords(self.root)
+        missing = _first_missing(machine_path)
+        if missing is None:
+            records.add("machine", [machine_path, *machine_path.parents])
+            if not is_usual_directory(path) and has_files(self.own_path(path)):
+                warn(f'The hostPath "{path}" is mounted from the machine, and hides the files in {self.own_path(path)}')
+        elif any(Path(mount.machine_path).is_relative_to(missing) for mount in isolation.paths.mounts):
+            raise _vanished(path, machine_path)
+        elif isolation.is_read_only(path):
+            raise ContainerConfigError(f'hostPath "{path}" does not exist, and is within a read-only mount')
+        else:
+            self._create_on_machine(use, machine_path, missing)
+
+    def _is_lost_by_restore(self, use: HostPathUse) -> bool:
+        """Returns whether a volume may have had files that a backup has not brought to this machine."""
+        records = HostPathRecords(self.root)
+        if use.volume_created_s is None or not records.are_incomplete() or use.volume_created_s >= records.since_s():
+            return False
+        place = self.own_path(use.normalized_path).relative_to(self.directory)
+        return not any(os.path.lexists(directory / place) for directory in self.other_directories())
 
     def _leaves_node(self, node_path: Path) -> bool:
         return not node_path.resolve().is_relative_to(self.directory.resolve())
@@ -225,6 +268,15 @@ class NodeFiles(msgspec.Struct, frozen=True):
         return records.are_incomplete() and not any(missing.parent.iterdir())
 
 
+def has_files(path: Path) -> bool:
+    """Returns whether a path is a file, or a directory that is not empty."""
+    try:
+        with os.scandir(path) as entries:
+            return any(entries)
+    except OSError:  # It is missing, a file, or private.
+        return os.path.lexists(path)
+
+
 def _first_missing(path: Path) -> Path | None:
     """Returns the outermost part of a path that does not exist. Raises OSError if the user cannot know that."""
     for part in (*reversed(path.parents), path):
@@ -244,7 +296,7 @@ def _is_missing_medium(missing: Path) -> bool:
 
 
 def _vanished(path: Path, replacement: Path, other_way: str = "") -> ContainerConfigError:
-    """Returns the error of rule 4. `replacement` is the directory that the user can create to start afresh."""
+    """Returns the error of rule 3. `replacement` is the directory that the user can create to start afresh."""
     return ContainerConfigError(
         f'hostPath "{path}" does not exist, and is not created, because it may be on a disk that is missing. Bring it '
         f"back, {other_way}or start with an empty directory: mkdir -p {shlex.quote(str(replacement))}"

@@ -1,6 +1,6 @@
 """Decides which paths a node takes from the machine if all others are its own, as in a node that is a container.
 
-node_files.py asks this for the nodes of the executable `kind`. The first rule that applies decides:
+node_files.py asks this for the nodes of a cluster. The first rule that applies decides:
 
 1. A path within a mount of the node is the machine's path of that mount.
 2. The kernel's file systems, and the cluster's own directory, are the machine's.
@@ -16,16 +16,18 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.kit.linux.node_mounts import NodeMount
+from minik8s.kit.linux.node_mounts import (
+    KERNEL_PATHS,
+    READ_ONLY_PATHS,
+    SHARED_MEMORY,
+    MachinePaths,
+    NodeMount,
+    is_of_kernel,
+    is_within,
+    without_run_link,
+)
 
-_KERNEL_PATHS = ("/dev", "/proc", "/sys")
-_SHARED_MEMORY = "/dev/shm"  # noqa: S108 (It holds the files of programs, and no devices.)
-_READ_ONLY_PATHS = (
-    "/lib/modules", "/usr/lib/modules", "/etc/machine-id", "/etc/os-release", "/usr/lib/os-release", "/etc/localtime",
-    "/usr/share/zoneinfo", "/etc/hosts", "/etc/resolv.conf", "/etc/passwd", "/etc/group", "/etc/ssl/certs",
-    "/usr/share/ca-certificates",
-)  # fmt: skip
-_WRITABLE_DIRECTORIES = ("/tmp", "/var/tmp", _SHARED_MEMORY)  # noqa: S108
+_WRITABLE_DIRECTORIES = ("/tmp", "/var/tmp", SHARED_MEMORY)  # noqa: S108
 _USUAL_DIRECTORIES = (
     "/", "/boot", "/etc", "/home", "/lib", "/media", "/mnt", "/opt", "/root", "/run", "/srv", "/usr", "/usr/bin",
     "/usr/local", "/usr/local/bin", "/var", "/var/lib", "/var/log", "/var/run", "/lib/modules", *_WRITABLE_DIRECTORIES,
@@ -35,33 +37,34 @@ _USUAL_DIRECTORIES = (
 class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
     """What a node has of the machine's files."""
 
-    mounts: Sequence[NodeMount] = ()
+    paths: MachinePaths = MachinePaths()
+    is_of_kind: bool = False  # Its mounts are extraMounts, and not those of `minik8s up --mount`.
     cluster_directories: Sequence[Path] = ()  # The kubelet gives paths in them to drivers, which must find them.
 
     def machine_path(self, path: Path) -> Path | None:
         """Returns the machine's path for a normalized one of the node; None if the node keeps that itself. Blocking."""
-        if mount := self._mount_around(path):
-            return mount.machine_path / _without_run_link(path).relative_to(_without_run_link(Path(mount.node_path)))
-        if _is_within(path, _KERNEL_PATHS) and not path.is_relative_to(_SHARED_MEMORY):
+        if mount := self.paths.mount_around(path):
+            return mount.machine_path / without_run_link(path).relative_to(without_run_link(Path(mount.node_path)))
+        if is_of_kernel(path):
             return path
-        if _is_within(path, self.cluster_directories):
+        if is_within(path, self.cluster_directories):
             return path
-        return path if _is_within(path, _READ_ONLY_PATHS) and path.exists() else None
+        return path if is_within(path, READ_ONLY_PATHS) and path.exists() else None
 
     def is_read_only(self, path: Path) -> bool:
         """Returns whether pods may only read a normalized path of the node. Blocking."""
         machine_path = self.machine_path(path)
         if machine_path is None:
             return False
-        if mount := self._mount_around(path):
+        if mount := self.paths.mount_around(path):
             return self._is_read_only_in(mount, machine_path)
-        return _is_within(path, _READ_ONLY_PATHS) or self._leaves_writable_paths(machine_path)
+        return is_within(path, READ_ONLY_PATHS) or self._leaves_writable_paths(machine_path)
 
     def is_read_only_on_machine(self, machine_path: Path) -> bool:
         """As `is_read_only`, if only the place is known. Of the mounts that lead there, the innermost one decides."""
-        if _is_within(machine_path, self.cluster_directories):  # A mount of the home must not freeze all volumes.
+        if is_within(machine_path, self.cluster_directories):  # A mount of the home must not freeze all volumes.
             return False
-        around = [mount for mount in self.mounts if machine_path.is_relative_to(mount.machine_path)]
+        around = [mount for mount in self.paths.mounts if machine_path.is_relative_to(mount.machine_path)]
         if around:
             innermost = max(around, key=lambda mount: (len(mount.machine_path), mount.is_read_only))
             return self._is_read_only_in(innermost, machine_path)
@@ -70,7 +73,7 @@ class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
     def read_only_parts(self) -> list[Path]:
         """Returns the real paths at which a read-only mount covers the same files of an outer one. Blocking."""
         parts = []
-        for mount in self.mounts:
+        for mount in self.paths.mounts:
             node_path = Path(mount.node_path)
             outer = self.machine_path(node_path.parent)
             if mount.is_read_only and outer and outer / node_path.name == Path(mount.machine_path):
@@ -83,10 +86,10 @@ class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
 
     def _leaves_writable_paths(self, machine_path: Path) -> bool:
         """Whether a path ends where nothing allows writing, as /proc/1/root does, or a link out of a mount."""
-        if _is_within(machine_path, self.cluster_directories):  # The user may have linked a disk there.
+        if is_within(machine_path, self.cluster_directories):  # The user may have linked a disk there.
             return False
-        writable = [*_KERNEL_PATHS, *(mount.machine_path for mount in self.mounts if not mount.is_read_only)]
-        return not _is_within(Path(os.path.realpath(machine_path)), [os.path.realpath(path) for path in writable])
+        writable = [*KERNEL_PATHS, *(mount.machine_path for mount in self.paths.mounts if not mount.is_read_only)]
+        return not is_within(Path(os.path.realpath(machine_path)), [os.path.realpath(path) for path in writable])
 
     def _mount_behind_links(self, mount: NodeMount, machine_path: Path) -> NodeMount:
         """Returns the inner mount into which links lead a place within `mount`, or else `mount`."""
@@ -94,12 +97,7 @@ class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
         place = Path(os.path.realpath(machine_path))
         if not place.is_relative_to(root):
             return mount
-        return self._mount_around(mount.node_path / place.relative_to(root)) or mount
-
-    def _mount_around(self, path: Path) -> NodeMount | None:
-        path = _without_run_link(path)
-        mounts = {_without_run_link(Path(mount.node_path)): mount for mount in self.mounts}
-        return next((mounts[directory] for directory in (path, *path.parents) if directory in mounts), None)
+        return self.paths.mount_around(mount.node_path / place.relative_to(root)) or mount
 
 
 def is_usual_directory(path: Path) -> bool:
@@ -114,12 +112,3 @@ def usual_directories_for(path: Path) -> dict[Path, int]:
         if path.is_relative_to(directory) or directory.is_relative_to(path):
             modes[directory] = 0o1777 if str(directory) in _WRITABLE_DIRECTORIES else 0o755
     return modes
-
-
-def _without_run_link(path: Path) -> Path:
-    """In every node, /var/run is a link to /run."""
-    return "/run" / path.relative_to("/var/run") if path.is_relative_to("/var/run") else path
-
-
-def _is_within(path: Path, directories: Sequence[str | Path]) -> bool:
-    return any(path.is_relative_to(directory) for directory in directories)

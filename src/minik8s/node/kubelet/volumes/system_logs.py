@@ -1,7 +1,8 @@
-"""Composes a node's /var/log from the machine's, and from the node's own directories `pods` and `containers`.
+"""Composes a node's /var/log from its own or the machine's, and from its directories `pods` and `containers`.
 
-These two need mount points. Root creates them in the machine's /var/log. Other users get a directory of the node
-instead, which leads to each entry of the machine's, and in which log collectors can also save their positions.
+These two need mount points. If the node has the machine's /var/log, root creates them there. Other users get a
+directory of the node instead, which leads to each entry of the machine's, and in which log collectors can also save
+their positions.
 """
 
 import os
@@ -18,7 +19,7 @@ _MACHINE = ".machine"
 
 def system_logs_place(files: NodeFiles | None) -> Path:
     """Returns where `NodeFiles.locate` puts /var/log, unless a mount of the node replaces it."""
-    return files.own_path(SYSTEM_LOGS) if files and files.isolation else SYSTEM_LOGS
+    return files.own_path(SYSTEM_LOGS) if files and not _has_logs_of_machine(files) else SYSTEM_LOGS
 
 
 def compose_system_logs(files: NodeFiles, machine: Path = SYSTEM_LOGS) -> dict[str, Path]:
@@ -28,7 +29,7 @@ def compose_system_logs(files: NodeFiles, machine: Path = SYSTEM_LOGS) -> dict[s
     """
     parts = {upstream.name: files.root / name for upstream, name in log_links.DIRECTORIES.items()}
     outer = machine
-    if files.isolation:
+    if not _has_logs_of_machine(files):
         outer = files.create_directory(machine)
     elif not os.access(machine, os.W_OK):
         outer = files.create_directory(machine)
@@ -39,6 +40,10 @@ def compose_system_logs(files: NodeFiles, machine: Path = SYSTEM_LOGS) -> dict[s
     for name in parts:
         (outer / name).mkdir(exist_ok=True)
     return {"": outer} | parts
+
+
+def _has_logs_of_machine(files: NodeFiles) -> bool:
+    return files.isolation is None or files.isolation.machine_path(SYSTEM_LOGS) == SYSTEM_LOGS
 
 
 def _lead_to_machine(outer: Path, machine: Path) -> dict[str, Path]:

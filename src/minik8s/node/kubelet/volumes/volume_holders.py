@@ -13,6 +13,7 @@ from pathlib import Path
 
 import msgspec
 
+from minik8s.kit.linux.node_mounts import overlap
 from minik8s.kit.process.file_locks import is_locked
 from minik8s.node.kubelet.peer_roots import peer_roots
 from minik8s.node.kubelet.volumes.claim_volumes import LINKS, claim_link
@@ -38,7 +39,7 @@ def find_volume_users(home: Path, volumes: Collection[str]) -> list[VolumeUser]:
         node = "" if root == own_root else root.name.removeprefix("kubelet-")
         for other_home in sorted(root.glob("pods/*")):
             other_files = _files_of_pod(other_home) if other_home != home else []
-            shared = [name for name, files in own_files.items() if any(_overlap(files, other) for other in other_files)]
+            shared = [name for name, files in own_files.items() if any(overlap(files, other) for other in other_files)]
             if shared:
                 is_starting = is_locked(other_home, exclusively=True)
                 users.append(VolumeUser(uid=other_home.name, node=node, volume=shared[0], is_starting=is_starting))
@@ -52,6 +53,13 @@ def files_on_other_nodes(root: Path) -> list[Path]:
         for home in peer.glob("pods/*"):
             files += _files_of_pod(home, with_read_only=True)
     return files
+
+
+def claims_with_files(root: Path, place: Path) -> list[tuple[str, str]]:
+    """Returns the pod's UID and the volume's name for each claim of a kubelet at, in or around a place."""
+    files = Path(os.path.realpath(place))
+    links = [link for link in root.glob(f"pods/*/{LINKS}/*") if overlap(files, Path(os.path.realpath(link)))]
+    return [(link.relative_to(root / "pods").parts[0], link.name) for link in links]
 
 
 def record_access(home: Path, volume: str, *, is_read_only: bool) -> None:
@@ -92,7 +100,3 @@ def _files_behind(link: Path, home: Path) -> Path:
     """
     target = link.readlink()
     return target.relative_to(home) if target.is_relative_to(home) else Path(os.path.realpath(target))
-
-
-def _overlap(files: Path, other: Path) -> bool:
-    return files.is_relative_to(other) or other.is_relative_to(files)

@@ -1,0 +1,122 @@
+"""A scheduler brings pods back to the files of their hostPaths, or lets them wait."""
+
+import pytest
+
+from minik8s.api.core_v1 import EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
+from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount
+from tests.control.scheduler.running import Cluster, scheduling
+from tests.control.storage_objects import create_claim, create_volume, set_phase
+from tests.sim.control.steered import in_virtual_time, settle
+
+HOST = "kubernetes.io/hostname"
+NODES_BY_NAME = {name: {HOST: name, "zone": name} for name in ("n1", "n2", "n3")}
+PATHS = MachinePaths(mounts=[NodeMount(node_path="/shared", machine_path="/home/me")], own=["/shared/own"])
+CLAIMED = [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]
+TIE = "minik8s.io/node"
+
+
+def three_nodes(paths: MachinePaths | None = PATHS):
+    return scheduling(machine_paths=paths, **NODES_BY_NAME)
+
+
+async def create_data(cluster: Cluster, path: str = "/data", **spec) -> None:
+    claim = await create_claim(cluster.client, "data", volumeName="data")
+    await create_volume(cluster.client, "data", claim=claim, hostPath={"path": path}, **spec)
+    await set_phase(cluster.client, PERSISTENTVOLUMECLAIMS, "data", "Bound")
+
+
+async def tie(cluster: Cluster) -> str:
+    return ((await cluster.client.get(PERSISTENTVOLUMES, "data")).metadata.annotations or {}).get(TIE, "")
+
+
+async def cordon(cluster: Cluster, node: str, is_cordoned: bool = True) -> None:
+    await cluster.client.patch(NODES, node, {"spec": {"unschedulable": is_cordoned}})
+
+
+@pytest.mark.parametrize(
+    ("path", "paths", "is_first"),
+    [("/data", PATHS, True), ("/shared/own/a", PATHS, True), ("/shared/a", PATHS, False), ("/proc", PATHS, False),
+     ("/data", None, False)],
+)  # fmt: skip
+@in_virtual_time
+async def test_pod_with_a_path_of_its_node_gets_the_first_node_although_that_is_busy(path, paths, is_first):
+    async with three_nodes(paths) as cluster:
+        await cluster.pod("busy", "3", nodeName="n1")
+        await cluster.pod("p", "1", volumes=[{"name": "v", "hostPath": {"path": path}}])
+        assert (await cluster.node_of("p") == "n1") == is_first
+
+
+@in_virtual_time
+async def test_wish_of_a_pod_comes_before_the_first_node():
+    wish = {"weight": 1, "preference": {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["n3"]}]}}
+    affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [wish]}}
+    async with three_nodes() as cluster:
+        await cluster.pod("p", volumes=[{"name": "v", "hostPath": {"path": "/data"}}], affinity=affinity)
+        assert await cluster.node_of("p") == "n3"
+
+
+@pytest.mark.parametrize("first", [{"nodeSelector": {"zone": "n2"}}, {"nodeName": "n2"}], ids=["scheduled", "placed"])
+@pytest.mark.parametrize("way_out", ["uncordon", "untie"])
+@in_virtual_time
+async def test_later_pod_waits_for_the_node_of_the_first(first, way_out):
+    async with three_nodes() as cluster:
+        await create_data(cluster)
+        await cluster.pod("first", volumes=CLAIMED, **first)
+        await settle(5)
+        await cluster.leave("first")
+        await cordon(cluster, "n2")
+        await cluster.pod("later", volumes=CLAIMED)
+        assert 'volume "data", which are on the node n2' in await cluster.refusal_of("later")
+        if way_out == "uncordon":
+            await cordon(cluster, "n2", False)
+        else:
+            await cluster.client.patch(PERSISTENTVOLUMES, "data", {"metadata": {"annotations": {TIE: None}}})
+        expected = "n2" if way_out == "uncordon" else "n1"
+        assert (await cluster.node_of("later"), await tie(cluster)) == (expected, expected)
+
+
+@in_virtual_time
+async def test_second_pod_follows_a_tie_that_is_not_written_yet():
+    async with three_nodes() as cluster:
+        await cluster.pod("first", volumes=CLAIMED, nodeSelector={"zone": "n3"})
+        await cluster.pod("second", volumes=CLAIMED)
+        await settle(30)
+        await create_data(cluster)  # It wakes both at once.
+        nodes = {await cluster.node_of("first"), await cluster.node_of("second")}
+        await settle(30)
+        assert nodes == {"n3"}
+        assert not [event for event in (await cluster.client.list(EVENTS)).items if "has tied" in event.message]
+
+
+@in_virtual_time
+async def test_pod_that_names_another_node_runs_there_and_leaves_the_tie():
+    async with three_nodes() as cluster:
+        await create_data(cluster, meta={"annotations": {TIE: "n1"}})
+        await cluster.pod("p", volumes=CLAIMED, nodeSelector={HOST: "n2"})
+        assert (await cluster.node_of("p"), await tie(cluster)) == ("n2", "n1")
+
+
+@in_virtual_time
+async def test_pod_waits_while_several_nodes_have_files_of_its_volume():
+    async with three_nodes() as cluster:
+        await create_data(cluster, meta={"annotations": {TIE: "n1,n2"}})
+        await cluster.pod("p", volumes=CLAIMED)
+        assert "different files on the nodes n1,n2" in await cluster.refusal_of("p")
+
+
+ANY_NODE = {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": HOST, "operator": "Exists"}]}]}}
+
+
+@pytest.mark.parametrize(
+    ("paths", "volume"), [(PATHS, {"path": "/shared/a"}), (PATHS, {"nodeAffinity": ANY_NODE}), (None, {})]
+)
+@in_virtual_time
+async def test_volume_is_not_tied_in_a_mount_with_an_affinity_or_without_the_plugin(paths, volume):
+    async with three_nodes(paths) as cluster:
+        await create_data(cluster, **volume)
+        await cluster.pod("first", volumes=CLAIMED)
+        first_node = await cluster.node_of("first")
+        await cordon(cluster, first_node)
+        await cluster.pod("later", volumes=CLAIMED)
+        assert await cluster.node_of("later") != first_node
+        assert await tie(cluster) == ""

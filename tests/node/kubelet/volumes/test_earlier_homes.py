@@ -1,0 +1,62 @@
+"""A volume that an earlier release has placed keeps its directory, and no new volume gets that."""
+
+from pathlib import Path
+
+import pytest
+
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
+from minik8s.node.kubelet.volumes.earlier_homes import VolumeIdentity, files_of_volume
+from tests.node.kubelet.volumes.earlier_records import PATH, write_files, write_mark, write_record
+from tests.node.kubelet.volumes.machine_files import started
+
+
+def home_of(cluster: Path, node: int, name: str = "data", path: str = PATH, **identity) -> str:
+    files = files_of_volume(started(cluster, node), VolumeIdentity(name=name, uid=name, **identity), Path(path))
+    return files.directory.name.removeprefix("host-paths-")
+
+
+@pytest.mark.parametrize("home", ["node-0", "volume_data_1"])
+@pytest.mark.parametrize("identity", [{}, {"only_node": "node-1"}, {"is_per_node": True}])
+def test_recorded_volume_has_its_directory_on_every_node_whatever_affinity_it_gets(tmp_path, home, identity):
+    write_record(tmp_path, home, "data", node="node-0")
+    write_files(tmp_path, "node-1")
+    assert home_of(tmp_path, 1, **identity) == home
+
+
+@pytest.mark.parametrize("fields", [{}, {"node": "node-0", "is_per_node": True}], ids=["0.9.0", "0.10.0"])
+def test_volume_with_files_per_node_keeps_them_apart(tmp_path, fields):
+    write_record(tmp_path, "node-0", "data", **fields)
+    assert [home_of(tmp_path, node, is_per_node=True) for node in (0, 1)] == ["node-0", "node-1"]
+
+
+def test_volume_that_is_created_again_for_another_host_has_the_files_of_that_host(tmp_path):
+    write_record(tmp_path, "node-0", "data", node="node-0", only_node="node-0")
+    assert home_of(tmp_path, 1, only_node="node-1") == "node-1"
+
+
+def test_record_of_a_deleted_volume_with_the_same_name_does_not_count_beside_that_of_the_volume(tmp_path):
+    write_record(tmp_path, "node-0", "data", uid="deleted")
+    write_files(tmp_path, "node-0")
+    write_record(tmp_path, "node-1", "data")
+    assert home_of(tmp_path, 0) == "node-1"
+
+
+@pytest.mark.parametrize("path", [PATH, f"{PATH}/inner", "/no"])
+def test_new_volume_is_refused_only_on_the_node_whose_directory_a_recorded_one_has(tmp_path, path):
+    write_record(tmp_path, "node-0", "data", node="node-1")
+    with pytest.raises(ContainerConfigError, match=r'to the volume "data".*delete .*data\.json'):
+        home_of(tmp_path, 0, "new", path)
+    assert home_of(tmp_path, 1, "new", path) == "node-1"
+    assert home_of(tmp_path, 0, "unrecorded", path, is_unrecorded=True) == "node-0"
+
+
+def test_mark_leads_only_an_unrecorded_volume_to_another_node(tmp_path):
+    write_mark(tmp_path, "node-0")
+    assert home_of(tmp_path, 1, path=f"{PATH}/inner", is_unrecorded=True) == "node-0"
+    assert home_of(tmp_path, 1) == "node-1"
+
+
+def test_record_of_a_newer_format_is_refused(tmp_path):
+    write_record(tmp_path, "node-0", "data", format=3)
+    with pytest.raises(ContainerConfigError, match="has the format 3"):
+        home_of(tmp_path, 0)
