@@ -18,7 +18,7 @@ spec:
       terminationGracePeriodSeconds: 10
       containers:
         - name: web
-          image: python:3-slim
+          image: any
           command:
             - python3
             - -c

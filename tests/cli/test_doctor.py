@@ -80,22 +80,12 @@ def test_proxy_without_an_exception_for_the_cluster_gets_a_warning(monkeypatch: 
     assert "warning: HTTPS_PROXY is set" in CliRunner().invoke(command, env=environment).output
 
 
-@pytest.mark.long
-def test_engine_whose_volumes_were_not_mounted_works_only_in_part(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("minik8s.cluster.doctor.find_missing_requirements", lambda machine: {"process": []})
-    trial = EngineTrial(mount_warning="mount is refused")
-    monkeypatch.setattr("minik8s.cli.engine_smoke_test.try_engine", lambda engine, as_root: trial)
-    output = CliRunner().invoke(command).output
-    assert "works in part" in output
-    assert "its pod's volumes were not at their mountPath" in output
-
-
 @pytest.mark.parametrize(
     ("is_needed", "has_user", "trial", "verdict", "detail"),
     [
         (False, True, EngineTrial(), "works:", "limitation: a tool"),
         (False, False, EngineTrial(), "works in part:", "only run as root"),
-        (False, True, EngineTrial(mount_warning="refused"), "works in part:", "limitation: refused"),
+        (False, True, EngineTrial(isolation_warning="refused"), "works in part:", "could not be tried: refused"),
         (False, False, EngineTrial("no sandbox"), "does not work:", "failed: no sandbox"),
         (True, False, None, "does not work:", "missing: a tool"),
     ],
@@ -115,7 +105,6 @@ def test_engine_works_only_as_far_as_its_pod_has_shown(
         "node.disks.loop_devices.why_loop_mounts_unsupported": lambda directory: "",
         "cluster.doctor.find_missing_requirements": lambda machine: {"process": [requirement("a tool")]},
         "cluster.doctor.has_pod_user": lambda *arguments: has_user,
-        "cluster.doctor.unmounted_volumes": lambda machine, warning: [requirement(warning)],
         "cli.engine_smoke_test.try_engine": try_engine,
     }
     for name, replacement in replacements.items():

@@ -10,8 +10,10 @@ from minik8s.cli import trial_pod
 
 def run_script(root: Path, pid: str = "$$") -> tuple[int, str]:
     (container,) = trial_pod.manifest(as_root=False)["items"][-1]["spec"]["containers"]
-    command = [word.replace("$$$$", pid) for word in container["command"]]
-    done = subprocess.run(command, env={"CONTAINER_ROOT": str(root)}, capture_output=True, text=True)
+    command = [
+        word.replace("$$$$", pid).replace("/minik8s-doctor", f"{root}/minik8s-doctor") for word in container["command"]
+    ]
+    done = subprocess.run(command, env={}, capture_output=True, text=True)
     return done.returncode, done.stderr
 
 

@@ -163,24 +163,20 @@ def test_advice_in_a_container_works_there(facts: dict[str, object], remedy: str
     assert requirement.remedy == remedy
 
 
-def test_missing_basic_program_is_named_with_its_package_and_explains_unmounted_volumes() -> None:
-    machine = MachineFacts(missing_basics=["setpriv", "unshare"])
+def test_missing_basic_program_is_named_with_its_package() -> None:
+    machine = MachineFacts(missing_basics=["setsid"])
     (requirement,) = find_missing_requirements(machine)["process"]
-    assert requirement.what.endswith("there is no setpriv, unshare")
+    assert requirement.what.endswith("there is no setsid")
     assert requirement.remedy == "sudo apt-get install util-linux"
-    assert doctor.unmounted_volumes(machine, "no volumes") == []
-    assert doctor.unmounted_volumes(MachineFacts(namespaces_error=_CLOSED), "no volumes") == []
-    (unexplained,) = doctor.unmounted_volumes(MachineFacts(), "no volumes. `minik8s doctor` shows what helps")
-    assert unexplained.what == "no volumes"
+    assert not requirement.is_needed
 
 
 @pytest.mark.parametrize(
     ("facts", "engines"),
     [
         ({}, ["process", "oci", "fake"]),
-        ({"user": "ann", "users": 1000, "is_in_user_namespace": True}, ["process", "fake"]),
-        ({"namespaces_error": _CLOSED}, ["oci", "fake"]),
-        ({"users": 1001, "is_in_user_namespace": True}, ["oci", "fake"]),
+        ({"user": "ann", "users": 1000}, ["process", "fake"]),
+        ({"namespaces_error": _CLOSED}, ["process", "oci", "fake"]),
     ],
 )
 def test_trial_pod_is_root_only_where_there_is_no_other_user(facts: dict[str, object], engines: list[str]) -> None:
@@ -189,18 +185,12 @@ def test_trial_pod_is_root_only_where_there_is_no_other_user(facts: dict[str, ob
 
 
 def test_facts_name_the_basic_programs_that_are_on_no_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / "mount").symlink_to("/bin/sh")
+    (tmp_path / "env").symlink_to("/bin/sh")
     monkeypatch.setattr("minik8s.kit.machine.facts.TOOL_PATH", str(tmp_path))
     machine = collect_machine_facts()
-    assert "setpriv" in machine.missing_basics
-    assert "mount" not in machine.missing_basics
+    assert "setsid" in machine.missing_basics
+    assert "env" not in machine.missing_basics
     assert not machine.has_sudo
-
-
-def test_missing_basics_and_refused_mounts_are_only_limitations() -> None:
-    (basics,) = find_missing_requirements(MachineFacts(missing_basics=["unshare"]))["process"]
-    (mounts,) = doctor.unmounted_volumes(MachineFacts(), "mount is refused")
-    assert not basics.is_needed and not mounts.is_needed
 
 
 @pytest.mark.parametrize(

@@ -46,7 +46,7 @@ def test_process_comes_with_its_differences_and_one_command(machine: MachineFact
     choice = choose_engine(machine)
     assert choice.engine == "process"
     assert "there is no runc" in choice.notes[0]
-    assert "NetworkPolicies have no effect" in choice.notes[1]
+    assert "CPU limits have no effect" in choice.notes[1]
     assert choice.notes[2] == f"to get oci for new clusters: {command}"
 
 

@@ -126,7 +126,7 @@ ORDER = {
         device_binder node_fit_explanations scheduling_attempts scheduler
     """,
     "tools/install": """
-        errors stream_copies lookup_server manifest_lookup render_programs helm_charts
+        errors mirrored_files stream_copies lookup_server manifest_lookup render_programs helm_charts
         chart_dependencies stand_ins olm_bundles manifest_rendering
         certificate_issuing cert_manager repository_files samples dockerfile container_replacement
         installation_plan project manifest_repair inferred_definitions foreign_kinds makefile image_command
@@ -151,11 +151,10 @@ ORDER = {
     "node/kubelet/volumes": "* iscsi csi",
     "node/proxy": "* proxy",
     "node/runtime": """
-        errors pod_addresses state id_prefixes mount_warning images cdi engines * streaming service server
+        errors pod_addresses state id_prefixes isolation_warning images cdi engines * streaming service server
     """,
     "node/runtime/engines": """
-        * fake oci program_privileges name_lookup_files mount_namespace namespace name_lookup_mounts process
-        rootless_images process_or_image
+        * fake oci rootless_images confined process
     """,
     "node/runtime/engines/oci": "cni plugins *",
     "tools/rehearsal": "errors observation setup verdict runs events reports production_runs rehearsal",

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from minik8s.kit.net.proxy_bypass import proxy_warning
 
 _ENGINES = {
-    "process": "runs programs of this machine",
-    "oci": "runs containers from images",
+    "process": "runs containers from images, without root or runc",
+    "oci": "runs containers from images, on nodes with networks and cgroups",
     "fake": "simulates pods",
 }
 
@@ -35,7 +35,6 @@ def command() -> None:
         find_missing_requirements,
         find_userspace_network,
         has_pod_user,
-        unmounted_volumes,
     )
     from minik8s.cluster.engine_choice import choose_engine
     from minik8s.kit.machine.facts import collect_machine_facts
@@ -53,9 +52,8 @@ def command() -> None:
             are_all_supported = False
 
         gaps = ["its pod could only run as root"] if as_root else []
-        if trial.mount_warning:
-            gaps.append("its pod's volumes were not at their mountPath")
-            missing += unmounted_volumes(machine, trial.mount_warning)
+        if trial.isolation_warning:
+            gaps.append(f"its pod's image and volumes could not be tried: {trial.isolation_warning}")
         verdict = "works in part" if gaps else "works"
         click.echo(f"--engine {engine:<8} {verdict if is_supported else 'does not work'}: {_ENGINES[engine]}")
         if trial.failure:

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cli import trial_pod
-from minik8s.cluster.directory.runtime_notes import mount_warning
+from minik8s.cluster.directory.runtime_notes import isolation_warning
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.testing.cluster_directories import guard_temporary_cluster
 
@@ -27,7 +27,7 @@ class EngineTrial(msgspec.Struct, frozen=True):
     """The result of trying an engine."""
 
     failure: str = ""  # "": the pod has succeeded
-    mount_warning: str = ""  # why the pod's volumes were not at their paths; "": they were
+    isolation_warning: str = ""  # why the pod had no image and no volumes; "": it had them
 
 
 class _SmokeTestStepFailed(Exception):
@@ -51,14 +51,16 @@ def try_engine(engine: str, *, as_root: bool = False) -> EngineTrial:
         kubeconfig = f"--kubeconfig={directory / 'kubeconfig'}"
         try:
             run("up", *cluster_flags, kubeconfig, f"--engine={engine}", *_SMALLEST)
-            if engine == "oci":
+            warning = isolation_warning(directory / "doctor")
+            if engine != "fake" and not warning:
                 archive = str(directory / "image.tar")
                 run("image", "build", trial_pod.IMAGE, trial_pod.SHELL, "--output", archive)
                 run("image", "load", archive, *cluster_flags)
             manifest = directory / "pod.json"
-            manifest.write_text(json.dumps(trial_pod.manifest(as_root=as_root)))
+            objects = trial_pod.confined_manifest() if warning else trial_pod.manifest(as_root=as_root)
+            manifest.write_text(json.dumps(objects))
             _run_pod(partial(run, "kubectl", kubeconfig), manifest)
-            return EngineTrial(mount_warning=mount_warning(directory / "doctor"))
+            return EngineTrial(isolation_warning=warning)
         except _SmokeTestStepFailed as failure:
             return EngineTrial(str(failure))
         finally:

@@ -203,7 +203,6 @@ def load_archive(file: str, tag: str, saved_as: str, limits: "ImageLimits", open
         click.echo(f"loaded {', '.join(image.repo_tags)}")
     if (count := len(open_store().replaced_images())) >= _REPLACED_IMAGES_MIN:
         click.echo(f"{count} replaced images are still on the disk. To remove them: {_prune_command()}", err=True)
-    _tell_of_host_programs()
     _warn_of_missing_users()
 
 
@@ -344,16 +343,6 @@ def _prune_command() -> str:
     if root := context.params["root"]:
         return shlex.join(["minik8s", "image", "prune", "--root", str(root.absolute())])
     return advised_command(context.meta[_DIRECTORY_KEY], "image", "prune")
-
-
-def _tell_of_host_programs() -> None:
-    cluster = load_cluster(click.get_current_context().meta[_DIRECTORY_KEY])
-    if cluster is not None and cluster.engine == "process":
-        click.echo(
-            "note: if a container's command is installed on this machine, such as sh, the engine process runs that "
-            "program and not the image. To always run images, create a cluster with --engine oci.",
-            err=True,
-        )
 
 
 def _warn_of_missing_users() -> None:

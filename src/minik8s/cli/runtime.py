@@ -47,25 +47,29 @@ Example:
     default="process",
     show_default=True,
     metavar="[process|oci|fake]",
-    help="What runs containers. `process`: the programs of this machine, or images if --image-dir is set and the "
-    "program is missing. `oci`: images, with runc or crun; needs root, possibly of a user namespace. `fake`: nothing, "
-    "containers are only reported as running.",
+    help="What runs containers. `process`: images, in user namespaces, without root. `oci`: images, with runc or crun; "
+    "needs root, possibly of a user namespace. `fake`: nothing, containers are only reported as running.",
 )
 @click.option(
     "--mount-namespaces/--no-mount-namespaces",
     default=None,
-    help="Give each container a mount namespace, in which its volumes appear at their mount paths. If the machine "
-    "does not allow it, the runtime does not start. With --no-mount-namespaces, containers get links to the volumes, "
-    "below the directory $CONTAINER_ROOT. Ignored with engines other than process.  [default: if the machine allows "
-    "it]",
+    help="Give each container namespaces, which images and volumes need. If the machine does not allow it, the runtime "
+    "does not start. With --no-mount-namespaces, only the image `any` runs, without volumes, and confined by Landlock. "
+    "Ignored with engines other than process.  [default: if the machine allows it]",
+)
+@click.option(
+    "--allow-unconfined-pods",
+    is_flag=True,
+    envvar="MINIK8S_ALLOW_UNCONFINED_PODS",
+    help="On a machine with neither user namespaces nor Landlock, run the image `any` anyway. Such pods can do all "
+    "that you can. Ignored with engines other than process.  [default: if $MINIK8S_ALLOW_UNCONFINED_PODS is true]",
 )
 @click.option(
     "--program-path",
     default=lambda: os.environ.get("PATH", ""),
     metavar="DIRECTORY:…",
-    help="Directories in which the programs of this machine are searched, before those of the system such as "
-    "/usr/bin. Together they are the PATH of these programs. Ignored with engines other than process.  [default: "
-    "$PATH]",
+    help="Directories in which `python3` is searched. The image `any` has the Python environment of the first one. "
+    "Ignored with --engine fake.  [default: $PATH]",
 )
 @click.option(
     "--cni-bin-dir",
@@ -94,16 +98,14 @@ Example:
 @click.option(
     "--image-dir",
     type=click.Path(path_type=Path),
-    help="Directory for images, which several runtimes can share. It is created if it does not exist. With --engine "
-    "process, it lets containers run from their images if this machine does not have their program. Ignored with "
-    "--engine fake.  [default: with --engine oci, the directory `images` in --root; with --engine process, images are "
-    "not used]",
+    help="Directory for images, which several runtimes can share. It is created if it does not exist. Ignored with "
+    "--engine fake.  [default: the directory `images` in --root]",
 )
 @click.option(
     "--image-pool",
     type=click.Path(path_type=Path),
     help="Directory for the content of images that several --image-dir directories share, so that it is stored once. "
-    "It is created if it does not exist. Ignored if the runtime already has images, or uses none: see --image-dir.  "
+    "It is created if it does not exist. Ignored if the runtime already has images, and with --engine fake.  "
     "[default: not shared]",
 )
 @registry_flags
@@ -144,6 +146,7 @@ def command(
     limits: "ImageLimits",
     registry_network: Path | None,
     mount_namespaces: bool | None,
+    allow_unconfined_pods: bool,
     program_path: str,
     node_files: Path | None,
     stop_grace: float,
@@ -171,6 +174,7 @@ def command(
         engine=engine,
         options=EngineOptions(
             mount_namespaces=mount_namespaces,
+            allows_unconfined=allow_unconfined_pods,
             program_path=program_path,
             cni_bin_dir=cni_bin_dir.absolute(),
             cni_conf_dir=cni_conf_dir.absolute(),

@@ -165,8 +165,8 @@ def _with_copied_streams(install: InstallFlags) -> InstallFlags:
     type=click.Choice(["fake", "process"]),
     default="fake",
     show_default=True,
-    help="What runs the pods of the scenario. `fake`: nothing, pods are only reported as running. `process`: the "
-    "programs of this machine, or the image if this machine does not have the program.",
+    help="What runs the pods of the scenario. `fake`: nothing, pods are only reported as running. `process`: their "
+    "images.",
 )
 @click.option(
     "--report",

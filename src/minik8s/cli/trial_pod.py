@@ -8,15 +8,22 @@ SHELL = "/bin/sh"
 USER = 1000
 _VOLUMES = "/minik8s-doctor"
 
-# It has only builtins, as the image has no other program. $CONTAINER_ROOT is empty where volumes can be mounted.
+# It has only builtins, as the image has no other program.
 _SCRIPT = f"""\
-volumes="$CONTAINER_ROOT{_VOLUMES}"
+volumes="{_VOLUMES}"
 fail() {{ echo "$1" >&2; exit 1; }}
 read -r text <"$volumes/settings/text" && [ "$text" = settings ] || fail "it cannot read its ConfigMap"
 read -r text <"$volumes/secret/text" && [ "$text" = secret ] || fail "it cannot read its Secret"
 echo data >"$volumes/data/text" && read -r text <"$volumes/data/text" || fail "it cannot write to its claim"
 [ "$$$$" != 1 ] || fail "it does not share its processes"
 """  # Kubernetes replaces each $$ of a command by $.
+
+
+def confined_manifest() -> Document:
+    """Returns the pod for a node without user namespaces, which runs only the image `any`, and mounts no volumes."""
+    container = {"name": NAME, "image": "any", "command": [SHELL, "-c", ":"]}
+    spec = {"restartPolicy": "Never", "containers": [container]}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": NAME}, "spec": spec}
 
 
 def manifest(*, as_root: bool) -> Document:

@@ -166,8 +166,8 @@ _SUMMARIES = {
 @click.option(
     "--engine",
     type=click.Choice(ENGINE_CHOICES),
-    help="What runs containers. `process`: the programs of this machine, or the image if this machine does not "
-    "have the program. `oci`: images, on nodes with their own networks. `fake`: nothing, pods are only "
+    help="What runs containers. `process`: images, without root or runc; the image `any` has the programs of "
+    "this machine. `oci`: images, on nodes with their own networks. `fake`: nothing, pods are only "
     "reported as running. `auto`: `oci` if that works for you on this machine, otherwise `process`; ignored for an "
     "existing cluster. `minik8s doctor` shows which of them this machine supports. You cannot change "
     "this later.  [default: $MINIK8S_ENGINE, or else process; an existing cluster keeps its engine]",

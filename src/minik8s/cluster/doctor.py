@@ -11,21 +11,17 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.kit.linux.package_advice import installation_advice
-from minik8s.kit.machine.facts import BASIC_PACKAGES, NAMESPACE_SETTINGS, PACKAGES, MachineFacts, collect_user_facts
+from minik8s.kit.machine.facts import BASIC_PACKAGES, PACKAGES, MachineFacts, collect_user_facts
 from minik8s.kit.machine.firewall import BLOCKED_BY_FIREWALL
+from minik8s.kit.machine.namespaces_remedy import namespaces_remedy
 from minik8s.kit.rootless import userspace_network
-from minik8s.node.runtime.mount_warning import SEE_DOCTOR
 
 _DELEGATE_CONTROLLERS = (
     "sudo mkdir -p /etc/systemd/system/user@.service.d; printf '[Service]\\nDelegate=cpu cpuset io memory pids\\n' | "
     "sudo tee /etc/systemd/system/user@.service.d/delegate.conf; sudo systemctl daemon-reload, and log in again"
 )
-_SYSCTL_FILE = "/etc/sysctl.d/99-minik8s.conf"  # keeps a setting after a reboot
 _SUBORDINATE_IDS = 65536  # The usual size of a user's range.
 _SINGLE_USER = "images have no user but root, and those of many servers need others"
-_CONTAINER_OPTIONS = "start the container with --security-opt " + " --security-opt ".join(
-    ("seccomp=unconfined", "apparmor=unconfined", "systempaths=unconfined")
-)
 
 
 class MissingRequirement(msgspec.Struct, frozen=True):
@@ -44,10 +40,10 @@ def find_missing_requirements(machine: MachineFacts) -> dict[str, list[MissingRe
 def _missing_for_process(machine: MachineFacts) -> list[MissingRequirement]:
     missing = []
     if machine.missing_basics:
-        effect = "pods are not isolated, or do not start"
+        effect = "pods do not start"
         missing.append(_missing_programs_entry(machine, effect, machine.missing_basics, is_needed=False))
     for requirement in _missing_namespaces(machine):
-        effect = f"pods see this machine's files and processes: {requirement.what}"
+        effect = f'only pods of the image "any" run, without volumes: {requirement.what}'
         missing.append(MissingRequirement(effect, requirement.remedy, is_needed=False))
     return missing + _missing_users(machine)
 
@@ -78,25 +74,12 @@ def _missing_namespaces(machine: MachineFacts) -> list[MissingRequirement]:
     if not machine.namespaces_error:
         return []
     problem = f"this machine does not let you make namespaces ({machine.namespaces_error})"
-    return [MissingRequirement(problem, _namespaces_remedy(machine))]
-
-
-def unmounted_volumes(machine: MachineFacts, mount_warning: str) -> list[MissingRequirement]:
-    """Return an entry for a runtime's warning that it cannot mount volumes, unless the facts explain that. Pure."""
-    if machine.namespaces_error or machine.missing_basics:
-        return []
-    problem = mount_warning.removesuffix(f". {SEE_DOCTOR}")
-    remedy = "use --engine oci, or look in the machine's log for a security module that refuses `unshare` or `mount`"
-    return [MissingRequirement(problem, remedy, is_needed=False)]
+    return [MissingRequirement(problem, namespaces_remedy(machine))]
 
 
 def has_pod_user(engine: str, machine: MachineFacts, uid: int) -> bool:
     """Whether an engine runs a pod with volumes that asks for this user as one who is not root. Pure."""
-    if engine == "process":
-        # The pods of an ordinary user run as that user. Without mounts, those of root find their volumes only within
-        # the cluster's private directory.
-        return bool(machine.user) or not (machine.is_in_user_namespace or machine.namespaces_error)
-    return engine == "fake" or machine.users > uid
+    return engine != "oci" or machine.users > uid  # With `process`, the only user can get any number.
 
 
 def _missing_users(machine: MachineFacts) -> list[MissingRequirement]:
@@ -141,7 +124,7 @@ def oci_setup_command(machine: MachineFacts) -> str:
     elif packages:
         steps.append(_install_command(replace(machine, has_sudo=False), *packages))
     if machine.namespaces_error:
-        steps.append(_namespaces_remedy(machine))
+        steps.append(namespaces_remedy(machine))
     if machine.firewall_command:
         steps.append(machine.firewall_command)
     return "; ".join(steps)
@@ -206,31 +189,3 @@ def _install_command(machine: MachineFacts, *packages: str) -> str:
     if machine.is_container and machine.has_apt:  # Images come without the lists of packages.
         return f"{'sudo ' if with_sudo else ''}apt-get update && {install}"
     return install
-
-
-def _namespaces_remedy(machine: MachineFacts) -> str:
-    sysctl = _sysctl_command(machine)
-    if machine.is_container:
-        # These options allow user namespaces. Root would also need capabilities, as its clusters do not use one.
-        remedy = _CONTAINER_OPTIONS
-        if not machine.user:
-            remedy += ", and run the cluster as an ordinary user"
-        # A container sees the settings of its host, but cannot change them.
-        return f"{remedy}. On the container's host, also run: {sysctl}" if sysctl else remedy
-    if not machine.user:  # The settings are about user namespaces.
-        return "run it where root may mount"
-    if sysctl:
-        return sysctl
-    if machine.hides_processes:
-        return "sudo mount -o remount,hidepid=0 /proc"
-    return "run the cluster as root"
-
-
-def _sysctl_command(machine: MachineFacts) -> str:
-    """Return the command that changes all settings which forbid user namespaces; "" if none does."""
-    changes = [
-        f"{name.replace('/', '.')}={allowing}"
-        for name, (forbidding, allowing) in NAMESPACE_SETTINGS.items()
-        if machine.settings.get(name) == forbidding
-    ]
-    return f"sudo sysctl -w {' '.join(changes)} | sudo tee -a {_SYSCTL_FILE}" if changes else ""

@@ -6,10 +6,7 @@ from minik8s.cluster import doctor
 from minik8s.kit.machine.facts import MachineFacts
 
 AUTO = "auto"
-_DIFFERENCES = (
-    "with process, a command that this machine has replaces its image, pods share this machine's network, and "
-    "resource limits and NetworkPolicies have no effect"
-)
+_DIFFERENCES = "with process, nodes have no networks and cgroups of their own, and CPU limits have no effect"
 
 
 class EngineChoice(msgspec.Struct, frozen=True):
@@ -30,12 +27,12 @@ def choose_engine(machine: MachineFacts, *, has_program: bool = False, has_local
         return _choose_process("without root, oci cannot reach --store-endpoints on loopback")
     if missing := [entry.what for entry in doctor.find_missing_requirements(machine)["oci"] if entry.is_needed]:
         notes = [f"to get oci for new clusters: {doctor.oci_setup_command(machine)}"]
-        if machine.namespaces_error or {"ip", "nft"}.intersection(machine.missing):
+        if machine.namespaces_error:
             notes.append("until then, pods cannot run images")
         return _choose_process(", and ".join(missing), *notes)
     if machine.containers_error:
         return _choose_process(f"a trial container did not run ({machine.containers_error})")
-    notes = ["--engine auto chooses oci: pods run isolated, from their images"]
+    notes = ["--engine auto chooses oci: nodes have networks of their own"]
     if not machine.has_cgroups or machine.unlimited:
         resources = " and ".join(machine.unlimited) or "resource"
         notes.append(f"{resources} limits are not enforced: minik8s doctor shows how to enable them")

@@ -9,11 +9,11 @@ from pathlib import Path
 from minik8s.cluster import doctor
 from minik8s.cluster.directory.cluster import Cluster, PublishedPort
 from minik8s.cluster.directory.kubeconfig_files import requested_kubeconfig_path
+from minik8s.cluster.directory.runtime_notes import isolation_warning
 from minik8s.cluster.startup import machine_network
 from minik8s.kit.net.own_address import MACHINE_HOST
 from minik8s.kit.net.proxy_bypass import proxy_warning
 from minik8s.kit.process.advice import advised_command
-from minik8s.node.runtime.mount_warning import read_mount_warning
 
 _MANY_NODES = 100  # From this size on, the short lifecycle of simulated pods is suggested.
 _INGRESS_TARGETS = {80: "Ingresses (HTTP)", 443: "Ingresses (HTTPS)"}
@@ -67,14 +67,9 @@ def _mapped_target(port: PublishedPort, cluster: Cluster) -> str:
 
 
 def _engine_notes(cluster: Cluster, directory: Path) -> Iterator[str]:
-    if cluster.engine == "process":
-        yield "containers run as local programs if their command exists on this machine, otherwise from their image"
-        yield (
-            "pods can change your files, as any program that you run: use --engine oci for commands that you do "
-            "not trust"
-        )
-        if cluster.nodes and (warning := read_mount_warning(directory / "runtime-node-0")):
-            yield f"warning: {warning}"
+    if cluster.engine == "process" and cluster.nodes and (warning := isolation_warning(directory)):
+        yield f"warning: {warning}"
+        return
     if cluster.engine == "fake" and cluster.nodes >= _MANY_NODES and cluster.pod_lifecycle == "full":
         yield (
             "simulated pods have all states and events of real ones; thousands of them start faster if you stop "

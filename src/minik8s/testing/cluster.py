@@ -31,7 +31,7 @@ from minik8s.kubectl.connection import kubeconfig
 from minik8s.testing import kubectl_fork_server, notices
 from minik8s.testing.cluster_directories import directory_for
 from minik8s.testing.cluster_handle import KubectlError as KubectlError
-from minik8s.testing.engine_notices import tell_of_unmounted_volumes, telling_of_engine_limits
+from minik8s.testing.engine_notices import tell_of_missing_namespaces
 from minik8s.testing.fault_injection import FaultInjection
 
 if TYPE_CHECKING:
@@ -83,8 +83,9 @@ class Cluster(FaultInjection):
     ) -> None:
         """Set the size of the cluster, and how its nodes run pods. The cluster starts with the `with` block.
 
-        `engine`: `process` runs the commands of containers as processes of this machine, `oci` runs images, and `fake`
-        runs nothing, but reports pods as running. `auto` chooses `oci` if this machine can run it, and else `process`.
+        `engine`: `process` runs images without root or runc, `oci` runs them on nodes with networks and cgroups, and
+        `fake` runs nothing, but reports pods as running. `auto` chooses `oci` if this machine can run it, and else
+        `process`.
 
         `compact`: the scheduler, the controllers, DNS and similar components run in one process, until the first fault
         that concerns one of them. Default: if there are at most three nodes.
@@ -168,7 +169,7 @@ class Cluster(FaultInjection):
             entered.callback(supervisor_pool.release_supervisor, supervisor, directory, threading.current_thread())
             entered.callback(skip_grace_periods, directory)
 
-            entered.enter_context(telling_of_engine_limits(directory))
+            tell_of_missing_namespaces(directory)
             self.attach(launch.cluster, directory, str(directory / "kubeconfig"))
             self._wait_until_copy_is_at_rest()
             self._entered = entered.pop_all()
@@ -193,7 +194,7 @@ class Cluster(FaultInjection):
         record = load_cluster(directory)
         assert record
         self.attach(record, directory, settings.kubeconfig)
-        tell_of_unmounted_volumes(directory)
+        tell_of_missing_namespaces(directory)
         if is_new:
             self._wait_until_copy_is_at_rest()
         self._is_started = True
@@ -303,6 +304,7 @@ def existing(directory: Path) -> FaultInjection:
     record = load_cluster(directory)
     if record is None or not is_running(directory):
         raise ClusterError(f"no cluster {directory.name} is running; start it: {advised_command(directory, 'up')}")
+    tell_of_missing_namespaces(directory)
     cluster = FaultInjection()
     file = directory / "test.kubeconfig"
     admin = ClusterCertificates(record, directory / "pki").admin_identity()

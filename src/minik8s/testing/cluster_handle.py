@@ -15,10 +15,12 @@ from minik8s.api.kind import resource_path
 from minik8s.cluster.clients.api import ApiClient, ApiRefusal
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster as Record
+from minik8s.cluster.directory.runtime_notes import isolation_warning
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.testing import kubectl_fork_server
 from minik8s.testing.exit_guard import VARIABLE, kill_at_exit
 from minik8s.testing.namespaces import create_namespace, delete_namespace
+from minik8s.testing.refused_pods import run_unless_refused
 from minik8s.testing.report import describe
 from minik8s.testing.wait_conditions import describe_actual_state, wait_flags
 
@@ -54,7 +56,12 @@ class ClusterHandle:
 
         cluster.kubectl("rollout", "status", "deployment/web", "--namespace", namespace)
         """
-        return _checked_output(kubectl_fork_server.run(["--kubeconfig", self.kubeconfig, *map(str, args)], stdin))
+
+        def run(words: Sequence[str]) -> "subprocess.CompletedProcess[str]":
+            return kubectl_fork_server.run(["--kubeconfig", self.kubeconfig, *words], stdin)
+
+        words = list(map(str, args))
+        return _checked_output(run_unless_refused(run, words) if isolation_warning(self.directory) else run(words))
 
     @contextmanager
     def namespace(self, prefix: str = "test") -> Iterator[str]:

@@ -68,6 +68,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         )
     parser.addini("minik8s_engine", "How nodes run pods: process, fake, oci or auto (process).", default="process")
     parser.addini(
+        "minik8s_allow_unconfined_pods",
+        "Without user namespaces and Landlock, run pods of the image `any` with all your rights (false).",
+        type="bool",
+        default=False,
+    )
+    parser.addini(
         "minik8s_kubernetes_version",
         "A release such as 1.24, whose API versions are served in addition to those of today (none).",
         default="",
@@ -257,7 +263,6 @@ def minik8s(pytestconfig: pytest.Config) -> "Iterator[FaultInjection]":
         if sys.platform == "linux":
             request_process.prepare()  # It loads its modules while the cluster starts.
         cluster = _session_cluster(pytestconfig, stack)
-        _tell_of_engine_limits(cluster, stack)
         pytestconfig.stash[_KUBECONFIG] = cluster.kubeconfig
         pytestconfig.stash[_CLUSTER] = cluster
         _new_annotation_warnings(pytestconfig, cluster)  # Those of earlier runs are not about these tests.
@@ -596,25 +601,20 @@ def _session_cluster(config: pytest.Config, stack: ExitStack) -> "FaultInjection
         raise pytest.fail.Exception(str(error), pytrace=False) from None
 
 
-def _tell_of_engine_limits(cluster: "FaultInjection", stack: ExitStack) -> None:
-    """A cluster that outlasts the session does not do that by itself."""
-    from minik8s.testing.engine_notices import telling_of_engine_limits
-
-    stack.enter_context(telling_of_engine_limits(cluster.directory))
-
-
 def _new_cluster(config: pytest.Config) -> "Cluster":
     from minik8s.testing.cluster import Cluster
 
     if dump := config.getini("minik8s_from"):
         return Cluster.copy_of(config.rootpath / dump, logs_dir=_logs_directory(config))
     stores, apiservers, nodes = (_int_setting(config, f"minik8s_{component}") for component in _SIZES)
+    allows_unconfined = config.getini("minik8s_allow_unconfined_pods") and config.getini("minik8s_engine") != "fake"
     return Cluster(
         stores=stores,
         apiservers=apiservers,
         nodes=nodes,
         engine=config.getini("minik8s_engine"),
         compact=config.getini("minik8s_compact"),
+        extra_config={"runtime.allow-unconfined-pods": "true"} if allows_unconfined else None,
         kubernetes_version=config.getini("minik8s_kubernetes_version") or None,
         open_ports=config.getini("minik8s_open_ports") or None,
         mounts=[str(config.rootpath / os.path.expanduser(line)) for line in config.getini("minik8s_mounts")],  # noqa: PTH111

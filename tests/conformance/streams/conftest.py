@@ -17,11 +17,11 @@ spec:
   terminationGracePeriodSeconds: 0
   containers:
     - name: main
-      image: busybox
+      image: any
       stdin: true
       command: [sh, -c, 'while read line; do echo "heard $line"; done']
     - name: web
-      image: python
+      image: any
       command:
         - python3
         - -c

@@ -16,7 +16,7 @@ from tests.conformance.kubectl.cluster import VERSIONS, find_kubectl
 from tests.e2e.harness import MINIK8S, Cluster
 
 pytestmark = pytest.mark.long
-ONCE = ("--rm", "--restart=Never", "--image=busybox")
+ONCE = ("--rm", "--restart=Never", "--image=any")
 
 Kubectl = Callable[..., "subprocess.Popen[bytes]"]
 
@@ -84,7 +84,7 @@ def test_attach_connects_stdin_and_stdout_of_a_running_container(kubectl: Kubect
 
 
 def test_debug_adds_a_shell_to_a_pod_that_runs(kubectl: Kubectl, name: str) -> None:
-    process = kubectl("debug", "talker", "-i", "--image=busybox", f"--container={name}", "--", "sh", stderr=DEVNULL)
+    process = kubectl("debug", "talker", "-i", "--image=any", f"--container={name}", "--", "sh", stderr=DEVNULL)
     assert answer(process, "echo $HOSTNAME") == "talker"
     assert answer(process, "exit") == ""
 

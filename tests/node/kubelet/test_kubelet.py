@@ -103,7 +103,7 @@ def test_crashing_container_enters_crash_loop_back_off_and_old_attempts_are_remo
 @pytest.mark.parametrize(
     ("container", "reason", "message"),
     [
-        pytest.param({"command": None}, "CreateContainerError", "cannot run the image", id="image without a command"),
+        pytest.param({"image": "web", "imagePullPolicy": "Never"}, "ErrImageNeverPull", "not present", id="no image"),
         pytest.param({"command": ["nonesuch"]}, "RunContainerError", "executable file not found", id="no such program"),
         pytest.param(
             {"envFrom": [{"configMapRef": {"name": "missing"}}]},
@@ -166,7 +166,7 @@ def test_volume_is_set_up_only_when_a_container_mounts_it(node):
         )
         mounts = [{"name": "later", "mountPath": "/srv"}]
         script = "cat srv/COLOUR; exit 0"
-        added = {"name": "debug", "image": "i", "command": ["sh", "-c", script], "volumeMounts": mounts}
+        added = {"name": "debug", "image": "any", "command": ["sh", "-c", script], "volumeMounts": mounts}
         change = {"spec": {"ephemeralContainers": [added]}}
         await w.client.patch(PODS, "spare", change, namespace="default", subresource="ephemeralcontainers")
 
@@ -241,7 +241,7 @@ sleep 1000 & wait
                 nfs = {"volumes": [{"name": "v", "nfs": {"server": "127.0.0.1", "path": "/"}}]}
                 await w.create("waits", "true", container=MOUNTS_V, **nfs)
                 await until((tmp_path / "waiting").exists)
-                await w.create("kept", "sh", "-c", f"echo $$ >>{tmp_path}/pids; exec sleep 1000")
+                await w.create("kept", "sh", "-c", "exec sleep 1000")
                 # Whoever ends it knows nothing of its grace any more: it has to heed the signal.
                 await w.create("lost", "sh", "-c", "trap 'exit 0' TERM; while :; do sleep 0.05; done")
                 kept = await w.wait("kept", is_ready)
@@ -255,7 +255,7 @@ sleep 1000 & wait
                 await w.wait("fresh", is_ready)
                 pod = await w.get("kept")
                 assert container_state(pod).containerID == container_state(kept).containerID
-                assert len((tmp_path / "pids").read_text().split()) == 1
+                assert container_state(pod).restartCount == 0
 
                 async def only_two_left() -> bool:
                     return len(list((tmp_path / "root/sandboxes").iterdir())) == 2

@@ -140,7 +140,7 @@ class World:
 
 def bound_pod(name: str, *command: str, container: dict[str, Any] | None = None, **spec: Any) -> dict[str, Any]:
     """A pod of one container `c`, bound to node n1."""
-    only = {"name": "c", "image": "example.org/none:1", "command": list(command)} | (container or {})
+    only = {"name": "c", "image": "any", "command": list(command)} | (container or {})
     spec = {"nodeName": "n1", "terminationGracePeriodSeconds": 1} | spec
     return pod_document(name, container=only, metadata={"labels": {"app": name}}, spec=spec)
 

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.runtime.engines import namespace
 from tests.e2e.harness import interpreter_of_anyone
 from tests.node.runtime.process import RuntimeProcess, running_runtime
 
@@ -64,8 +63,6 @@ def who(request):
     home = Path(tempfile.mkdtemp(prefix="m8s-"))
     try:
         if request.param == "ourselves":
-            if isinstance(why := namespace.detect_namespaces(home / "probe", has_view=True), str):
-                pytest.skip(f"no mount namespaces here: {why}")
             yield home, {}
         else:
             found = interpreter_of_anyone() if os.geteuid() == 0 else None

@@ -18,7 +18,7 @@ class PausingEngine(ProcessEngine):
     """Pauses while a sandbox or a container starts, until `may_go_on`; with an `error` the sandbox fails then."""
 
     def __init__(self, root: Path) -> None:
-        super().__init__(RuntimeStateStore(root), EngineOptions(mount_namespaces=False), SystemClock())
+        super().__init__(RuntimeStateStore(root), EngineOptions(), SystemClock())
         self.has_begun, self.may_go_on = asyncio.Event(), asyncio.Event()
         self.error: Exception | None = None
         self.programs: list[Any] = []
@@ -58,6 +58,7 @@ class Caller:
 
     async def create(self, sandbox: str, *command: str, **fields: Any) -> str:
         config = cri.ContainerConfig(metadata=cri.ContainerMetadata(name="m"), log_path="m", command=command, **fields)
+        config.image.image = config.image.image or "any"
         request = cri.CreateContainerRequest(pod_sandbox_id=sandbox, config=config)
         return (await self.service.create_container(request)).container_id
 

@@ -4,13 +4,18 @@ import asyncio
 import contextlib
 import random
 import signal
+import socket
 import sys
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
+from minik8s.kit.rootless.pod import GATE
+from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.runtime.cri import CONTAINER_NAME, POD_NAME, POD_NAMESPACE, POD_UID, CriClient, CriError
+from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.server import Config, RuntimeServer
+from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
 from tests.helpers.waiting import until
 
@@ -26,7 +31,7 @@ OWN_PROCESSES = cri.NamespaceOption(pid=cri.NamespaceMode.CONTAINER)
 class Runtime:
     """Any CRI runtime that keeps its socket below `home`, and what tests ask of it."""
 
-    image = "example.org/none:1"
+    image = "any"
 
     def __init__(self, home: Path, pod_cidr: str) -> None:
         self.home = home
@@ -163,10 +168,10 @@ async def running_runtime(home: Path, *flags: str, **who) -> AsyncIterator[Runti
 
 
 @contextlib.asynccontextmanager
-async def runtime_in_process(home: Path) -> AsyncIterator[Runtime]:
+async def runtime_in_process(home: Path, options: EngineOptions | None = None) -> AsyncIterator[Runtime]:
     """The same runtime as a task, for tests that do not kill it: a new interpreter takes longer than most of them."""
     runtime = Runtime(home, POD_CIDR)
-    config = Config(listen=runtime.socket, root=home / "root", stop_grace_s=1)
+    config = Config(listen=runtime.socket, root=home / "root", options=options or EngineOptions(), stop_grace_s=1)
     server = RuntimeServer(config, clock=SystemClock(), rng=random.Random())
     serving = asyncio.create_task(server.run())
     try:
@@ -182,13 +187,24 @@ async def runtime_in_process(home: Path) -> AsyncIterator[Runtime]:
 
 def host_pid(home: Path, pid: int) -> int:
     """The machine's number of a process that the container at `home` knows as `pid`."""
-    namespace = Path(f"/proc/{(home / 'pid').read_text().split()[0]}/ns/pid").readlink()
+    namespace = Path(f"/proc/{(home / 'init').read_text().split()[0]}/ns/pid").readlink()
     for entry in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             numbers = next(line for line in (entry / "status").read_text().splitlines() if line.startswith("NSpid:"))
             if (entry / "ns/pid").readlink() == namespace and int(numbers.split()[-1]) == pid:
                 return int(entry.name)
     raise AssertionError(f"no process {pid} in the container at {home}")
+
+
+def listen_in_pod(home: Path, container_id: str, address: str) -> socket.socket:
+    """A TCP server's socket in the network of a container's pod. `home` is that of the runtime."""
+    (record,) = (record for record in RuntimeStateStore(home / "root").load_containers() if record.id == container_id)
+    return SocketBroker(home / "root/sandboxes" / record.sandbox_id / GATE).listen(socket.SOCK_STREAM, (address, 0))
+
+
+def files_of(home: Path) -> Path:
+    """The root directory of the running container at `home`."""
+    return Path("/proc", (home / "init").read_text().split()[0], "root")
 
 
 def is_alive(pid: int) -> bool:

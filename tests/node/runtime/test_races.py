@@ -11,9 +11,9 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.runtime.engines import pause
 from minik8s.node.runtime.engines.engine import EngineOptions
-from minik8s.node.runtime.engines.process_or_image import create_process_engine
+from minik8s.node.runtime.engines.process import ProcessEngine
+from minik8s.node.runtime.engines.rootless_images.shared_processes import stop_pause_process
 from minik8s.node.runtime.errors import CriCallError, operation_failed
 from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
@@ -28,7 +28,7 @@ def no_pause_process_stays(tmp_path: Path) -> Iterator[None]:
     yield
     left = [file.parent for file in tmp_path.glob("sandboxes/*/pause")]
     for home in left:
-        pause.stop(home)
+        stop_pause_process(home)
     assert not left, "the test did not stop its sandbox"
 
 
@@ -119,11 +119,9 @@ def test_pod_that_cannot_be_stopped_reports_the_error(tmp_path, monkeypatch):
 
 def test_container_cannot_start_in_a_stopped_sandbox(tmp_path):
     async def main() -> None:
-        engine = create_process_engine(
-            RuntimeStateStore(tmp_path), EngineOptions(image_dir=tmp_path / "images"), SystemClock()
-        )
+        engine = ProcessEngine(RuntimeStateStore(tmp_path), EngineOptions(image_dir=tmp_path / "images"), SystemClock())
         archive = oci_archive(tmp_path / "a.tar", *image([tar(entry("a"))]))
-        (loaded,) = await engine._store.load(archive)
+        (loaded,) = await engine._images._store.load(archive)
         caller = Caller(tmp_path, engine)
         sandbox = await caller.run_sandbox()
         container = await caller.create(sandbox, "/nonesuch", image=cri.ImageSpec(image=loaded.id))

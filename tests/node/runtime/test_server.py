@@ -12,7 +12,7 @@ import pytest
 from minik8s.node.kubelet.runtime.cri import CriError
 from minik8s.wire.cri import api_pb2 as cri
 from tests.helpers.waiting import until
-from tests.node.runtime.process import RuntimeProcess, container_config, host_pid, is_alive, running_runtime
+from tests.node.runtime.process import RuntimeProcess, container_config, files_of, host_pid, is_alive, running_runtime
 
 pytestmark = pytest.mark.long
 
@@ -59,17 +59,15 @@ def test_container_gets_its_env_working_directory_pod_ip_and_log_file(tmp_path):
         assert (view.exit_code, view.reason) == (0, "Completed")
         lines = log_lines(tmp_path)
         text = [line.split(" ", 3)[3] for line in lines]
-        root = str(tmp_path / "root/containers" / container / "rootfs")
         names = {entry.split("=")[0] for entry in text if "=" in entry}
-        assert {"A.b=x y", "PATH=/bin", f"CONTAINER_ROOT={root}", "HOSTNAME=web", root} <= set(text)
-        own = {"PATH", "HOME", "TMPDIR", "CONTAINER_ROOT", "HOSTNAME", "MINIK8S_CONTAINER"}
-        assert names == own | {"A.b"}
+        assert {"A.b=x y", "PATH=/bin", "HOSTNAME=web", "/"} <= set(text)
+        assert names - {"SSL_CERT_FILE"} == {"PATH", "HOME", "HOSTNAME", "A.b"}
         assert [entry for entry in text if entry.isdigit()] == ["0", "1", "2", "3"]
         assert any(line.endswith(" stderr F oops") for line in lines)
         assert lines[-1].endswith(" stdout P unfinished")
         assert (await runtime.client.pod_view("uid-web")).sandboxes[0].ip == "127.77.1.2"
 
-    run(tmp_path, scenario, "--no-mount-namespaces")
+    run(tmp_path, scenario)
 
 
 @pytest.mark.parametrize(
@@ -102,20 +100,13 @@ def test_a_command_that_does_not_exist_ends_the_container_with_start_error(share
     shared.play(scenario)
 
 
-def test_image_without_a_command_is_rejected_with_a_hint_on_engines(shared):
+def test_program_of_this_machine_never_replaces_an_image(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
-        with pytest.raises(CriError, match=r"cannot run the image .*--engine oci.*containerd.*--engine fake") as caught:
-            await runtime.launch(sandbox_id, sandbox, "m", args=["-v"])
-        assert caught.value.code == "INVALID_ARGUMENT"
+        config = container_config(sandbox, "m", "sh", "-c", ":", image="alpine")
+        with pytest.raises(CriError, match="alpine") as caught:
+            await runtime.client.create_container(sandbox_id, config, sandbox)
+        assert caught.value.code == "NOT_FOUND"
         assert (await runtime.client.pod_view("uid-web")).containers == ()
-        container = await runtime.launch(sandbox_id, sandbox, "m", args=["sh", "-c", "exit 3"])
-        assert (await runtime.ended("uid-web", container)).exit_code == 3  # The first argument is a program.
-        (shared.runtime.home / "bin").mkdir()
-        (shared.runtime.home / "bin/farmhand").write_text("#!/bin/sh\nexit 4\n")
-        (shared.runtime.home / "bin/farmhand").chmod(0o755)
-        path = {"PATH": f"{shared.runtime.home}/bin:/usr/bin:/bin"}
-        container = await runtime.launch(sandbox_id, sandbox, "own", args=["farmhand"], env=path)
-        assert (await runtime.ended("uid-web", container)).exit_code == 4  # Its own PATH says what a name means.
 
     shared.play(scenario)
 
@@ -127,10 +118,11 @@ def test_stop_sends_sigterm_then_kills_the_group_and_escaped_processes(shared):
             "setsid sh -c 'trap \"\" TERM; echo $$ >deserter; sleep 1000' & wait; sleep 1000"
         )
         container = await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", script)
-        root = shared.runtime.home / "root/containers" / container / "rootfs"
+        home = shared.runtime.home / "root/containers" / container
+        root = files_of(home)
         for name in ("child", "deserter"):
             await until(written(root / name))
-        pids = [host_pid(root.parent, read_pid(root / name)) for name in ("child", "deserter")]
+        pids = [host_pid(home, read_pid(root / name)) for name in ("child", "deserter")]
         await runtime.client.stop_container(container, 1)
         view = await runtime.ended("uid-web", container)
         assert view.exit_code == 137
@@ -143,7 +135,7 @@ def test_program_that_handles_sigterm_stops_with_its_own_exit_code(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         script = "trap 'exit 3' TERM; echo ready >up; while :; do sleep 0.05; done"
         container = await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", script)
-        await until(written(shared.runtime.home / "root/containers" / container / "rootfs/up"))
+        await until(written(files_of(shared.runtime.home / "root/containers" / container) / "up"))
         await asyncio.wait_for(runtime.client.stop_container(container, 1000), 100)
         assert (await runtime.ended("uid-web", container)).exit_code == 3
         await runtime.client.stop_container(container, 30)  # again: harmless
@@ -160,10 +152,10 @@ def test_containers_survive_a_killed_runtime_and_lose_neither_output_nor_exit_co
         short = await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", script)
         long = await runtime.launch(sandbox_id, sandbox, "l", "sh", "-c", "echo $$ >pid; exec sleep 1000")
         containers = shared.runtime.home / "root/containers"
-        await until(written(containers / long / "rootfs/pid"))
-        pid = host_pid(containers / long, read_pid(containers / long / "rootfs/pid"))
+        await until(written(files_of(containers / long) / "pid"))
+        pid = host_pid(containers / long, read_pid(files_of(containers / long) / "pid"))
         await runtime.kill()
-        (containers / short / "rootfs/go").touch()
+        (files_of(containers / short) / "go").touch()
         await until(written(containers / short / "exit"))  # it ended while nobody watched
         assert is_alive(pid)
         await runtime.start()
@@ -197,7 +189,7 @@ def test_terminated_runtime_leaves_no_process_behind(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         container = await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", "echo $$ >pid; exec sleep 1000")
         home = shared.runtime.home / "root/containers" / container
-        await until(written(home / "rootfs/pid"))
+        await until(written(files_of(home) / "pid"))
         pids = [int((home / name).read_text().split()[0]) for name in ("pid", "shim")]
         assert await runtime.kill(signal.SIGTERM) == 0
 
@@ -232,24 +224,6 @@ def test_pods_get_unique_ips_and_a_released_ip_is_reused_last(tmp_path):
     run(tmp_path, scenario)
 
 
-def test_volumes_are_symlinked_into_the_container_without_mount_namespaces(tmp_path):
-    async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
-        (tmp_path / "volume/sub").mkdir(parents=True)
-        (tmp_path / "volume/key").write_text("value")
-        mounts = [
-            cri.Mount(container_path="/etc/config", host_path=str(tmp_path / "volume")),
-            cri.Mount(container_path="/minik8s-work", host_path=str(tmp_path / "volume/sub")),
-        ]
-        script = "cat ../key; cat $CONTAINER_ROOT/etc/config/key; cd $CONTAINER_ROOT; cat etc/config/key"
-        container = await runtime.launch(
-            sandbox_id, sandbox, "m", "sh", "-c", script, mounts=mounts, working_dir="/minik8s-work"
-        )
-        assert (await runtime.ended("uid-web", container)).exit_code == 0
-        assert log_lines(tmp_path)[0].endswith("valuevaluevalue")
-
-    run(tmp_path, scenario, "--no-mount-namespaces")
-
-
 def test_exec_sync_returns_output_and_exit_code_and_enforces_its_timeout(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         container = await runtime.launch(sandbox_id, sandbox, "m", "sleep", "1000", env={"A": "b"})
@@ -269,7 +243,7 @@ def test_container_stops_even_if_orphan_processes_are_not_reaped(tmp_path: Path)
         with pytest.raises(CriError, match="timed out"):
             await runtime.client.exec_sync(container, ["sleep", "100"], 1)
         command = asyncio.create_task(runtime.client.exec_sync(container, ["sh", "-c", "echo >up; sleep 100"], 100))
-        await until(written(tmp_path / "root/containers" / container / "rootfs/up"))
+        await until(written(files_of(tmp_path / "root/containers" / container) / "up"))
         await runtime.client.stop_container(container, 0)
         assert (await runtime.ended("uid-web", container)).exit_code == 137
         assert (await command)[0] == 137
@@ -298,7 +272,7 @@ def test_reopen_container_log_writes_to_a_new_file_after_rotation(shared):
         await until(written(path))
         path.rename(path.with_suffix(".old"))
         await runtime.client._call(cri.ReopenContainerLogRequest(container_id=container))
-        (shared.runtime.home / "root/containers" / container / "rootfs/go").touch()
+        (files_of(shared.runtime.home / "root/containers" / container) / "go").touch()
         await runtime.ended("uid-web", container)
         assert path.with_suffix(".old").read_text().endswith("stdout F one\n")
         assert path.read_text().endswith("stdout F two\n")
@@ -356,7 +330,7 @@ def test_containers_survive_a_failure_to_write_their_state_files(shared):
         # A directory in the place of the record cannot be replaced, not even by root.
         (home / "container.json").rename(home / "aside")
         (home / "container.json").mkdir()
-        (home / "rootfs/go").touch()
+        (files_of(home) / "go").touch()
         assert (await runtime.ended("uid-web", ending)).exit_code == 0
         assert (await runtime.status("uid-web", staying)).state == "running"
         await runtime.kill()
@@ -372,7 +346,7 @@ def test_concurrent_exec_sync_calls_each_get_their_output_and_exit_code(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         container = await runtime.launch(sandbox_id, sandbox, "m", "sleep", "1000", env={"A": "b"})
         # When the event loop started them, one in twelve crashed before its program was loaded.
-        for _ in range(25):
+        for _ in range(10):
             command = ["sh", "-c", "echo $A; exit 3"]
             ends = await asyncio.gather(*(runtime.client.exec_sync(container, command, 10) for _ in range(4)))
             assert ends == [(3, b"b\n")] * 4

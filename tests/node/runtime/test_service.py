@@ -30,7 +30,7 @@ class SlowEngine(ProcessEngine):
     """Works in threads, as the engine `oci`, and waits to be let go."""
 
     def __init__(self, state: RuntimeStateStore) -> None:
-        super().__init__(state, EngineOptions(mount_namespaces=False), SystemClock())
+        super().__init__(state, EngineOptions(mount_namespaces=False, allows_unconfined=True), SystemClock())
         self.calls: list[str] = []
         self.has_begun = asyncio.Event()
         self.may_end = threading.Event()
@@ -86,7 +86,7 @@ def test_container_removal_completes_after_the_request_is_cancelled(tmp_path):
         service, engine = make_service(tmp_path)
         engine.may_end.set()
         sandbox = (await service.run_pod_sandbox(cri.RunPodSandboxRequest(config=POD))).pod_sandbox_id
-        config = cri.ContainerConfig(metadata=cri.ContainerMetadata(name="m"), command=["true"])
+        config = cri.ContainerConfig(metadata={"name": "m"}, image={"image": "any"}, command=["true"])
         request = cri.CreateContainerRequest(pod_sandbox_id=sandbox, config=config, sandbox_config=POD)
         container = (await service.create_container(request)).container_id
         short = cri.ContainerStatusRequest(container_id=container[:13])  # As crictl prints it.
@@ -129,6 +129,7 @@ def test_container_stats_report_writable_layer_usage(tmp_path):
             config = cri.ContainerConfig(
                 metadata=cri.ContainerMetadata(name="m"),
                 log_path="m.log",
+                image={"image": "any"},
                 command=["sh", "-c", "head -c 3000000 /dev/zero >file; mv file done; exec sleep 1000"],
             )
             request = cri.CreateContainerRequest(pod_sandbox_id=sandbox, config=config, sandbox_config=pod)
@@ -148,7 +149,7 @@ def test_id_prefix_printed_by_crictl_is_accepted(tmp_path):
         service, engine = make_service(tmp_path)
         engine.may_end.set()
         sandbox = (await service.run_pod_sandbox(cri.RunPodSandboxRequest(config=POD))).pod_sandbox_id
-        config = cri.ContainerConfig(metadata=cri.ContainerMetadata(name="m"), command=["true"])
+        config = cri.ContainerConfig(metadata={"name": "m"}, image={"image": "any"}, command=["true"])
         request = cri.CreateContainerRequest(pod_sandbox_id=sandbox[:13], config=config, sandbox_config=POD)
         container = (await service.create_container(request)).container_id
         status = service.container_status(cri.ContainerStatusRequest(container_id=container[:13])).status

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.wire.cri import api_pb2 as cri
 from tests.helpers.waiting import until
-from tests.node.runtime.process import Runtime, runtime_in_process
+from tests.node.runtime.process import Runtime, files_of, runtime_in_process
 
 pytestmark = pytest.mark.long
 
@@ -33,7 +33,7 @@ def test_container_stats_include_processes_that_left_the_process_group(tmp_path)
             sandbox = await runtime.client.run_sandbox(pod)
             idle = await runtime.launch(sandbox, pod, "idle", "sleep", "1000")
             busy = await runtime.launch(sandbox, pod, "busy", "sh", "-c", _SCRIPT)
-            root = tmp_path / "root/containers" / busy / "rootfs"
+            root = files_of(tmp_path / "root/containers" / busy)
             await until((root / "held").exists)
             used, unused = await stats_of(runtime, busy), await stats_of(runtime, idle)
             assert used.attributes.metadata.name == "busy"

@@ -2,11 +2,9 @@
 
 import pytest
 
-from tests.tools.why.cluster_states import CRASHED, RUNNING, Document, ask, document, event, node, pod, service
+from tests.tools.why.cluster_states import CRASHED, RUNNING, Document, ask, document, event, node, pod
 
-PROGRAM = {"containerID": "minik8s://1"}
-IMAGE = PROGRAM | {"user": {"linux": {"uid": 0}}}
-REPLACED = "instead of the image web:1, container c runs a program of this machine"
+IMAGE = {"containerID": "minik8s://1", "user": {"linux": {"uid": 0}}}
 CHOWN = "chown: changing ownership of '/data': Invalid argument"
 
 
@@ -14,51 +12,6 @@ def node_that_runs(what: str = "programs.images") -> Document:
     machine = node()
     machine["status"]["nodeInfo"] = {"containerRuntimeVersion": f"minik8s://0.6.0+{what}"}
     return machine
-
-
-def cause(container: str, log: str, state: Document = PROGRAM, runs: str = "programs.images") -> str:
-    front = service("front")
-    unserved = event(front[0], "FailedToServe", "10.0.0.7:80/TCP: a port below 1024 needs root")
-    others = [*front, pod("front"), unserved, node_that_runs(runs)]
-    return ask([pod(container=container, state=CRASHED | state), *others], {"web/c": log}).cause
-
-
-@pytest.mark.parametrize(
-    ("command", "log", "limit"),
-    [
-        ("[sh, -c, exec redis-server]", "sh: 1: exec: redis-server: not found", "the files of the image"),
-        ("[chown, '7', /data]", CHOWN, "no user but yours"),
-        ("[nslookup, front]", "** server can't find front: NXDOMAIN", "the cluster's DNS"),
-        ("[wget, 'http://front']", "Connecting to front (front)|10.0.0.7|:80... failed: Connection refused.", "1024"),
-        ("[sh, -c, exit 1]", "something else", "If it needs the image"),
-    ],
-)
-def test_failure_of_a_program_that_replaced_its_image_is_explained(command: str, log: str, limit: str) -> None:
-    answer = cause(f"command: {command}", log)
-    assert REPLACED in answer and limit in answer and "--engine oci" in answer
-    assert "this machine" not in cause(f"command: {command}", log, IMAGE)
-    assert "this machine" not in cause(f"command: {command}", log, runs="nothing")
-    assert "this machine" not in cause(f"command: {command}, image: any", log)
-
-
-def test_mistake_in_the_manifest_is_not_blamed_on_the_engine() -> None:
-    answer = cause("command: [wget, 'http://front:81']", "wget: can't connect to remote host: Connection refused")
-    assert "has no port 81" in answer and REPLACED not in answer
-
-
-@pytest.mark.parametrize(("neighbour", "is_separate"), [(IMAGE, True), (PROGRAM, False)])
-def test_program_and_image_share_no_localhost(neighbour: Document, is_separate: bool) -> None:
-    web = pod(container="command: [wget, 'http://localhost']", state=CRASHED | PROGRAM)
-    web["spec"]["containers"].append({"name": "server", "image": "nginx"})
-    web["status"]["containerStatuses"].append({"name": "server"} | RUNNING | neighbour)
-    answer = ask([web, node_that_runs()], {"web/c": "wget: can't connect to remote host: Connection refused"})
-    assert ("shares no localhost with the image of container server" in answer.cause) is is_separate
-
-
-def test_ignored_user_of_a_ready_pod_is_a_hint() -> None:
-    web = pod(state=RUNNING | PROGRAM)
-    answer = ask([web, node_that_runs(), event(web, "SecurityContextNotEnforced", "these fields: fsGroup, runAsUser")])
-    assert answer.is_hint and f"{REPLACED}, which ignores fsGroup, runAsUser" in answer.cause
 
 
 @pytest.mark.parametrize(
@@ -101,17 +54,10 @@ def test_ignored_fs_group_explains_a_file_of_a_volume_that_cannot_be_opened(log:
     assert "does not apply fsGroup" not in ask([web], {"web/c": log}).cause
 
 
-@pytest.mark.parametrize(
-    ("container", "spec", "field"),
-    [
-        ("ports: [{containerPort: 80, hostPort: 8080}]", "", "hostPort"),
-        ("", "shareProcessNamespace: true", "shareProcessNamespace"),
-    ],
-)
-def test_field_without_effect_on_an_image_is_a_hint(container: str, spec: str, field: str) -> None:
-    web = pod(container=container, spec=spec, state=RUNNING | IMAGE)
+def test_host_port_without_effect_is_a_hint() -> None:
+    web = pod(container="ports: [{containerPort: 80, hostPort: 8080}]", state=RUNNING | IMAGE)
     answer = ask([web, node_that_runs()])
-    assert answer.is_hint and f"ignores {field}" in answer.cause
+    assert answer.is_hint and "ignores hostPort" in answer.cause
     assert ask([web, node_that_runs("images")]).is_healthy
 
 

@@ -231,12 +231,6 @@ def test_variables_are_outdated_if_their_config_map_changed_after_the_start(chan
     assert ("rollout restart deployment/web" in command_of(diagnosis)) == is_outdated != diagnosis.is_healthy
 
 
-def test_failed_pull_says_where_programs_of_the_machine_are_searched() -> None:
-    note = '(the image is needed because "tool" is not a program of this machine; programs are searched in /a:/usr/bin)'
-    state = {"state": {"waiting": {"reason": "ErrImagePull", "message": f"pull: dial tcp: refused: no route {note}"}}}
-    assert note in ask([pod(state=state)]).cause
-
-
 def test_missing_icon_is_no_problem_of_a_web_server() -> None:
     log = '[error] open() "/c/favicon.ico" failed (2: No such file or directory)'
     assert ask_pod(log, mount("/c"), VOLUME, [CONFIG], RUNNING).is_healthy

@@ -98,7 +98,7 @@ class ClusterRecord(msgspec.Struct, frozen=True, kw_only=True):
     # COMPONENT.FLAG → value, in addition to the flags of components.py, or instead of them.
     extra_config: dict[str, str] = {}
     engine: str = "process"
-    """How containers run: `process` runs programs of this machine on 127/8, `oci` containers in nodes with networks,
+    """How containers run: `process` runs them with addresses in 127/8, `oci` containers in nodes with networks,
     and `fake` nothing."""
     is_rootless: bool = False
     """Whether the cluster runs in a user namespace (kit/rootless). Its nodes use that network as `host`, and this

@@ -8,7 +8,6 @@ import ctypes
 import errno
 import os
 import re
-import struct
 import tempfile
 import threading
 from collections.abc import Callable
@@ -42,9 +41,6 @@ _IN_MOVED_TO = 0x80
 _MNT_DETACH = 2
 _PR_SET_PDEATHSIG = 1
 _PR_SET_DUMPABLE = 4
-_PR_SET_NO_NEW_PRIVS = 38
-_PR_SET_SECCOMP = 22
-_SECCOMP_MODE_FILTER = 2
 _INSTRUCTION_BYTES = 8  # of a BPF program
 _MOUNTS = Path("/proc/self/mounts")
 ALL_IDS = 2**32 - 1  # the number of user IDs, and of group IDs, outside of user namespaces
@@ -98,21 +94,6 @@ def enter_namespace(namespace: Path) -> None:
         call_libc("setns", fd, 0)
     finally:
         os.close(fd)
-
-
-def install_seccomp_filter(program: bytes) -> None:
-    """Installs a seccomp filter (BPF program) for the calling thread and its children, within `call_in_new_thread`.
-
-    This sets no_new_privs, so set-user-ID programs run without the rights of their owner.
-    """
-    instructions = ctypes.create_string_buffer(program, len(program))
-    # struct sock_fprog: the number of instructions, and a pointer to them
-    sock_fprog = struct.pack("HP", len(program) // _INSTRUCTION_BYTES, ctypes.addressof(instructions))
-    enable = ctypes.c_ulong(1)
-    unused = ctypes.c_ulong(0)
-    call_libc("prctl", _PR_SET_NO_NEW_PRIVS, enable, unused, unused, unused)
-    mode = ctypes.c_ulong(_SECCOMP_MODE_FILTER)
-    call_libc("prctl", _PR_SET_SECCOMP, mode, ctypes.c_char_p(sock_fprog), unused, unused)
 
 
 def die_with_parent(number: int) -> None:

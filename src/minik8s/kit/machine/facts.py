@@ -28,12 +28,8 @@ PACKAGES = {
     "conntrack": "conntrack",
 }
 """The programs that nodes of the engine oci need, with their packages on Debian and Ubuntu."""
-BASIC_PACKAGES = {
-    **dict.fromkeys(("env", "sleep", "test", "true"), "coreutils"),
-    **dict.fromkeys(("nsenter", "setpriv", "setsid", "unshare"), "util-linux"),
-    "mount": "mount",
-}
-"""The programs with which the engine process starts pods. Fedora's util-linux-core, for example, lacks setpriv."""
+BASIC_PACKAGES = {"env": "coreutils", "setsid": "util-linux"}
+"""The programs with which the engine process starts pods."""
 _ALTERNATIVES = {"runc": "crun"}
 
 # Settings that prevent users from creating namespaces: the value that prevents it, and the one that allows it.
@@ -55,7 +51,6 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     has_apt: bool = True
     has_sudo: bool = True
     is_container: bool = False
-    is_in_user_namespace: bool = False  # as in a container of podman without root
     hides_processes: bool = False  # /proc is mounted with hidepid
     users: int = kernel.ALL_IDS  # how many user IDs this user's containers can have
     has_cgroups: bool = True
@@ -73,7 +68,6 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
 
 def collect_machine_facts(*, tries_container: bool = False) -> MachineFacts:
     """Collect the facts about this machine. Takes a moment, and another one to try a container and the firewall."""
-    setting_files = {name: Path("/proc/sys", name) for name in NAMESPACE_SETTINGS}
     absent_controllers = read_cgroup_facts().unlimited
     unlimited = _find_unlimited_resources(absent_controllers)
     namespaces_error = _namespaces_error()
@@ -84,12 +78,9 @@ def collect_machine_facts(*, tries_container: bool = False) -> MachineFacts:
         missing=[program for program in PACKAGES if not _is_installed(program)],
         missing_basics=[program for program in BASIC_PACKAGES if not _is_installed(program)],
         has_sudo=_is_installed("sudo"),
-        is_in_user_namespace=kernel.is_in_user_namespace(),
         namespaces_error=namespaces_error,
         containers_error=container_error() if tries_container and not namespaces_error else "",
         firewall_command=firewall.find_allow_command() if is_blocked else "",
-        settings={name: path.read_text().strip() for name, path in setting_files.items() if path.exists()},
-        hides_processes=_does_proc_hide_processes(),
         has_cgroups=unlimited is not None,
         unlimited=unlimited or (),
         absent_controllers=absent_controllers,
@@ -100,16 +91,21 @@ def collect_machine_facts(*, tries_container: bool = False) -> MachineFacts:
 
 
 def collect_user_facts() -> MachineFacts:
-    """Collect only the facts about the user, their IDs and the installation of packages, which starts no process."""
-    is_container = any(map(os.path.exists, ("/.dockerenv", "/run/.containerenv")))
+    """Collect only the facts about the user, their IDs, the settings and the packages, which starts no process."""
+    setting_files = {name: Path("/proc/sys", name) for name in NAMESPACE_SETTINGS}
+    facts = MachineFacts(
+        is_container=any(map(os.path.exists, ("/.dockerenv", "/run/.containerenv"))),
+        has_apt=is_apt_installed(),
+        settings={name: path.read_text().strip() for name, path in setting_files.items() if os.access(path, os.R_OK)},
+        hides_processes=_does_proc_hide_processes(),
+    )
     if os.getuid() == 0:
-        return MachineFacts(has_apt=is_apt_installed(), is_container=is_container, users=kernel.mapped_id_count())
-    return MachineFacts(
-        is_container=is_container,
+        return replace(facts, users=kernel.mapped_id_count())
+    return replace(
+        facts,
         user=id_mappings.user_name_of(os.getuid()),
         users=sum(count for *_, count in id_mappings.current_user_mappings().users),
         has_subordinate_ids=id_mappings.granted_mappings() is not None,
-        has_apt=is_apt_installed(),
         first_free_id=id_mappings.first_free_id(),
     )
 

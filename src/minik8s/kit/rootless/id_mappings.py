@@ -71,11 +71,17 @@ def current_user_mappings() -> IdMappings:
     uid = os.getuid()
     gid = os.getgid()
     if uid == 0:
-        return IdMappings(((0, 0, kernel.ALL_IDS),), ((0, 0, kernel.ALL_IDS),))
+        return IdMappings(_own_ranges("uid"), _own_ranges("gid"))
     root_only = IdMappings(((0, uid, 1),), ((0, gid, 1),))
     if not all(map(shutil.which, PROGRAMS.values())):
         return root_only
     return granted_mappings() or root_only
+
+
+def _own_ranges(kind: str) -> tuple[Span, ...]:
+    """Returns all IDs of this process's user namespace, each mapped to itself. The kernel needs its ranges apart."""
+    lines = Path(f"/proc/self/{kind}_map").read_text().splitlines()
+    return tuple(sorted((int(first), int(first), int(count)) for first, _, count in map(str.split, lines)))
 
 
 def granted_mappings() -> IdMappings | None:
@@ -123,8 +129,8 @@ def write_id_mappings(pid: int, ids: IdMappings) -> None:
     if ids.is_root_only:
         Path(f"/proc/{pid}/setgroups").write_text("deny")
     for kind, granted in (("uid", ids.users), ("gid", ids.groups)):
-        if ids.is_root_only or os.getuid() == 0:  # There is one range, which needs no helper program.
-            Path(f"/proc/{pid}/{kind}_map").write_text(" ".join(map(str, granted[0])))
+        if ids.is_root_only or os.getuid() == 0:  # These need no helper program.
+            Path(f"/proc/{pid}/{kind}_map").write_text("\n".join(" ".join(map(str, span)) for span in granted))
             continue
         numbers = [str(number) for span in granted for number in span]
         result = subprocess.run([PROGRAMS[kind], str(pid), *numbers], capture_output=True, text=True, check=False)

@@ -17,9 +17,9 @@ from pathlib import Path
 
 from minik8s.kit.linux.proc_files import read_tcp_sockets
 from minik8s.kit.process.python_command import PYTHON
-from minik8s.node.runtime.engines.mount_namespace import mirror_host_directory
 from minik8s.tools.install import enter_sandbox, hide_files
 from minik8s.tools.install.errors import InstallError
+from minik8s.tools.install.mirrored_files import mirror_host_directory
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,6 @@ import msgspec
 from minik8s.tools.why.causes import Wording
 from minik8s.tools.why.container_settings import ContainerContext, ContainerMount, ContainerSetting
 from minik8s.tools.why.diagnosis import Diagnosis, ShellCommand, quoted_first_line
-from minik8s.tools.why.engine_limits import replaced_image_text
 from minik8s.tools.why.previous_revision import UNDO_ADVICE
 
 _NOT_STARTED = "container {container.name} cannot be started"
@@ -50,8 +49,7 @@ class ContainerFault(Enum):
 
     # It is stopped from outside.
     FAILED_HOOK = Wording(
-        "the postStart hook of container {container.name} fails, so the kubelet stops the container"
-        "{first_line}{engine_note}",
+        "the postStart hook of container {container.name} fails, so the kubelet stops the container{first_line}",
         assumption="the container works without the hook",
     )
     SANDBOX_RESTART = Wording(
@@ -113,5 +111,4 @@ class ContainerFact(msgspec.Struct, frozen=True):
             restart_note=f" ({self.restarts} restarts)" if self.restarts else "",
             early_end_note=f"; {self.early_end_reason}" if self.early_end_reason else "",
             printed_note=f"; it printed: {self.last_words}" if self.last_words else "",
-            engine_note=replaced_image_text(self.container) if self.fault is ContainerFault.FAILED_HOOK else "",
         )

@@ -11,6 +11,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from minik8s.api.documents import Document
+from minik8s.api.refused_containers import REFUSAL
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.scheduler.pod_info import MEMORY
 from minik8s.kubectl.commands.events import last_seen
@@ -19,7 +20,6 @@ from minik8s.tools.why.cluster_objects import ClusterObjects, condition_or_empty
 from minik8s.tools.why.container_faults import ContainerFact, ContainerFault
 from minik8s.tools.why.container_settings import ContainerContext
 from minik8s.tools.why.diagnosis import Diagnosis, current_first
-from minik8s.tools.why.engine_limits import replaced_image_text
 from minik8s.tools.why.environment_variables import diagnose_unexpanded_variables
 from minik8s.tools.why.event_log import event_messages, events_of
 from minik8s.tools.why.log_entries import LogSeverity
@@ -91,9 +91,10 @@ def _diagnose_waiting(container: ContainerContext, status: Document) -> Diagnosi
     waiting = status["state"].get("waiting") or {}
     reason = waiting.get("reason") or ""
     message = waiting.get("message") or ""
+    if REFUSAL in message:
+        cause = message[message.index(REFUSAL) :]
+        return Diagnosis(f"container {container.name} of pod {pod['metadata']['name']} cannot start: {cause}")
     if reason in images.ERRORS:
-        if "is not a program of this machine" in message and _split_command(container):
-            return _missing_program(container).diagnosis()
         pull_errors = [error for error in container.event_messages("Failed") if "pull" in error and ":" in error]
         if "Back-off" in message and pull_errors:
             message = pull_errors[0]
@@ -256,7 +257,7 @@ def _diagnose_exit(container: ContainerContext, status: Document, termination: D
         if to_ready_revision and not cause.fix:
             cause = replace(cause, fix=to_ready_revision, assumption="you want the previous revision back")
         return cause.with_symptom(symptom.cause, advice)
-    why = symptom.cause + (replaced_image_text(container) if fact.exit_code else "")
+    why = symptom.cause
     if to_ready_revision:
         return explained_symptom(Diagnosis(why, to_ready_revision, UNDO_ADVICE), cause)
     fix = undo(is_ready=False)

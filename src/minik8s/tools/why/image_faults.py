@@ -14,7 +14,7 @@ from minik8s.tools.why.diagnosis import Diagnosis, ShellCommand
 from minik8s.tools.why.previous_revision import UNDO_ADVICE
 
 _NEVER = "the image {image} is not on the node, and imagePullPolicy Never forbids pulling it"
-_NOT_PULLED = "the image {image} cannot be pulled{error_note}{need_note}"
+_NOT_PULLED = "the image {image} cannot be pulled{error_note}"
 _LOAD = "minik8s image load {image_argument}"
 _CHECK = "Check that the image {image} exists, and that nodes can reach its registry."
 _ALWAYS = "the imagePullPolicy Always, the default for the tag latest, pulls even an image that is loaded"
@@ -26,11 +26,6 @@ class ImageFault(Enum):
     # The kubelet does not try to pull it.
     NEVER_PULLED = Wording(_NEVER, assumption="a registry has the image")
     NOT_LOADED = Wording(_NEVER + "{namesake_note}", advice=f"Load it: {_LOAD}")
-    NEITHER_LOADED_NOR_IN_PATH = Wording(
-        _NEVER + ". With the default engine, a command needs no image if it is in the PATH of minik8s up, "
-        "/usr/local/bin or /usr/bin{namesake_note}",
-        advice=f"Load it: {_LOAD}",
-    )
     INVALID_NAME = Wording("{image!r} is not a valid image name", assumption="you mean {meant_image}")
 
     # The pull fails.
@@ -68,7 +63,6 @@ class ImageFact(msgspec.Struct, frozen=True):
     image: str
     fix: ShellCommand | None = None
     error: str = ""  # the root cause in the message of the runtime
-    need: str = ""  # why the runtime cannot do without the image, in its words
     meant_image: str = ""
     secret: str = ""
     lacks_secrets: bool = False  # whether the registry denies access, and the pod has no imagePullSecrets
@@ -81,7 +75,6 @@ class ImageFact(msgspec.Struct, frozen=True):
             self.fix,
             image_argument=shlex.quote(self.image),
             error_note=f": {self.error}" if self.error else "",
-            need_note=f" ({self.need})" if self.need else "",
             secrets_note=". The pod has no imagePullSecrets" if self.lacks_secrets else "",
             namesake_note=f". Nodes have {', '.join(self.namesakes[:3])}" if self.namesakes else "",
         )

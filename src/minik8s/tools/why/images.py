@@ -23,7 +23,6 @@ from minik8s.tools.why.spec_edits import APPEND, FieldEdit
 
 ERRORS = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "ImageInspectError")
 _DENIED = re.compile(r"unauthorized|authentication|denied|forbidden|no basic auth|\b40[13]\b", re.IGNORECASE)
-_NEED = re.compile(r" \((the image is needed because .*)\)$", re.DOTALL)
 
 
 class _ImageUse(NamedTuple):
@@ -55,9 +54,7 @@ def _forbidden_pull(use: _ImageUse, objects: ClusterObjects) -> ImageFact:
     image = use.container["image"]
     if not runs_in_minik8s(use.pod, objects):
         return ImageFact(ImageFault.NEVER_PULLED, image, use.change_command("imagePullPolicy", "IfNotPresent"))
-    may_run_without_image = use.container.get("command") and "+programs" in runtime_of(node_of_pod(use.pod, objects))
-    fault = ImageFault.NEITHER_LOADED_NOR_IN_PATH if may_run_without_image else ImageFault.NOT_LOADED
-    return ImageFact(fault, image, namesakes=_namesakes(image, _known_images(objects)))
+    return ImageFact(ImageFault.NOT_LOADED, image, namesakes=_namesakes(image, _known_images(objects)))
 
 
 def _invalid_name(use: _ImageUse) -> ImageFact:
@@ -68,9 +65,7 @@ def _invalid_name(use: _ImageUse) -> ImageFact:
 
 
 def _failed_pull(image: str, message: str) -> ImageFact:
-    need = _NEED.search(message)
-    error = _root_cause(_NEED.sub("", message))
-    return ImageFact(ImageFault.FAILED_PULL, image, error=error, need=need[1] if need else "")
+    return ImageFact(ImageFault.FAILED_PULL, image, error=_root_cause(message))
 
 
 def _cause_of_failed_pull(use: _ImageUse, message: str, objects: ClusterObjects) -> ImageFact:

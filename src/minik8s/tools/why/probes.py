@@ -9,7 +9,7 @@ from minik8s.tools.why.cluster_objects import LOG_END
 from minik8s.tools.why.connections import target_port
 from minik8s.tools.why.container_settings import ContainerContext
 from minik8s.tools.why.diagnosis import Diagnosis, hint_diagnosis, quoted_first_line
-from minik8s.tools.why.engine_limits import FREE_PORT_ADVICE, replaced_image_text
+from minik8s.tools.why.engine_limits import FREE_PORT_ADVICE
 from minik8s.tools.why.label_selectors import selects
 from minik8s.tools.why.log_errors import current_errors
 from minik8s.tools.why.observations import listeners_of, listeners_text, open_address
@@ -91,8 +91,6 @@ def _diagnose_program_behind_probe(container: ContainerContext, failure: _ProbeF
         why += f". The pod {listeners_text(listeners)}"
     elif "statuscode: 5" in failure.message:
         cause = diagnose_program(container)
-    if container.spec[failure.field].get("exec"):
-        why += replaced_image_text(container)
     return explained_symptom(Diagnosis(why, container.change_command(*edits), advice, assumption=assumption), cause)
 
 

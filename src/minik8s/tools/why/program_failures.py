@@ -16,8 +16,6 @@ from minik8s.tools.why.diagnosis import DetailsTable, Diagnosis, unknown_diagnos
 from minik8s.tools.why.engine_limits import (
     diagnose_ignored_fs_group,
     diagnose_missing_users,
-    diagnose_replaced_image,
-    diagnose_separate_localhost,
 )
 from minik8s.tools.why.environment_variables import (
     diagnose_quoted_values,
@@ -41,7 +39,6 @@ Check = Callable[[ContainerContext], Diagnosis | None]
 LOG_CHECKS: Sequence[Check] = (
     diagnose_missing_users,
     diagnose_ignored_fs_group,
-    diagnose_separate_localhost,
     diagnose_api_access,
     diagnose_service_links,
     diagnose_unexpanded_variables,
@@ -52,7 +49,6 @@ LOG_CHECKS: Sequence[Check] = (
     diagnose_unset_variables,
     diagnose_failed_connections,
     diagnose_architecture,
-    diagnose_replaced_image,
     diagnose_secret_values,
     diagnose_passwords,
 )

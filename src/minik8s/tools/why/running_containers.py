@@ -9,7 +9,7 @@ from minik8s.tools.why.connections import diagnose_failed_connections
 from minik8s.tools.why.container_settings import ContainerContext
 from minik8s.tools.why.data_beside_claim import diagnose_data_beside_claim
 from minik8s.tools.why.diagnosis import Diagnosis, EffectOnRequests
-from minik8s.tools.why.engine_limits import diagnose_ignored_fields, diagnose_ignored_user, replaced_image_text
+from minik8s.tools.why.engine_limits import diagnose_ignored_fields
 from minik8s.tools.why.environment_variables import diagnose_outdated_values
 from minik8s.tools.why.log_errors import current_errors
 from minik8s.tools.why.mounted_paths import diagnose_unused_volumes
@@ -43,7 +43,7 @@ def diagnose_running_containers(pod: Document, objects: ClusterObjects) -> Diagn
 
     containers = [ContainerContext(pod, spec["name"], objects) for spec in pod["spec"]["containers"]]
     for container in containers:
-        if ignored := diagnose_ignored_user(container) or diagnose_ignored_fields(container):
+        if ignored := diagnose_ignored_fields(container):
             return ignored.with_symptom(worst.cause) if worst else ignored
     unused = diagnose_unused_volumes(containers[0])
     hint = unused.as_hint() if unused else None
@@ -81,7 +81,6 @@ def diagnose_running_init_container(pod: Document, status: Document, objects: Cl
     if is_endless:
         why += "; its command keeps running, but without the restartPolicy Always it is no sidecar"
     advice = "The other containers start after it. If it should keep running, give it the restartPolicy Always."
-    why += replaced_image_text(container)
     return Diagnosis(why, advice=f"{advice} {container.log_advice()}", starting_until_s=0.0 if is_endless else inf)
 
 

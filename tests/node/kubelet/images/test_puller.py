@@ -33,13 +33,12 @@ class Runtime(CriClient):
         self.id = ""
         self.error = "denied"
         self.progress = ""
-        self.program = ""
         self.sources = ("r.io/private",)
         self.is_free = asyncio.Event()
         self.is_free.set()
 
-    async def image_status(self, image, command=None):
-        return ImageView(self.id, 1234, self.program, sources=self.sources)
+    async def image_status(self, image):
+        return ImageView(self.id, 1234, sources=self.sources)
 
     async def image_sizes_and_used_ids(self):
         return {self.id: 1234}, set()
@@ -47,7 +46,7 @@ class Runtime(CriClient):
     async def pull_progress(self, image):
         return self.progress
 
-    async def pull_image(self, image, sandbox, login=None, command=None):
+    async def pull_image(self, image, sandbox, login=None):
         await self.is_free.wait()
         if login is None or login.username != "user":
             raise CriError("UNKNOWN", self.error)
@@ -188,15 +187,6 @@ def test_pull_events_report_progress_and_size(tmp_path):
     )
 
 
-@pytest.mark.parametrize("policy", ["Always", "IfNotPresent"])
-def test_container_that_runs_a_host_program_gets_an_event(tmp_path, policy):
-    scene = Scene(tmp_path)
-    scene.runtime.id, scene.runtime.program = "sha256:3", "sh"
-    assert scene.ask("user", policy=policy)
-    message = f'Container runs "sh", a program of this machine, and not the image "{IMAGE}"'
-    assert (scene.events.reasons[-1], scene.events.messages[-1]) == ("Pulled", message)
-
-
 @pytest.mark.parametrize(
     ("image", "error"),
     [
@@ -211,16 +201,3 @@ def test_invalid_image_name_is_never_pulled(tmp_path, image, error):
     assert caught.value.reason == "InvalidImageName"
     message = f'Failed to apply default image tag "{image}": couldn\'t parse image name "{image}": {error}'
     assert scene.events.messages == [message, "Error: InvalidImageName"]
-
-
-def test_image_that_could_not_be_pulled_is_tried_again_for_the_next_container(tmp_path):
-    class WithoutImage(Runtime):
-        async def image_status(self, image, command=None):
-            return ImageView("sha256:3", 1, "sh", "/bin/sh", "no such host")
-
-    scene = Scene(tmp_path)
-    scene.puller = msgspec.structs.replace(scene.puller, cri=WithoutImage())
-    assert scene.ask("user")
-    assert scene.events.reasons == ["Pulling", "Pulled"]
-    assert scene.events.messages[-1].endswith("is /bin/sh. The image would run if it could be pulled: no such host")
-    assert scene.ask(policy="Never") == "sha256:3"

@@ -134,7 +134,6 @@ def test_simulated_pod_neither_needs_nor_creates_paths_of_this_machine(tmp_path)
         pytest.param(ImageView("i", uid=77), {"runAsUser": 0}, (0, ""), id="runAsUser 0"),
         pytest.param(ImageView("i", uid=0), {}, (0, ""), id="USER 0"),
         pytest.param(ImageView("i"), {"runAsGroup": 5}, (0, ""), id="a group without a user"),
-        pytest.param(ImageView("i", program="sh", uid=0), {"runAsGroup": 5}, (None, ""), id="a program of the machine"),
     ],
 )
 def test_runtime_gets_the_user_of_the_image_without_its_group(tmp_path, image, security, user):
@@ -145,17 +144,6 @@ def test_runtime_gets_the_user_of_the_image_without_its_group(tmp_path, image, s
     asyncio.run(launcher_in(tmp_path, cri=cri)._create_container(pod, container, "s", config, None))
     sent = cri.create_container.await_args.args[1].linux.security_context
     assert (sent.run_as_user.value if sent.HasField("run_as_user") else None, sent.run_as_username) == user
-
-
-@pytest.mark.parametrize(("volume", "reasons"), [("data", ["NoMountNamespaces"]), ("kube-api-access-x", [])])
-def test_pod_is_warned_if_its_own_volumes_cannot_be_mounted(tmp_path, volume, reasons):
-    cri = AsyncMock(**{"image_status.return_value": ImageView("i"), "unenforced_security_fields.return_value": []})
-    pod = api_pod(containers=[{"name": "c", "image": "i", "volumeMounts": [{"name": volume, "mountPath": "/data"}]}])
-    container = pod.spec.containers[0]
-    config = cri_configs.container_config(pod, container, 0, {}, [], profiles=tmp_path, host=HostResources())
-    launcher = launcher_in(tmp_path, cri=cri, runtime=lambda: Mock(warnings=[("NoMountNamespaces", "why")]))
-    asyncio.run(launcher._create_container(pod, container, "s", config, None))
-    assert [call.args[2] for call in launcher.events.event.call_args_list] == reasons
 
 
 @pytest.mark.parametrize(("code", "reason"), [(403, "Forbidden"), (503, "ServiceUnavailable")])

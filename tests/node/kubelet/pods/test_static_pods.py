@@ -24,7 +24,7 @@ spec:
   terminationGracePeriodSeconds: 2
   containers:
   - name: c
-    image: example.org/none:1
+    image: any
     command: [sh, -c, "trap exit TERM; echo {word}; sleep 1000 & wait"]
 """
 
@@ -54,7 +54,7 @@ def test_static_pods_run_without_an_api_server_and_are_mirrored_later(tmp_path):
             put(w, "a-bad.yaml", "kind: [")
             put(w, "web.yaml", f"\ufeff{YAML.format(word='one')}---\nkind: Other\n")  # The first document counts.
             other = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "other"}}
-            only = {"name": "c", "image": "example.org/none:1", "command": ["sh", "-c", "echo json; exec sleep 1000"]}
+            only = {"name": "c", "image": "any", "command": ["sh", "-c", "echo json; exec sleep 1000"]}
             put(w, "other.json", json.dumps(other | {"spec": {"containers": [only]}}))
 
             async def run(*words: str) -> None:

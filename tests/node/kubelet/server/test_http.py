@@ -6,6 +6,7 @@ import pytest
 from minik8s.kit.crypto.tls import client_context
 from tests.helpers.waiting import until
 from tests.node.kubelet.world import World, container_state, is_ready
+from tests.node.runtime.process import files_of
 
 pytestmark = pytest.mark.long
 
@@ -43,7 +44,7 @@ def test_logs_are_served_only_to_the_api_server(node):
             async with session.get(url + "?follow=true", ssl=context) as response:
                 assert await response.content.readline() == b"one\n"
                 container = container_state(pod).containerID.removeprefix("minik8s://")
-                (node.home / "root/containers" / container / "rootfs/go").touch()
+                (files_of(node.home / "root/containers" / container) / "go").touch()
                 assert await response.content.read() == b"two\nthree\n"
             stranger = client_context(w.authority.issue("stranger", user="someone"))
             async with session.get(url, ssl=stranger) as response:

@@ -7,6 +7,7 @@ import pytest
 from minik8s.api.core_v1 import PODS
 from minik8s.kit.net.upgrade import UpgradeRefused
 from tests.node.kubelet.world import World, in_phase, is_ready
+from tests.node.runtime.process import listen_in_pod
 from tests.node.runtime.streaming.client import connected, remote_command
 
 pytestmark = pytest.mark.long
@@ -33,7 +34,9 @@ def test_exec_attach_and_port_forward_reach_the_container_through_the_kubelet(no
             writer.write(b"hello from the pod")
             writer.close()
 
-        async with await asyncio.start_server(answer, pod.status.podIP, 0) as server:
+        container = pod.status.containerStatuses[0].containerID.partition("://")[2]
+        listener = listen_in_pod(node.home, container, pod.status.podIP)
+        async with await asyncio.start_server(answer, sock=listener) as server:
             port = server.sockets[0].getsockname()[1]
             async with connected(f"{base}/portForward/default/web", "portforward.k8s.io", tls=tls) as connection:
                 about = {"port": str(port), "requestID": "0"}
@@ -50,7 +53,7 @@ def test_ephemeral_container_can_be_attached_to_a_running_pod(node):
     async def scenario(w: World):
         await w.create("web", "sleep", "1000")
         await w.wait("web", is_ready)
-        debugger = {"name": "debugger", "image": "x", "command": ["sh"], "stdin": True, "tty": True}
+        debugger = {"name": "debugger", "image": "any", "command": ["sh"], "stdin": True, "tty": True}
         patch = {"spec": {"ephemeralContainers": [debugger | {"targetContainerName": "c"}]}}
         await w.client.patch(PODS, "web", patch, namespace="default", subresource="ephemeralcontainers")
 

@@ -17,12 +17,13 @@ from tests.helpers.waiting import until
 
 
 @pytest.mark.parametrize("has_terminal", [False, True])
-def test_cancelled_container_start_leaves_no_process(tmp_path, has_terminal):
+def test_cancelled_container_start_leaves_no_process(tmp_path, monkeypatch, has_terminal):
     async def main() -> None:
         shim.make_pipes(tmp_path, has_stdin=False, has_terminal=has_terminal)
         # The program waits to begin until somebody writes here.
         os.mkfifo(tmp_path / "gate")
-        task = ExecSpec(["/bin/sleep", "1000"], tmp_path, {}, arrange='read -r _ <"$dir/gate"')
+        monkeypatch.setattr(shim, "_CHILD", shim._CHILD.replace("cd --", 'read -r _ <"$dir/gate"; cd --'))
+        task = ExecSpec(["/bin/sleep", "1000"], tmp_path, {})
         starting = asyncio.create_task(launch(tmp_path, task, has_terminal=has_terminal))
         child = await until(lambda: read_process_identity(tmp_path / "pid"))
         owner = read_process_identity(tmp_path / "shim")

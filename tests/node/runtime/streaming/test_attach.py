@@ -75,7 +75,7 @@ def test_attach_works_with_a_terminal(shared):
                 b"until [ \"$(stty size)\" = '30 100' ]; do :; done; tty; echo $TERM; exit 7\n", is_all=False
             )
             text = await attached.read()
-            assert re.search(rb"/dev/pts/\d+\r\nxterm\r\n", text), text
+            assert re.search(rb"/dev/console\r\nxterm\r\n", text), text
             assert (await attached.status())["status"] == "Success"
 
     shared.run(scenario, "sh", stdin=True, tty=True)

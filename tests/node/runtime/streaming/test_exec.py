@@ -19,7 +19,7 @@ from minik8s.node.runtime.engines.terminal import pack_window_size
 from minik8s.node.runtime.streaming import exec as exec_session
 from minik8s.node.runtime.streaming.exec import TerminalResizer
 from tests.helpers.waiting import until
-from tests.node.runtime.process import host_pid, is_alive
+from tests.node.runtime.process import files_of, host_pid, is_alive
 from tests.node.runtime.streaming.client import connected, remote_command
 
 pytestmark = pytest.mark.long
@@ -28,7 +28,7 @@ ON_TERMINAL = StreamOptions(stdin=True, stderr=False, tty=True)
 
 
 def root(runtime, container: str) -> Path:
-    return runtime.home / "root/containers" / container / "rootfs"
+    return files_of(runtime.home / "root/containers" / container)
 
 
 def test_exec_inherits_the_container_env_and_working_directory(shared):
@@ -60,10 +60,8 @@ def test_missing_command_is_reported(shared):
         async with remote_command(url, "stdout", "stderr") as command:
             status = await command.status()
             assert (status["status"], status["reason"]) == ("Failure", "InternalError")
-            assert status["message"] == (
-                'Internal error occurred: error executing command in container: exec: "nonesuch": '
-                "executable file not found in $PATH"
-            )
+            assert status["message"].endswith("error executing command in container: failed to exec in container")
+            assert b'exec: "nonesuch": executable file not found in $PATH' in await command.read("stderr")
 
     shared.run(scenario)
 
@@ -124,7 +122,9 @@ def test_exec_shell_with_a_tty_exits_when_the_client_disconnects(shared):
     async def scenario(runtime, container):
         url = await runtime.client.exec_url(container, ["sh", "-c", "echo $$; exec sh"], ON_TERMINAL)
         async with remote_command(url, "stdin", "stdout", "resize") as command:
-            pid = host_pid(root(runtime, container).parent, int((await command.read_until(b"\r\n")).split()[0]))
+            pid = host_pid(
+                runtime.home / "root/containers" / container, int((await command.read_until(b"\r\n")).split()[0])
+            )
 
         async def is_gone() -> bool:
             return not is_alive(pid)

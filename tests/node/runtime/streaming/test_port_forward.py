@@ -5,20 +5,21 @@ import contextlib
 
 import pytest
 
+from tests.node.runtime.process import listen_in_pod
 from tests.node.runtime.streaming.client import dial, forwarding, read_all
 
 pytestmark = pytest.mark.long
 
 
 @contextlib.asynccontextmanager
-async def echoing(address: str):
+async def echoing(runtime, container: str, address: str):
     """The port of a server that says back, in capitals, what it has heard, once it has heard all."""
 
     async def answer(reader, writer):
         writer.write((await reader.read(-1)).upper())
         writer.close()
 
-    async with await asyncio.start_server(answer, address, 0) as server:
+    async with await asyncio.start_server(answer, sock=listen_in_pod(runtime.home, container, address)) as server:
         yield server.sockets[0].getsockname()[1]
 
 
@@ -32,7 +33,11 @@ def test_port_forward_handles_concurrent_connections_with_half_close(shared):
             assert await read_all(data) == text.upper()
             assert await read_all(error) == b""
 
-        async with forwarding(runtime) as (connection, address), echoing(address) as port, asyncio.TaskGroup() as group:
+        async with (
+            forwarding(runtime) as (connection, address),
+            echoing(runtime, container, address) as port,
+            asyncio.TaskGroup() as group,
+        ):
             for number in range(20):
                 group.create_task(talk(connection, port, number))
 
@@ -41,7 +46,7 @@ def test_port_forward_handles_concurrent_connections_with_half_close(shared):
 
 def test_data_and_error_streams_can_be_opened_concurrently(shared):
     async def scenario(runtime, container):
-        async with forwarding(runtime) as (connection, address), echoing(address) as port:
+        async with forwarding(runtime) as (connection, address), echoing(runtime, container, address) as port:
             about = {"port": str(port), "requestID": "7"}
             opening = (connection.open_stream(about | {"streamType": kind}) for kind in ("data", "error"))
             data, _ = await asyncio.gather(*opening)
@@ -62,7 +67,7 @@ def test_error_stream_ends_empty_when_the_pod_closes_the_connection(shared):
 
         async with (
             forwarding(runtime) as (connection, address),
-            await asyncio.start_server(greet, address, 0) as server,
+            await asyncio.start_server(greet, sock=listen_in_pod(runtime.home, container, address)) as server,
         ):
             data, error = await dial(connection, server.sockets[0].getsockname()[1])
             assert (await read_all(data), await read_all(error)) == (b"hello", b"")

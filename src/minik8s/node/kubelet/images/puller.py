@@ -21,7 +21,7 @@ from minik8s.node.kubelet.images.pull_records import PullRecords
 from minik8s.node.kubelet.images.pull_secrets import RegistryLogin
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.lifecycle.plan import PULL_ERROR
-from minik8s.node.kubelet.runtime.cri import ContainerCommand, CriClient, CriError
+from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.node.kubelet.runtime.runtime_view import ImageView
 from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference
 from minik8s.node.kubelet.spec.pod_containers import container_field_path, event_reference
@@ -58,8 +58,8 @@ class _ImageEvents(msgspec.Struct, frozen=True):
         self.recorder.event(event_reference(self.pod), type_, reason, message, field_path=path)
 
     def record_pulled(self, view: ImageView, message: str) -> None:
-        self.record(NORMAL, "Pulled", _unused_image_message(self.image, view) or message)
-        if self.container and view.has_only_root and not view.program:  # No warning: many images need no other user.
+        self.record(NORMAL, "Pulled", message)
+        if self.container and view.has_only_root:  # No warning: many images need no other user.
             self.record(NORMAL, "OnlyRootUser", f"The image has no user but root on this node. {ROOT_ONLY_REMEDY}")
 
 
@@ -79,21 +79,19 @@ class ImagePuller(msgspec.Struct, frozen=True):
         policy: str,
         sandbox: PodSandboxConfig,
         container: str = "",
-        command: ContainerCommand | str | None = None,
     ) -> str:
         """Makes an image available to a pod, and returns its id; "" if the runtime stores no images. Raises
         LaunchError.
 
-        Events are about `container`, or about the pod if it is empty. `command` is as in `cri.image_spec`.
+        Events are about `container`, or about the pod if it is empty.
         """
         events = _ImageEvents(self.events, pod, container, image)
         _check_image_name(image, events)
         try:
             logins = None
             # With the policy Always, the image counts as absent: an empty id.
-            view = ImageView("") if policy == "Always" else await self.cri.image_status(image, command)
-            # An image that could not be pulled for an earlier container is tried again.
-            if view.id and (policy == "Never" or not view.pull_error):
+            view = ImageView("") if policy == "Always" else await self.cri.image_status(image)
+            if view.id:
                 logins = await self._read_registry_credentials(pod, image)
                 if await self._may_use_present_image(image, view, logins):
                     message = f'Container image "{image}" already present on machine and can be accessed by the pod'
@@ -108,7 +106,7 @@ class ImagePuller(msgspec.Struct, frozen=True):
             events.record(NORMAL, "Pulling", f'Pulling image "{image}"')
             if logins is None:
                 logins = await self._read_registry_credentials(pod, image)
-            return await self._pull_and_report(image, sandbox, logins, command, events)
+            return await self._pull_and_report(image, sandbox, logins, events)
         except CriError as error:
             reason, message = _waiting_reason_and_message(image, error.message)
             is_runtime_away = error.code == "UNAVAILABLE"
@@ -129,7 +127,6 @@ class ImagePuller(msgspec.Struct, frozen=True):
         image: str,
         sandbox: PodSandboxConfig,
         logins: Sequence[RegistryLogin],
-        command: ContainerCommand | str | None,
         events: _ImageEvents,
     ) -> str:
         """Pulls an image, with events about the progress and the result. Returns the image's id. Raises CriError."""
@@ -137,13 +134,13 @@ class ImagePuller(msgspec.Struct, frozen=True):
         started_at_s = loop.time()
         progress_reports = asyncio.create_task(self._report_progress(image, events))
         try:
-            image_id = await self._pull_image(image, sandbox, logins, command)
+            image_id = await self._pull_image(image, sandbox, logins)
         finally:
             progress_reports.cancel()
         elapsed_ms = round((loop.time() - started_at_s) * 1000)
         duration = format_duration(elapsed_ms * 10**6)
 
-        view = await self.cri.image_status(image, command)
+        view = await self.cri.image_status(image)
         message = f'Successfully pulled image "{image}" in {duration} ({duration} including waiting). '
         message += f"Image size: {view.size_bytes} bytes."
         events.record_pulled(view, message)
@@ -163,7 +160,6 @@ class ImagePuller(msgspec.Struct, frozen=True):
         image: str,
         sandbox: PodSandboxConfig,
         logins: Sequence[RegistryLogin],
-        command: ContainerCommand | str | None,
     ) -> str:
         """Pulls with the first login that works, or without credentials if there are none. Returns the image's id.
         Raises CriError.
@@ -176,7 +172,7 @@ class ImagePuller(msgspec.Struct, frozen=True):
             note = await asyncio.to_thread(self.records.note_pull, repository, present)
         for number, login in enumerate(attempts, 1):
             try:
-                image_id = await self.cri.pull_image(image, sandbox, login and login.auth, command)
+                image_id = await self.cri.pull_image(image, sandbox, login and login.auth)
             except CriError as error:
                 if error.code in _UNKNOWN_OUTCOMES:
                     note = None  # It stays, because the image may have arrived.
@@ -212,18 +208,6 @@ def _check_image_name(image: str, events: _ImageEvents) -> None:
         events.record(WARNING, "InspectFailed", message)
         events.record(WARNING, "Failed", "Error: InvalidImageName")
         raise LaunchError("InvalidImageName", message) from error
-
-
-def _unused_image_message(image: str, view: ImageView) -> str:
-    """Returns the message for a container that runs a program of the host instead of its image; "" for all others."""
-    if not view.program:
-        return ""
-    message = f'Container runs "{view.program}", a program of this machine, and not the image "{image}"'
-    if view.program_file not in ("", view.program):
-        message += f". The program is {view.program_file}"
-    if view.pull_error:
-        message += f". The image would run if it could be pulled: {view.pull_error}"
-    return message
 
 
 def _waiting_reason_and_message(image: str, message: str) -> tuple[str, str]:

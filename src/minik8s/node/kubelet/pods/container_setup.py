@@ -4,6 +4,7 @@ launcher.py calls these steps in order. The pure functions in `spec` and cri_con
 """
 
 import asyncio
+import re
 from collections.abc import Mapping, Sequence
 
 import msgspec
@@ -17,7 +18,6 @@ from minik8s.node.kubelet.images.puller import ImagePuller
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods import cri_configs, host_path_setup, machine_processes, termination_message
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
-from minik8s.node.kubelet.runtime.cri import ContainerCommand, image_spec
 from minik8s.node.kubelet.spec import env, security
 from minik8s.node.kubelet.volumes import volumes
 from minik8s.wire.cri.api_pb2 import (
@@ -77,8 +77,6 @@ async def container_config(
         devices=devices,
         cdi_devices=[*claimed_cdi_ids, *allocation.cdi_ids],
     )
-    image = image_spec(container.image or "", container_command(container))
-    config.image.annotations.update(image.annotations)
     config.annotations.update(allocation.annotations | dict(config.annotations))  # Those of the kubelet win.
     return config
 
@@ -92,8 +90,6 @@ async def create_container(
     sandbox: PodSandboxConfig,
 ) -> str:
     """Creates a container, and warns of security settings that have no effect. Returns its id. Raises CriError."""
-    if security.must_not_be_root(pod, container):
-        config.annotations["minik8s.io/run-as-non-root"] = "true"
     if node.files and node.files.isolation and machine_processes.can_enter(pod, config):
         config.annotations[machine_processes.WITHOUT_PTRACE] = "true"
         node.warn(pod, "MachineProcessesProtected", machine_processes.WARNING, container)
@@ -102,23 +98,15 @@ async def create_container(
     await _add_image_user(node, container, config.linux.security_context)
     container_id = await node.cri.create_container(sandbox_id, config, sandbox)
     await _warn_of_unenforced_security(node, pod, container, container_id)
-    _warn_of_missing_mount_namespaces(node, pod, container)
     return container_id
 
 
 async def _warn_of_unenforced_security(node: LaunchContext, pod: Pod, container: Container, container_id: str) -> None:
     specified = security.specified_fields(pod, container)
     unenforced = await node.cri.unenforced_security_fields(container_id) if specified else []
-    if fields := [field for field in unenforced if field.partition(".")[0] in specified]:
+    if fields := [field for field in unenforced if re.split(r"\W", field)[0] in specified]:
         message = f"This node's engine does not enforce these fields of securityContext: {', '.join(fields)}"
         node.warn(pod, "SecurityContextNotEnforced", message, container)
-
-
-def _warn_of_missing_mount_namespaces(node: LaunchContext, pod: Pod, container: Container) -> None:
-    # Nearly every pod has the volume with its token, which the event of the node covers.
-    has_volumes = any(not mount.name.startswith("kube-api-access-") for mount in container.volumeMounts or ())
-    if has_volumes and (warning := dict(node.runtime().warnings).get("NoMountNamespaces")):
-        node.warn(pod, "NoMountNamespaces", warning, container)
 
 
 async def pull_image_volumes(
@@ -149,16 +137,6 @@ async def container_environment(
         addresses=node.field_ref_addresses(pod_ips),
         files=await asyncio.to_thread(volumes.read_env_files, home, pod, container) if has_files else {},
     )
-
-
-def container_command(container: Container) -> ContainerCommand:
-    """Returns how a container's command line begins."""
-    words = container.command or container.args or [""]
-    program = words[0]
-    mount_paths = [mount.mountPath or "" for mount in container.volumeMounts or ()]
-    is_in_volume = any(program == path or program.startswith(path.rstrip("/") + "/") for path in mount_paths)
-    is_variable = program.startswith("$(")
-    return ContainerCommand(program, is_argument=not container.command, is_in_pod=is_variable or is_in_volume)
 
 
 async def _volume_mounts(
@@ -203,8 +181,8 @@ async def _add_image_user(node: LaunchContext, container: Container, context: Li
     """
     if context.HasField("run_as_user"):
         return
-    image = await node.cri.image_status(container.image or "", container_command(container))
-    if image.program or image.is_stub:
+    image = await node.cri.image_status(container.image or "")
+    if image.is_stub:
         return
     if image.username:
         context.run_as_username = image.username

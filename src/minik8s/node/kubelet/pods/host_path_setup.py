@@ -109,7 +109,7 @@ async def locate_mounts(
         )
     logs = system_logs_place(node.files)
     log_volumes = {volume.name for volume in volumes if volume.hostPath and Path(volume.hostPath.path) == logs}
-    if log_volumes and node.files and "NoMountNamespaces" not in dict(node.runtime().warnings):
+    if log_volumes and node.files:
         parts = await asyncio.to_thread(compose_system_logs, node.files)
         for name, path in parts.items():
             volumes.append(Volume(name=f"/{name}", hostPath=HostPathVolumeSource(path=str(path))))

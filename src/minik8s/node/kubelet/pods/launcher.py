@@ -94,8 +94,7 @@ class PodLauncher(LaunchContext, frozen=True):
         sandbox, _ = await self._sandbox_config(pod, attempt=0)
         puller = self._image_puller
         image = container.image or ""
-        command = container_setup.container_command(container)
-        await puller.ensure_image(pod, image, container.imagePullPolicy or "", sandbox, container.name, command)
+        await puller.ensure_image(pod, image, container.imagePullPolicy or "", sandbox, container.name)
         volume_images = await container_setup.pull_image_volumes(puller, pod, container, sandbox)
 
         if container.volumeMounts and is_ephemeral(pod, container.name):
@@ -104,7 +103,7 @@ class PodLauncher(LaunchContext, frozen=True):
 
         try:
             if security.must_not_be_root(pod, container):
-                uid, username = await self.cri.image_user(image, command)
+                uid, username = await self.cri.image_user(image)
                 security.check_run_as_non_root(pod, container, uid, username)
             options = await self._run_options(pod, container, attempt, pod_ips, volume_images)
         except (ContainerConfigError, volumes.VolumeError, OSError) as error:

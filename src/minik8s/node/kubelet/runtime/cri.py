@@ -73,28 +73,6 @@ class StreamOptions(msgspec.Struct, frozen=True):
     tty: bool = False
 
 
-class ContainerCommand(msgspec.Struct, frozen=True):
-    """How a container's command line begins. Our runtime decides by it whether the container needs its image."""
-
-    first_word: str  # "": the image defines the command line
-    is_argument: bool = False  # the container has `args`, but no `command`
-    is_in_pod: bool = False  # the word is a path in a volume, or begins with a variable
-
-
-def image_spec(image: str, command: ContainerCommand | str | None) -> cri.ImageSpec:
-    """Returns an image, with its container's command or the first word of it; None if it is not for a container."""
-    spec = cri.ImageSpec(image=image)
-    if command is None:
-        return spec
-    command = ContainerCommand(command) if isinstance(command, str) else command
-    spec.annotations["minik8s.io/command"] = command.first_word
-    if command.is_argument:
-        spec.annotations["minik8s.io/command-is-argument"] = "true"
-    if command.is_in_pod:
-        spec.annotations["minik8s.io/command-is-in-pod"] = "true"
-    return spec
-
-
 class CriClient:
     """Calls the container runtime of a node through CRI: the one at `endpoint`, unless a connection is given."""
 
@@ -205,17 +183,14 @@ class CriClient:
     async def remove_sandbox(self, sandbox_id: str) -> None:
         await self._call(cri.RemovePodSandboxRequest(pod_sandbox_id=sandbox_id), WORK_TIMEOUT_S)
 
-    async def image_status(self, image: str, command: ContainerCommand | str | None = None) -> ImageView:
-        """Returns the image with that name or id. `command` is as in `image_spec`."""
-        response: cri.ImageStatusResponse = await self._call(cri.ImageStatusRequest(image=image_spec(image, command)))
+    async def image_status(self, image: str) -> ImageView:
+        """Returns the image with that name or id."""
+        response: cri.ImageStatusResponse = await self._call(cri.ImageStatusRequest(image=cri.ImageSpec(image=image)))
         status = response.image
         annotations = status.spec.annotations
         return ImageView(
             status.id,
             status.size,
-            program=annotations.get("minik8s.io/program", ""),
-            program_file=annotations.get("minik8s.io/program-file", ""),
-            pull_error=annotations.get("minik8s.io/pull-error", ""),
             is_stub="minik8s.io/stub" in annotations,
             has_only_root="minik8s.io/only-root" in annotations,
             uid=status.uid.value if status.HasField("uid") else None,
@@ -241,9 +216,9 @@ class CriClient:
             return None
         return "systemd" if response.linux.cgroup_driver == cri.CgroupDriver.SYSTEMD else "cgroupfs"
 
-    async def image_user(self, image: str, command: ContainerCommand | str | None = None) -> tuple[int | None, str]:
+    async def image_user(self, image: str) -> tuple[int | None, str]:
         """Returns the user of an image's program: a number, or a name from the image."""
-        request = cri.ImageStatusRequest(image=image_spec(image, command))
+        request = cri.ImageStatusRequest(image=cri.ImageSpec(image=image))
         response: cri.ImageStatusResponse = await self._call(request)
         status = response.image
         # As upstream: an image without a user runs as root.
@@ -255,10 +230,9 @@ class CriClient:
         image: str,
         sandbox: cri.PodSandboxConfig,
         login: cri.AuthConfig | None = None,
-        command: ContainerCommand | str | None = None,
     ) -> str:
         """Pulls an image, and returns the runtime's reference to it."""
-        request = cri.PullImageRequest(image=image_spec(image, command), sandbox_config=sandbox, auth=login)
+        request = cri.PullImageRequest(image=cri.ImageSpec(image=image), sandbox_config=sandbox, auth=login)
         response: cri.PullImageResponse = await self._call(request, None)  # As upstream, a pull may take any time.
         return str(response.image_ref)
 

@@ -37,13 +37,10 @@ class ContainerView(msgspec.Struct, frozen=True):
 
 
 class ImageView(msgspec.Struct, frozen=True):
-    """What the runtime has under an image name: an image, or a program of the host that runs instead."""
+    """What the runtime has under an image name."""
 
     id: str  # "": there is none
     size_bytes: int = 0  # compressed size, as in its registry
-    program: str = ""  # program of the host that the container runs instead of the image
-    program_file: str = ""  # where that program was found; "": only the pod can tell
-    pull_error: str = ""  # why the image is missing, if the program runs only for this reason
     is_stub: bool = False  # the runtime has only recorded its name
     uid: int | None = None  # of the image's user, if that is a number
     username: str = ""  # of the image's user, if that is a name

@@ -12,9 +12,9 @@ from minik8s.node.runtime.state import RuntimeStateStore
 
 
 def _make_process_engine(state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> Engine:
-    from minik8s.node.runtime.engines.process_or_image import create_process_engine
+    from minik8s.node.runtime.engines.process import ProcessEngine
 
-    return create_process_engine(state, options, clock)
+    return ProcessEngine(state, options, clock)
 
 
 def _make_oci_engine(state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> Engine:

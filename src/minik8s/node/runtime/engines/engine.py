@@ -87,7 +87,8 @@ class EngineOptions(msgspec.Struct, frozen=True):
     """The settings of a runtime's engine, from the command line of `minik8s runtime`. They apply to all containers."""
 
     mount_namespaces: bool | None = None
-    """Whether containers of the engine `process` have mount namespaces; None: if the host allows it."""
+    """Whether containers of the engine `process` have namespaces; None: if the host allows it."""
+    allows_unconfined: bool = False  # whether the image `any` also runs with neither namespaces nor Landlock
     cni_bin_dir: Path = Path("/usr/lib/cni")
     cni_conf_dir: Path = Path("/etc/cni/net.d")
     runtime_handlers: Mapping[str, str] = {}
@@ -98,7 +99,7 @@ class EngineOptions(msgspec.Struct, frozen=True):
     registries: RegistriesConfig = NO_SETTINGS
     image_limits: ImageLimits = LIMITS
     program_path: str = ""
-    """The directories in which the engine `process` searches programs before those of the system, as in PATH."""
+    """The PATH whose first `python3` gives the image `any` its Python environment."""
 
 
 class ContainerOutputStream(Protocol):

@@ -18,7 +18,7 @@ import msgspec
 
 from minik8s.kit.linux import system_calls
 from minik8s.kit.linux.search_paths import followed_by_own_path
-from minik8s.node.runtime.engines import signal_guard, terminal
+from minik8s.node.runtime.engines import terminal
 from minik8s.node.runtime.engines.kill import kill_command, kill_group, parent_pid
 from minik8s.node.runtime.engines.pipes import PipeReader, PipeWriter, wait_readable
 from minik8s.node.runtime.errors import CriCallError, operation_failed
@@ -37,12 +37,6 @@ class ExecSpec(msgspec.Struct, frozen=True):
     env: Mapping[str, str]
     pid_file: Path | None = None
     """If `argv` starts the command as a child process, as runc does: the file to which it writes the command's PID."""
-    enter: Sequence[str] = ()
-    """A prefix for `argv` that runs the command in other namespaces (namespace.py), and ends with it."""
-    is_guarded: bool = False
-    """Whether a seccomp filter prevents it from sending signals to the machine's process 1 (signal_guard.py)."""
-    arrange: str = ""
-    """Shell commands that the shim runs first in the namespaces. $dir is the container's directory."""
 
 
 class CommandResult(msgspec.Struct, frozen=True):
@@ -141,10 +135,8 @@ def start_on_terminal(task: ExecSpec, size: bytes = b"") -> RunningCommand:
         output = os.fdopen(master, "rb", 0)
         stdin = os.fdopen(os.dup(master), "wb", 0)
         try:
-            # If the command enters other namespaces, it needs its own session there. Otherwise a shell could not
-            # determine the terminal's process group.
             streams = dict.fromkeys(("stdin", "stdout", "stderr"), slave)
-            process = _spawn(task, setsid, "--wait", "-c", start_new_session=bool(task.enter), **streams)
+            process = _spawn(task, setsid, "--wait", "-c", **streams)
         except CriCallError:
             output.close()
             stdin.close()
@@ -182,12 +174,8 @@ async def run_to_completion(task: ExecSpec, timeout_s: float) -> CommandResult:
 def _spawn(task: ExecSpec, *prefix: str, **popen_options: Any) -> "subprocess.Popen[bytes]":
     # Not asyncio's subprocesses: uvloop runs Python code between fork and exec, which occasionally crashes if gRPC has
     # threads. subprocess.Popen runs none here, and returns after the program was loaded.
-    def start() -> "subprocess.Popen[bytes]":
-        argv = [*task.enter, *prefix, *task.argv]
-        return subprocess.Popen(argv, bufsize=0, cwd=task.cwd, env=task.env, **popen_options)
-
     try:
-        return signal_guard.call_with_seccomp_filter(start) if task.is_guarded else start()
+        return subprocess.Popen([*prefix, *task.argv], bufsize=0, cwd=task.cwd, env=task.env, **popen_options)
     except OSError as error:
         raise operation_failed(f'exec: "{task.argv[0]}": {error.strerror}') from error
 

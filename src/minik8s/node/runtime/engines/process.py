@@ -1,144 +1,88 @@
-"""The engine `process`: runs containers as programs of the host, without root, images or additional packages.
+"""The engine `process`, the default of `minik8s up`: runs containers without root, runc or further packages.
 
-A container has its own session, environment and directory (`ROOT/containers/ID/rootfs`). It also has its own view of
-the file system (mount_namespace.py), or links to its volumes if the host allows no mount namespaces (volume_links.py).
-It has its own PID namespace (namespace.py), in which its program is process 1. If the host allows none, signal_guard.py
-protects the machine's process 1. There are no resource limits and no further isolation. shim.py starts the programs.
+A container always runs its image, in its own files and network (rootless_images). The image `any` stands for the
+programs of this machine. Where a trial shows that user namespaces do not work, only `any` runs (confined). Pods have
+addresses in 127.0.0.0/8.
 """
 
-import asyncio
-import contextlib
 import os
-import signal
 import socket
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from pathlib import Path
+import subprocess
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
-from msgspec.structs import replace
-
-from minik8s.kit.linux import kernel
-from minik8s.kit.linux.search_paths import SYSTEM_PATH
+from minik8s.kit.machine.facts import collect_user_facts
+from minik8s.kit.machine.namespaces_remedy import namespaces_remedy
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.process.python_command import BARE_PYTHON
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.engines import (
-    mount_namespace,
-    namespace,
-    pause,
-    recursive_readonly,
-    shim,
-    signal_guard,
-    volume_links,
-)
-from minik8s.node.runtime.engines.container_paths import ContainerPaths
-from minik8s.node.runtime.engines.container_processes import MARK, list_container_processes
+from minik8s.node.runtime.engines import recursive_readonly
+from minik8s.node.runtime.engines.confined import system_calls
+from minik8s.node.runtime.engines.confined.engine import ConfinedEngine
+from minik8s.node.runtime.engines.confined.limits import Confinement
+from minik8s.node.runtime.engines.confined.start import landlock_version
 from minik8s.node.runtime.engines.engine import (
     ContainerExit,
     ContainerResourceUsage,
     EngineContainerSpec,
     EngineOptions,
     PreparedContainer,
-    ProgramStartError,
 )
 from minik8s.node.runtime.engines.exec_command import ExecSpec
-from minik8s.node.runtime.engines.exposed_files import refuse_exposed_files
-from minik8s.node.runtime.engines.kill import kill_processes
-from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
+from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program
 from minik8s.node.runtime.engines.loopback import LoopbackAddressAllocator
-from minik8s.node.runtime.engines.name_lookup_mounts import NameLookupMountKeeper
-from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
-from minik8s.node.runtime.engines.program_privileges import RuntimeUser, decide_privileges, requested_uid
-from minik8s.node.runtime.engines.stop_signals import send_stop_signal
-from minik8s.node.runtime.engines.writable_layer import DiskUsage, disk_usage_of_changed_files
-from minik8s.node.runtime.errors import failed_precondition, invalid_argument, operation_failed, unimplemented
-from minik8s.node.runtime.images.host_programs import with_system_directories
-from minik8s.node.runtime.images.stub_image_service import StubImageService, image_id
-from minik8s.node.runtime.mount_warning import SEE_DOCTOR, record_mount_warning
+from minik8s.node.runtime.engines.memory_limits import MemoryLimitWatcher
+from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
+from minik8s.node.runtime.engines.rootless_images import bundle as bundles
+from minik8s.node.runtime.engines.rootless_images import trial
+from minik8s.node.runtime.engines.rootless_images.engine import RootlessImageEngine
+from minik8s.node.runtime.engines.rootless_images.pod_network import DNS_PORT, PodNetworkSettings
+from minik8s.node.runtime.engines.unconfined_containers import is_unconfined_container
+from minik8s.node.runtime.engines.writable_layer import DiskUsage
+from minik8s.node.runtime.errors import unimplemented
+from minik8s.node.runtime.images.store import ImageStore
+from minik8s.node.runtime.images.system_image import ImageServiceWithSystemImage
+from minik8s.node.runtime.isolation_warning import record_isolation_warning
 from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
-from minik8s.wire.cri.api_pb2 import LinuxContainerResources, NamespaceMode, PodSandboxConfig, SecurityProfile
+from minik8s.wire.cri.api_pb2 import LinuxContainerResources, PodSandboxConfig, SecurityProfile
 
 log = get_logger(__name__)
 
-_UNMOUNTED = (
-    "volumes cannot be mounted, so they are below $CONTAINER_ROOT, and a pod that writes to a mountPath writes to "
-    "this machine's own directory"
-)
-EXPOSED = "pods can send signals to this machine's processes"
-
-PATH = SYSTEM_PATH
-_API_PORT = "KUBERNETES_SERVICE_PORT"
-_NOT_EXECUTABLE = 126  # the exit code with which a shell reports this
+TRIAL_TIMEOUT_S = 60.0
 
 
 class ProcessEngine:
-    """Runs containers as programs of the host."""
+    """Runs containers in user namespaces, or else confined."""
 
     name = "process"
     handlers: Sequence[str] = ("process",)
-    runs = "programs"
 
     def __init__(self, state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> None:
-        self.image_service = StubImageService(state.root, clock)
-        self.path = with_system_directories(options.program_path)
-        """The PATH of containers that do not set their own."""
-        self._state = state
-        self._addresses = LoopbackAddressAllocator(state)
-        self._name_lookup_mounts = NameLookupMountKeeper()
-
-        self.info: dict[str, str] = {}
-        self.warnings: dict[str, str] = {}
-        self._is_guarded = False
-        self._namespaces = self._detect_mount_namespaces(options.mount_namespaces) or self._detect_pid_namespaces()
-        self.info.setdefault("pidNamespaces", "yes")
-        log.info("namespaces of containers", **self.info)
-        if warning := self.warnings.get("NoPidNamespaces"):
+        self._confinement = _choose_confinement(options)
+        """None if the node has user namespaces."""
+        self.runs = "programs" if self._confinement else "programs.images"
+        self.info = {"namespaces": f"no: {self._confinement.reason}" if self._confinement else "yes"}
+        self.warnings = {"NoNamespaces": self._confinement.warning()} if self._confinement else {}
+        for warning in self.warnings.values():
             log.warning(warning)
+        record_isolation_warning(state.root, self.warnings.get("NoNamespaces", ""))
 
-        is_confined = kernel.is_in_user_namespace() or bool(self._namespaces and self._namespaces.is_user)
-        self._user = RuntimeUser(os.getuid(), os.getgid(), may_switch=os.getuid() == 0 and not is_confined)
-        self._cpu_times: dict[str, tuple[int, int]] = {}
-        """The CPU time by container: of its processes at the last measurement, and the total since its start."""
-
-    def _detect_mount_namespaces(self, are_required: bool | None) -> namespace.NamespaceSupport | None:
-        """Returns the namespaces if they include mounts, and otherwise records why not. Raises StartError.
-
-        `are_required` is True if the runtime must not start without them, False if it must not use them, and None if
-        it uses them where it can.
-        """
-        support_or_reason: namespace.NamespaceSupport | str = "disabled"
-        if are_required is not False:
-            support_or_reason = namespace.detect_namespaces(self._state.root / "probe", has_view=True)
-        if not isinstance(support_or_reason, str):
-            self.info["mountNamespaces"] = "yes"
-            record_mount_warning(self._state.root, "")
-            return support_or_reason
-
-        reason = support_or_reason
-        if are_required:
-            raise StartError(f"this host does not allow mount namespaces: {reason}")
-        self.info["mountNamespaces"] = f"no: {reason}"
-        if are_required is None:
-            self.warnings["NoMountNamespaces"] = f"{_UNMOUNTED}: {reason}. {SEE_DOCTOR}"
-        record_mount_warning(self._state.root, self.warnings.get("NoMountNamespaces", ""))
-        return None
-
-    def _detect_pid_namespaces(self) -> namespace.NamespaceSupport | None:
-        """Returns the namespaces without mounts. If there are none, records why, and turns on the signal guard."""
-        support_or_reason = namespace.detect_namespaces(self._state.root / "probe", has_view=False)
-        if not isinstance(support_or_reason, str):
-            return support_or_reason
-
-        reason = support_or_reason
-        self.info["pidNamespaces"] = f"no: {reason}"
-        guard_error = signal_guard.unsupported_reason()
-        self._is_guarded = not guard_error
-        extent = f"including process 1 ({guard_error})" if guard_error else "except process 1"
-        self.warnings["NoPidNamespaces"] = f"{EXPOSED}, {extent}: this host does not allow PID namespaces: {reason}"
-        return None
+        images = options.image_dir or state.root / "images"
+        store = ImageStore(images, options.registries, options.image_pool, options.image_limits)
+        self.image_service = ImageServiceWithSystemImage(store, clock)
+        if self._confinement:
+            self.image_service.refuse_pull = self._confinement.image_refusal
+        # The directory of a cluster has its keys.
+        programs = SystemPrograms(options.program_path, private=[state.root, state.root.parent])
+        self._images = RootlessImageEngine(state, store, programs)
+        self._confined = ConfinedEngine(programs)
+        self._addresses = LoopbackAddressAllocator(state)
+        self._memory_limits = MemoryLimitWatcher(self._list_pids, self.kill)
+        self._pods: dict[str, PodNetworkSettings] = {}
 
     def has_recursive_readonly(self, handler: str) -> bool:
-        return bool(self._namespaces and self._namespaces.has_view) and recursive_readonly.is_supported()
+        return not self._confinement and recursive_readonly.is_supported()
 
     def network_error(self) -> str:
         return self._addresses.network_error()
@@ -147,172 +91,103 @@ class ProcessEngine:
         self._addresses.set_pod_cidr(pod_cidr)
 
     async def adopt_sandbox(self, record: SandboxRecord) -> bool:
-        home = self._state.sandbox_directory(record.id)
-        if pause.was_started(home) and not pause.find_process(home):
-            return False
         self._addresses.reserve_existing(record)
+        self._pods[record.id] = _pod_network_settings(record.ip, PodSandboxConfig.FromString(record.config))
+        if self._images.has_pod(record.id) and not self._confinement:
+            await self._images.ensure_pod_first_process(record.id, self._pods[record.id])
         return True
 
     async def start_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> Sequence[str]:
-        if self._namespaces and _shares_processes(config):
-            home = self._state.sandbox_directory(record.id)
-            await asyncio.to_thread(
-                pause.start, home, self._namespaces.unshare_prefix(), self._namespaces.drop_privileges_prefix
-            )
-        return self._addresses.allocate(record, config)
+        addresses = self._addresses.allocate(record, config)
+        self._pods[record.id] = _pod_network_settings(next(iter(addresses), ""), config)
+        return addresses
 
     async def stop_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> None:
-        pause.stop(self._state.sandbox_directory(record.id))
+        self._images.stop_pod_process_and_network(record.id)
+        self._pods.pop(record.id, None)
         self._addresses.release(record)
 
+    def port_conflict(self, sandbox_id: str) -> str:
+        return self._images.port_conflict(sandbox_id)
+
+    def watch_port_conflicts(self, on_change: Callable[[str], None]) -> None:
+        self._images.on_port_conflict_changed = on_change
+
     def close(self) -> None:
-        self._name_lookup_mounts.close()
+        self._memory_limits.close()
 
     def open_pod_sockets(self, record: SandboxRecord) -> Iterator[tuple[socket.socket, str]]:
+        if self._images.has_pod(record.id):
+            yield from self._images.open_pod_sockets(record)
+            return
         yield socket.socket(), record.ip or "127.0.0.1"
         if not record.ip:  # The machine's loopback addresses belong only to pods in its network.
             yield socket.socket(socket.AF_INET6), "::1"
 
     def remove_orphans(self, container_ids: Collection[str]) -> None:
-        pass
+        self._images.remove_orphans(container_ids)
 
     def prepare_container(self, bundle: EngineContainerSpec) -> PreparedContainer:
         reject_localhost_profiles(bundle)
         reject_cdi_hooks_and_mounts(bundle)
         reject_image_volumes(bundle)
-        shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
-        privileges = decide_privileges(bundle, self._user)
-        if privileges.options:
-            for name in ("out", "err"):  # Another user must be able to open /dev/stdout. The directory is private.
-                (bundle.home / name).chmod(0o666)
-        self._pid_namespace_target(bundle)  # raises an error if the target has ended
-        if self._namespaces and self._namespaces.has_view:
-            mount_namespace.prepare_rootfs(bundle, has_proc=self._namespaces.has_proc)
-        else:
-            uid = requested_uid(bundle, self._user) if self._user.may_switch else self._user.uid
-            refuse_exposed_files(bundle, uid=uid)
-            volume_links.link_volumes(bundle)
-        check_container_has_command(bundle, self.path)
-        return PreparedContainer(image_id(bundle.config.image.image), unenforced=privileges.unenforced)
+        is_any = self.image_service.is_system_image(bundle.config.image.image)
+        if self._confinement:
+            self._confinement.check_container(bundle, is_any=is_any)
+            return self._confined.prepare_container(bundle, self._confinement)
+        return self._images.prepare_container(bundle, self._pods[bundle.sandbox_id].ip, is_any=is_any)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
-        self._cpu_times.pop(bundle.id, None)
-        self._name_lookup_mounts.forget(bundle.home)
+        # After a failed preparation, the files do not tell which one has begun.
+        self._confined.discard_container(bundle)
+        self._images.discard_container(bundle)
 
     async def start(self, bundle: EngineContainerSpec) -> ShimmedProgram:
-        config = bundle.config
-        try:
-            command_spec = self._restricted_exec_spec(bundle, [*config.command, *config.args])
-        except OSError as error:
-            raise ProgramStartError(f'chdir "{config.working_dir}": {error.strerror}') from error
-        if mount_namespace.uses_mount_namespace(bundle.home) and not (self._namespaces and self._namespaces.has_view):
-            raise ProgramStartError(
-                "the container was created for a mount namespace, which this runtime does not support"
-            )
-        if self._namespaces:
-            command_spec = replace(
-                command_spec,
-                argv=[*self._namespaces.drop_privileges_prefix, *command_spec.argv],
-                enter=self._namespaces.unshare_prefix(self._pid_namespace_target(bundle)),
-                arrange=self._namespaces.mount_setup_script(bundle.home),
-            )
-        program = await launch(bundle.home, command_spec, has_terminal=config.tty)
-        self._name_lookup_mounts.watch(bundle.home)
+        if bundles.is_image_container(bundle.home):
+            program = await self._images.start(bundle, self._pods[bundle.sandbox_id])
+        else:
+            program = await self._confined.start(bundle)
+        self._memory_limits.watch(bundle)
         return program
 
     def adopt_program(self, bundle: EngineContainerSpec) -> ShimmedProgram | None:
-        self._name_lookup_mounts.watch(bundle.home)
-        return find_running_program(bundle.home, has_terminal=bundle.config.tty)
+        if program := find_running_program(bundle.home, has_terminal=bundle.config.tty):
+            self._memory_limits.watch(bundle)
+            if is_unconfined_container(bundle.home):
+                self._confined.end_unconfined(bundle)
+        return program
 
     def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
-        try:
-            command_spec = self._restricted_exec_spec(bundle, argv)
-        except OSError as error:
-            raise operation_failed(f'chdir "{bundle.config.working_dir}": {error.strerror}') from error
-        program = _main_process(bundle)
-        enter = None
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            if program and program.is_alive():  # Otherwise its PID may be that of a process outside of the container.
-                enter = namespace.nsenter_prefix(program.pid, command_spec.cwd)
-        if enter is None:
-            raise failed_precondition(f'container "{bundle.id}" is not running')
-        if enter:  # It is empty if the program has no namespaces of its own.
-            command_spec = replace(command_spec, cwd=bundle.home, enter=enter)
-        if has_terminal:
-            command_spec = replace(command_spec, env={"TERM": "xterm", **command_spec.env})
-        return command_spec
+        return self._engine_for(bundle).exec_spec(bundle, argv, has_terminal=has_terminal)
 
     def terminate(self, bundle: EngineContainerSpec) -> bool:
-        # As in containerd, only the program gets the signal.
-        program = _main_process(bundle)
-        if program is None or not program.is_alive():
-            return True
-        return send_stop_signal(program.pid, signal.SIGTERM)
+        return self._engine_for(bundle).terminate(bundle)
 
     def kill(self, bundle: EngineContainerSpec) -> None:
-        processes = list_container_processes({str(bundle.home): _main_process(bundle)})
-        kill_processes(process.pid for process in processes)
+        self._engine_for(bundle).kill(bundle)
 
     def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
-        container_exit = read_exit(bundle.home)
-        self.kill(bundle)
-        return container_exit
+        return self._memory_limits.finish(bundle, self._engine_for(bundle).collect_exit(bundle))
 
     def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
-        """Does nothing, as this engine has no limits."""
+        """Only the limit of memory has an effect. The caller writes it to the container's configuration."""
+        if resources.memory_limit_in_bytes:
+            self._memory_limits.notice_new_limit()
 
-    def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
-        usages: dict[str, ContainerResourceUsage] = {}
-        ids_by_home = {str(bundle.home): bundle.id for bundle in bundles}
-        programs = {str(bundle.home): _main_process(bundle) for bundle in bundles}
-        for process in list_container_processes(programs):
-            container_id = ids_by_home[process.home]
-            if container_id in usages:
-                usages[container_id] += process.usage()
-            else:
-                usages[container_id] = process.usage()
-        return {
-            container_id: replace(usage, cpu_ns=self._total_cpu_ns(container_id, usage.cpu_ns))
-            for container_id, usage in usages.items()
-        }
+    def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
+        in_namespaces, others = _by_isolation(containers)
+        return {**self._images.usage(in_namespaces), **self._confined.usage(others)}
 
     def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
-        """Counts only files that are deleted with the container; others belong to the machine."""
-        return disk_usage_of_changed_files(bundle.home / "pid", bundle.home / "rootfs")
+        return self._engine_for(bundle).writable_layer_usage(bundle)
 
-    def _restricted_exec_spec(self, bundle: EngineContainerSpec, command: Sequence[str]) -> ExecSpec:
-        """Returns the specification for a command with the container's privileges. Raises as `_command_exec_spec`."""
-        spec = _command_exec_spec(bundle, command, self.path)
-        prefix = namespace.setpriv_prefix(decide_privileges(bundle, self._user).options)
-        return replace(spec, argv=[*prefix, *spec.argv], is_guarded=self._is_guarded)
+    def _list_pids(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, Sequence[int]]:
+        in_namespaces, others = _by_isolation(containers)
+        return {**self._images.list_pids(in_namespaces), **self._confined.list_pids(others)}
 
-    def _pid_namespace_target(self, bundle: EngineContainerSpec) -> int | None:
-        """Returns a process whose PID namespace the container joins, or None for a new namespace.
-
-        Raises ProgramStartError.
-        """
-        options = bundle.config.linux.security_context.namespace_options
-        home = self._state.sandbox_directory(bundle.sandbox_id)
-        if self._namespaces is None:
-            return None
-        if options.pid == NamespaceMode.TARGET:
-            target = read_process_identity(self._state.container_directory(options.target_id) / "pid")
-            if target is None or not target.is_alive():
-                raise ProgramStartError(f'target container "{options.target_id}" is not running')
-        elif options.pid == NamespaceMode.POD and pause.was_started(home):
-            target = pause.find_process(home)
-            if target is None:
-                raise ProgramStartError("the first process of the pod's shared PID namespace has ended")
-        else:
-            return None
-        return None if namespace.shares_namespace(target.pid, "pid") else target.pid
-
-    def _total_cpu_ns(self, container_id: str, cpu_ns: int) -> int:
-        """Returns the total CPU time, which never decreases, even if ended processes are missing in `cpu_ns`."""
-        previous_ns, total_ns = self._cpu_times.get(container_id, (0, 0))
-        total_ns += max(0, cpu_ns - previous_ns)
-        self._cpu_times[container_id] = cpu_ns, total_ns
-        return total_ns
+    def _engine_for(self, bundle: EngineContainerSpec) -> RootlessImageEngine | ConfinedEngine:
+        """A container keeps its way, although the next runtime may find the machine changed."""
+        return self._images if bundles.is_image_container(bundle.home) else self._confined
 
 
 def reject_localhost_profiles(bundle: EngineContainerSpec) -> None:
@@ -338,85 +213,53 @@ def reject_cdi_hooks_and_mounts(bundle: EngineContainerSpec) -> None:
 def reject_image_volumes(bundle: EngineContainerSpec) -> None:
     """Raises CriCallError if the container has a volume of the type `image`."""
     if any(mount.image.image for mount in bundle.config.mounts):
-        raise unimplemented('ImageVolumeMountFailed: the engine "process" has no images to mount')
+        raise unimplemented('ImageVolumeMountFailed: the engine "process" cannot mount images')
 
 
-def check_container_has_command(bundle: EngineContainerSpec, path: str = PATH) -> None:
-    """Raises CriCallError if this engine can never run the container.
-
-    Call it after the container's files are created.
-    """
-    config = bundle.config
-    if config.command:
-        return
-    if config.args:
-        # As with images without an entrypoint, the first argument is the program, as in `kubectl run x -- sh`.
-        with contextlib.suppress(ProgramStartError, OSError):
-            _command_exec_spec(bundle, config.args, path)
-            return
-    raise invalid_argument(
-        f'container "{config.metadata.name}" has no command: the engine "process" runs programs of the host and '
-        f'cannot run the image "{config.image.image}". Give the container a command, or use an engine that runs '
-        "images: oci (runtime --engine oci), or containerd (kubelet --container-runtime-endpoint "
-        "unix:///run/containerd/containerd.sock). With --engine fake, pods with any image become ready, but run nothing"
+def _choose_confinement(options: EngineOptions) -> Confinement | None:
+    """Returns None if containers get namespaces. Blocks. Raises StartError if they are required, and do not work."""
+    if options.mount_namespaces is False:
+        reason, remedy = "they are turned off", "start the runtime without --no-mount-namespaces"
+    elif reason := _namespaces_error():
+        remedy = namespaces_remedy(collect_user_facts())
+    else:
+        return None
+    if options.mount_namespaces:
+        raise StartError(f"this host does not allow mount namespaces: {reason}")
+    # Landlock alone would leave too much open.
+    version = landlock_version() if os.uname().machine in system_calls.MACHINES else 0
+    return Confinement(
+        reason=reason, remedy=remedy, landlock_version=version, allows_unconfined=options.allows_unconfined
     )
 
 
-def container_environment(bundle: EngineContainerSpec, place: ContainerPaths, path: str = PATH) -> dict[str, str]:
-    """Returns the complete environment of a container's processes."""
-    env = {"PATH": path, **place.env}
-    if bundle.sandbox.hostname:
-        env["HOSTNAME"] = bundle.sandbox.hostname
-    if bundle.config.tty:
-        env["TERM"] = "xterm"
-    env |= {pair.key: pair.value.decode(errors="surrogateescape") for pair in bundle.config.envs}
-    # Without root, the Service `kubernetes` is served at another port. Clients in pods take the port from here.
-    if env.get(_API_PORT) == "443":
-        env[_API_PORT] = str(reachable_port(env.get("KUBERNETES_SERVICE_HOST", ""), 443))
-    env[MARK] = str(bundle.home)
-    return env
+def _namespaces_error() -> str:
+    try:
+        result = subprocess.run(
+            [*BARE_PYTHON, trial.__file__], capture_output=True, text=True, timeout=TRIAL_TIMEOUT_S, check=False
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:  # That says nothing about the machine's namespaces.
+        raise StartError(f"cannot try whether user namespaces work: {error}") from error
+    if result.returncode == 0:
+        return ""
+    return result.stderr.strip().rpartition("\n")[2] or f"exit code {result.returncode}"
 
 
-def resolve_program(program: str, env: Mapping[str, str], place: ContainerPaths) -> str:
-    """Returns the absolute path of a command, which is searched in PATH like in a shell. Raises ProgramStartError."""
-    if "/" in program:
-        directories = [""]
-    else:
-        directories = [directory for directory in env.get("PATH", PATH).split(":") if directory]
-    candidates = [os.path.normpath(place.cwd / directory / program) for directory in directories]
-    # Path.is_file would raise an error for a directory on PATH that is another user's.
-    present = [path for path in candidates if os.path.isfile(place.outside(Path(path)))]  # noqa: PTH113
-    for path in present:
-        if os.access(place.outside(Path(path)), os.X_OK):
-            if "=" in path:
-                raise ProgramStartError(
-                    f'exec: "{program}": the engine "process" cannot start a path that contains "="'
-                )
-            return path
-    if present:
-        raise ProgramStartError(f'exec: "{present[0]}": permission denied', _NOT_EXECUTABLE)
-    if "/" in program:
-        raise ProgramStartError(f'exec: "{program}": stat {candidates[0]}: no such file or directory')
-    raise ProgramStartError(f'exec: "{program}": executable file not found in $PATH')
+def _by_isolation(
+    containers: Sequence[EngineContainerSpec],
+) -> tuple[list[EngineContainerSpec], list[EngineContainerSpec]]:
+    """Returns the containers in namespaces, and the others."""
+    in_namespaces: list[EngineContainerSpec] = []
+    others: list[EngineContainerSpec] = []
+    for bundle in containers:
+        (in_namespaces if bundles.is_image_container(bundle.home) else others).append(bundle)
+    return in_namespaces, others
 
 
-def _command_exec_spec(bundle: EngineContainerSpec, command: Sequence[str], path: str) -> ExecSpec:
-    """Returns the specification for a command with the container's environment and working directory.
-
-    Raises ProgramStartError, OSError.
-    """
-    if mount_namespace.uses_mount_namespace(bundle.home):
-        paths = mount_namespace.container_paths(bundle)
-    else:
-        paths = volume_links.container_paths(bundle)
-    env = container_environment(bundle, paths, path)
-    program = resolve_program(command[0], env, paths)
-    return ExecSpec([program, *command[1:]], cwd=paths.cwd, env=env)
-
-
-def _shares_processes(config: PodSandboxConfig) -> bool:
-    return config.linux.security_context.namespace_options.pid == NamespaceMode.POD
-
-
-def _main_process(bundle: EngineContainerSpec) -> ProcessIdentity | None:
-    return read_process_identity(bundle.home / "pid")
+def _pod_network_settings(ip: str, config: PodSandboxConfig) -> PodNetworkSettings:
+    ip = ip or "127.0.0.1"
+    dns = bundles.cluster_dns_config(config)
+    if dns and dns.servers:
+        dns_port = reachable_port(dns.servers[0], DNS_PORT)
+        return PodNetworkSettings(ip, nameservers=tuple(dns.servers), dns_port=dns_port)
+    return PodNetworkSettings(ip, nameservers=tuple(config.dns_config.servers))

@@ -2,7 +2,7 @@
 
 It survives a restart of the runtime server. It needs 1.7 MB of memory and 4 ms to start; in Python it would need 15 MB.
 
-    spawn ─▶ _SHIM ──exec, into the namespaces──▶ _WATCH ──fork──▶ _CHILD ──exec──▶ the program
+    spawn ─▶ _SHIM ──exec──▶ _WATCH ──fork──▶ _CHILD ──exec──▶ the program
 
 It uses these files in the container's private directory:
 
@@ -18,8 +18,6 @@ It uses these files in the container's private directory:
 
 The container's program is not affected by the shell: `setsid` gives it its own session, exact_environment.py its
 variables (a shell would drop those with unusual names and add PWD), and it only gets the file descriptors 0, 1 and 2.
-In a PID namespace the program is process 1; the shim reads its PID on the host from /proc/self, as /proc is still the
-host's.
 """
 
 import contextlib
@@ -33,7 +31,7 @@ from typing import IO, Any
 from minik8s.kit.linux import system_calls
 from minik8s.kit.linux.search_paths import followed_by_own_path
 from minik8s.kit.process.python_command import LIBRARY_PATH
-from minik8s.node.runtime.engines import exact_environment, signal_guard, terminal
+from minik8s.node.runtime.engines import exact_environment, terminal
 from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.process_records import boot_id
 from minik8s.node.runtime.errors import operation_failed
@@ -48,7 +46,7 @@ _TERMINAL_OUTPUT_FD = 6  # the FIFO `out`
 
 _FileAction = tuple[Any, ...]  # as `spawn_in_new_session` takes them
 
-# Starts the helper for the terminal or the input, and enters the namespaces. All three scripts get the same arguments:
+# Starts the helper for the terminal or the input. All three scripts get the same arguments:
 # the container's directory, the working directory, the program and its arguments.
 _SHIM = """\
 dir=$1
@@ -63,15 +61,12 @@ elif [ -p "$dir/eof" ]; then
     { exec 0<>"$dir/eof" 5<>"$dir/in" >&2 3>&- 4>&-; read -r _; } &
 fi
 exec 9<"$dir"
-eval "exec $ENTER" '/bin/sh -c "$WATCH" minik8s-shim "$@" 2>"$dir/fault"'
+exec /bin/sh -c "$WATCH" minik8s-shim "$@" 2>"$dir/fault"
 """
 
-# Waits for the program, and records its end. After that it uses only builtins of the shell, because a PID namespace
-# accepts no new processes once its first one has ended.
+# Waits for the program, and records its end.
 # When the machine shuts down, all processes get SIGTERM, and those of a login also SIGHUP. The shim then ends after its
 # program, whose container would otherwise count as ended, and does not wait for a server.
-# The shim gets the container's root directory, too, in which a volume can hide the path `$dir`. So it works in that
-# directory as the host has mounted it. The namespace's copy of that mount would keep the host's other disks busy.
 _WATCH = """\
 cd /proc/self/fd/9 || exit
 exec 2>/dev/null 9<&-
@@ -85,14 +80,13 @@ trap - TERM HUP
 [ "$is_stopping" ] || echo "$code" >done
 """
 
-# Records its own process, sets up the mounts, and becomes the program.
+# Records its own process, and becomes the program.
 _CHILD = """\
 dir=$1 cwd=$2
 shift 2
 [ -p "$dir/eof" ] && exec <"$dir/in"
 read -r stat </proc/self/stat
 echo "$stat boot=$BOOT_ID" >"$dir/pid"
-eval "$ARRANGE"
 cd -- "$cwd" || exit 126
 exec 2>&4 4>&-
 echo >&3 || exit
@@ -110,9 +104,6 @@ def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) ->
     # This action comes first, as the following ones may overwrite the number of `started_fd`.
     file_actions: list[_FileAction] = [(os.POSIX_SPAWN_DUP2, started_fd, _STARTED_FD)]
 
-    def start() -> int:
-        return system_calls.spawn_in_new_session(argv, environment, file_actions, setsid=environment["SETSID"])
-
     with contextlib.ExitStack() as cleanup:
         if has_terminal:
             master, slave = os.openpty()
@@ -121,7 +112,7 @@ def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) ->
             file_actions += _terminal_file_actions(home, master, slave)
         else:
             file_actions += _pipe_file_actions(home)
-        return signal_guard.call_with_seccomp_filter(start) if task.is_guarded else start()
+        return system_calls.spawn_in_new_session(argv, environment, file_actions, setsid=environment["SETSID"])
 
 
 def make_pipes(home: Path, *, has_stdin: bool, has_terminal: bool) -> None:
@@ -161,10 +152,8 @@ def _shim_environment(task: ExecSpec) -> dict[str, str]:
         "LIBRARY_PATH": LIBRARY_PATH,
         "TERMINAL": terminal.__file__,
         "BOOT_ID": boot_id(),
-        "ENTER": shlex.join(task.enter),
         "WATCH": _WATCH,
         "CHILD": _CHILD,
-        "ARRANGE": task.arrange,
         "UNPACK": shlex.join(unpacking_prefix),
         **exact_environment.carrier_variables(task.env),
     }

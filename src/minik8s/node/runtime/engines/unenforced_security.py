@@ -10,7 +10,9 @@ from minik8s.wire.cri.api_pb2 import SecurityProfile
 
 BY_OCI = ("appArmorProfile", "seLinuxOptions")
 BY_IMAGES = (*BY_OCI, "privileged", "seccompProfile", "sysctls")
-BY_PROGRAMS = (*BY_OCI, "readOnlyRootFilesystem", "seccompProfile", "sysctls")
+WITHOUT_NAMESPACES = (*BY_IMAGES, "capabilities.add", "readOnlyRootFilesystem")
+WITHOUT_OTHER_USERS = ("fsGroup", "runAsGroup", "runAsUser", "supplementalGroups", "supplementalGroupsPolicy")
+PERMISSIONS_OF_USER = "runAsUser (only its number applies: without the package uidmap, permissions of files do not)"
 
 
 def requested_among(bundle: EngineContainerSpec, fields: Collection[str]) -> list[str]:
@@ -19,7 +21,6 @@ def requested_among(bundle: EngineContainerSpec, fields: Collection[str]) -> lis
     default = SecurityProfile.RuntimeDefault  # A profile of the node is applied, or the container is refused.
     requests = {
         "appArmorProfile": security.HasField("apparmor") and security.apparmor.profile_type == default,
-        "capabilities": security.capabilities.add_capabilities or security.capabilities.drop_capabilities,
         "capabilities.add": security.capabilities.add_capabilities,
         "fsGroup": security.supplemental_groups,  # CRI has one list for this and for supplementalGroups.
         "privileged": security.privileged,

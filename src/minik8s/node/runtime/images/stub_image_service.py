@@ -1,8 +1,7 @@
 """An ImageService for engines without images: every image exists as soon as it is requested.
 
 The kubelet pulls an image before it creates a container, as CRI requires. Here it gets an ID derived from the name.
-Whether the container can run without the image is checked when it is created (engines/process.py). Only registries in
-the domain `invalid` fail, which RFC 2606 reserves: nothing can be pulled from them on any cluster.
+Only registries in the domain `invalid` fail, which RFC 2606 reserves: nothing can be pulled from them on any cluster.
 """
 
 import hashlib
@@ -79,7 +78,7 @@ def image_id(name: str) -> str:
 
 
 def _cri_image(name: str) -> cri.Image:
-    # A program with runAsNonRoot runs as this user in place of root (engines/program_privileges.py).
+    # The image's user is not known, so a pod with runAsNonRoot is given the benefit of the doubt.
     nobody = cri.Int64Value(value=NOBODY)
     spec = cri.ImageSpec(image=name, annotations={"minik8s.io/stub": "true"})
     return cri.Image(id=image_id(name), repo_tags=[name], size=1, spec=spec, uid=nobody)

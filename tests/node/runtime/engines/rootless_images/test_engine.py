@@ -23,7 +23,7 @@ def engine_in(home: Path, monkeypatch: pytest.MonkeyPatch, *program: str) -> roo
     start = subprocess.Popen
     monkeypatch.setattr(rooted.run_as_namespace_root, "start", lambda line, **options: start(program, **options))
     state: Any = SimpleNamespace(sandbox_directory=lambda _: home)
-    return rooted.RootlessImageEngine(state, None)  # type: ignore[arg-type]  # no container is made
+    return rooted.RootlessImageEngine(state, None, None)  # type: ignore[arg-type]  # no container is made
 
 
 def test_restarted_runtime_finds_and_stops_the_sandbox_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

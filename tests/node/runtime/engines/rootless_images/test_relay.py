@@ -31,7 +31,7 @@ POD = PodNetworkSettings("127.78.2.2")
 @contextlib.asynccontextmanager
 async def pod_network(home: Path) -> AsyncIterator[RootlessImageEngine]:
     state: Any = SimpleNamespace(sandbox_directory=lambda _: home)
-    engine = RootlessImageEngine(state, None)  # type: ignore[arg-type]  # no container is made
+    engine = RootlessImageEngine(state, None, None)  # type: ignore[arg-type]  # no container is made
     try:
         async with asyncio.timeout(60):
             await engine.ensure_pod_first_process("p", POD)

@@ -90,6 +90,8 @@ class OciEngine:
         if os.getuid() != 0:
             raise StartError("the engine oci needs root, for namespaces, mounts and cgroups; --engine process does not")
         self._state = state
+        # The directory of a cluster has its keys.
+        self._programs = system_programs.SystemPrograms(options.program_path, private=[state.root, state.root.parent])
         program = find_program()
         self.info = {"program": program}
         self._has_cgroups = kernel.may_create_cgroups()
@@ -298,12 +300,8 @@ class OciEngine:
         name = bundle.config.image.image
         if not self._images.is_system_image(name):
             return self._store.hold_image(name, self._image_holder_name(bundle.id)), []
-        return system_programs.create_system_image(
-            bundle.home,
-            bundle.config.mounts,
-            private=[self._state.root, self._state.root.parent],  # The directory of a cluster has its keys.
-            has_recursive_readonly=self.has_recursive_readonly(bundle.runtime_handler),
-        )
+        is_recursive = self.has_recursive_readonly(bundle.runtime_handler)
+        return self._programs.create_image(bundle.home, bundle.config.mounts, has_recursive_readonly=is_recursive)
 
     def _mount_root(self, bundle: EngineContainerSpec) -> None:
         """Mounts the container's root directory. Raises ProgramStartError."""

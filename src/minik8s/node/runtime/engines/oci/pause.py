@@ -5,19 +5,30 @@ with only the host's programs and libraries, read-only, as other containers of t
 """
 
 import json
+import shutil
 from pathlib import Path
 
 from minik8s.api.documents import Document
 from minik8s.kit.linux import kernel
 from minik8s.kit.linux.search_paths import path_with_system_programs, unusual_system_directories
 from minik8s.node.runtime.engines.oci.runc import Runc
-from minik8s.node.runtime.engines.pause import CHOOSE_COMMAND, find_sleep
 from minik8s.node.runtime.engines.process_records import read_process_identity, write_process_identity
-from minik8s.node.runtime.errors import failed_precondition
+from minik8s.node.runtime.engines.shim import TOOLS
+from minik8s.node.runtime.errors import failed_precondition, operation_failed
 
 _PROGRAMS = ("/bin", "/lib", "/lib64", "/usr", "/nix")  # those that exist on the host
 _UNPRIVILEGED_ID = 65535  # of the user and the group that run the process
-_PAUSE_SCRIPT = f'pause=/pause\n{CHOOSE_COMMAND}exec $ignoring "$pause" infinity'
+
+# The process is `sleep`, by the name `pause` if that works, so that `pgrep sleep` in the pod does not find it. A
+# program for many commands, as in uutils and BusyBox, refuses that name, each by other rules. So the very file is tried
+# in its very place. A trap cannot replace the option of env, as dash does not let SIGCHLD be ignored.
+# It does not redirect to /dev/null, which a shell may not open in the /dev of a rootless pause container.
+_PAUSE_SCRIPT = """\
+pause=/pause
+ignoring='env --ignore-signal=CHLD'
+$ignoring true || { ignoring=; trap '' CHLD; }
+$ignoring "$pause" 0 || pause=sleep
+exec $ignoring "$pause" infinity"""
 
 
 def start(runc: Runc, container_id: str, home: Path, cgroup: str) -> None:
@@ -61,11 +72,18 @@ def _render_mounts() -> list[Document]:
         {"destination": "/dev", "type": "tmpfs", "source": "tmpfs", "options": ["nosuid", "noexec", "size=64k"]},
     ]
     sources = {path: path for path in (*_PROGRAMS, *unusual_system_directories()) if Path(path).is_dir()}
-    sources["/pause"] = find_sleep()
+    sources["/pause"] = _find_sleep()
     options = ["rbind", "rprivate", "ro", "nosuid", "nodev"]
     for destination, source in sources.items():
         mounts.append({"destination": destination, "type": "bind", "source": source, "options": options})
     return mounts
+
+
+def _find_sleep() -> str:
+    """Returns the path of the machine's program `sleep`. Raises CriCallError."""
+    if path := shutil.which("sleep", path=TOOLS):
+        return path
+    raise operation_failed("sleep not found on the host; a pod cannot share its processes without it")
 
 
 def stop(runc: Runc, container_id: str, home: Path) -> None:

@@ -1,7 +1,7 @@
 """Kills and measures containers that have no cgroup, by finding the processes in their mount namespaces."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import reduce
 from operator import add
@@ -23,13 +23,18 @@ def usage(first: int) -> ContainerResourceUsage | None:
     return usages({"": first}).get("")
 
 
-def usages(first_pids: Mapping[str, int]) -> dict[str, ContainerResourceUsage]:
-    """Returns the usage of those containers that still have processes. It reads /proc once for all of them."""
+def list_pids(first_pids: Mapping[str, int]) -> dict[str, Sequence[int]]:
+    """Returns the processes of each container. It reads /proc once for all of them."""
     pids = _pids_by_mount_namespace() if first_pids else {}
+    return {container: pids.get(_mount_namespace(first_pid), ()) for container, first_pid in first_pids.items()}
+
+
+def usages(first_pids: Mapping[str, int]) -> dict[str, ContainerResourceUsage]:
+    """Returns the usage of those containers that still have processes."""
     totals = {}
-    for container, first_pid in first_pids.items():
+    for container, pids in list_pids(first_pids).items():
         process_usages = []
-        for pid in pids.get(_mount_namespace(first_pid), ()):
+        for pid in pids:
             with suppress(OSError):
                 process_usages.append(ContainerProcess("", pid, read_stat(pid)).usage())
         if process_usages:

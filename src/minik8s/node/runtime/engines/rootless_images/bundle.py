@@ -18,16 +18,18 @@ from minik8s.node.runtime.engines.oci.capabilities import from_mask, to_mask
 from minik8s.node.runtime.engines.oci.mounts import SHARED_MEMORY, TTY_GROUP, render_mounts, with_cdi_edits
 from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render_spec
 from minik8s.node.runtime.images.image import Image
-from minik8s.wire.cri.api_pb2 import DNSConfig, PodSandboxConfig, SupplementalGroupsPolicy
+from minik8s.wire.cri.api_pb2 import DNSConfig, Mount, PodSandboxConfig, SupplementalGroupsPolicy
 
 RECORD = "run.json"  # the file in a container's directory that tells start.py what to run
 _DNS_CONFIG_ANNOTATION = "minik8s.io/image-dns-config"
 
 
-def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, target: int = 0) -> users.ProcessUser:
+def write_bundle(
+    bundle: EngineContainerSpec, image: Image, address: str, *, image_mounts: Sequence[Mount] = ()
+) -> users.ProcessUser:
     """Writes the files, and returns the program's user. Raises CriCallError if it can never run, and OSError.
 
-    `target` is a process whose PID namespace the container joins; 0 for a new one.
+    `image_mounts` are the files of the image `any`.
     """
     config = bundle.config
     security = config.linux.security_context
@@ -36,7 +38,7 @@ def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, tar
     pod_files = _write_etc_files(bundle, hostname, address)
     volumes = [*config.mounts, *declared_volumes.create_volume_mounts(bundle.home, image.config.volumes, config.mounts)]
     mounts = render_mounts(
-        volumes,
+        [*image_mounts, *volumes, *_device_mounts(bundle)],
         pod_files,
         is_privileged=False,
         is_readonly=security.readonly_rootfs,
@@ -48,7 +50,9 @@ def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, tar
 
     user = _resolve_user(bundle, image)
     isolation = ContainerIsolation(hostname, namespaces={}, cgroup="", devices=(), seccomp=None)
-    spec = render_spec(config, image.config, user, mounts, isolation, host)
+    # Without uidmap there is one ID, which gets the number that the container asks for.
+    mapped_user = users.ProcessUser(0, 0, [0]) if host.ids == 1 else user
+    spec = render_spec(config, image.config, mapped_user, mounts, isolation, host)
     process = spec["process"]
     variables = [pair.partition("=") for pair in process["env"]]
     record = {
@@ -57,6 +61,7 @@ def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, tar
         "cwd": process["cwd"],
         "uid": user.uid,
         "gid": user.gid,
+        "is_renumbered": (user.uid, user.gid) != (mapped_user.uid, mapped_user.gid),
         "groups": list(user.groups),
         "capabilities": to_mask(process["capabilities"]["bounding"]),
         "has_no_new_privileges": security.no_new_privs,
@@ -66,7 +71,6 @@ def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, tar
         "masked": spec["linux"].get("maskedPaths", []),
         "readonly": spec["linux"].get("readonlyPaths", []),
         "is_readonly": security.readonly_rootfs,
-        "target": target,
         "stop_signal": image.config.stop_signal or "SIGTERM",
     }
     (bundle.home / RECORD).write_text(json.dumps(record))
@@ -90,6 +94,17 @@ def cluster_dns_config(sandbox: PodSandboxConfig) -> DNSConfig | None:
     return None
 
 
+def _device_mounts(bundle: EngineContainerSpec) -> list[Mount]:
+    """Returns the container's devices as mounts, because no device file can be created in a user namespace.
+
+    A device on a read-only mount can still be written, but its owner and mode cannot change.
+    """
+    return [
+        Mount(container_path=device.container_path or device.host_path, host_path=device.host_path, readonly=True)
+        for device in bundle.config.devices
+    ]
+
+
 def _user_namespace_features() -> HostFeatures:
     """Returns the features of a new user namespace, which has every capability of the kernel."""
     mappings = id_mappings.current_user_mappings()
@@ -98,7 +113,7 @@ def _user_namespace_features() -> HostFeatures:
         machine="",
         capabilities=from_mask(2 ** (last_capability + 1) - 1),  # all bits from 0 to the last capability
         oom_score_adj_min=0,
-        ids=sum(count for *_, count in mappings.users),
+        ids=min(sum(count for *_, count in mappings.users), sum(count for *_, count in mappings.groups)),
     )
 
 

@@ -1,6 +1,6 @@
-"""Runs containers from images for the engine `process` (process_or_image.py).
+"""Runs containers in namespaces for the engine `process` (process.py).
 
-When the first such container of a pod starts, the pod gets a first process, which runs until the pod ends. All these
+When the first container of a pod starts, the pod gets a first process, which runs until the pod ends. All its
 containers join its user namespace and its network.
 """
 
@@ -17,10 +17,10 @@ from pathlib import Path
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.python_command import BARE_PYTHON, PYTHON
-from minik8s.kit.rootless import pod, run_as_namespace_root
+from minik8s.kit.rootless import id_mappings, pod, run_as_namespace_root
 from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
 from minik8s.kit.rootless.socket_broker import SocketBroker
-from minik8s.node.runtime.engines import shim, uncancellable_threads
+from minik8s.node.runtime.engines import recursive_readonly, shim, uncancellable_threads, unenforced_security
 from minik8s.node.runtime.engines.container_processes import MARK
 from minik8s.node.runtime.engines.engine import (
     ContainerExit,
@@ -30,11 +30,12 @@ from minik8s.node.runtime.engines.engine import (
     ProgramStartError,
 )
 from minik8s.node.runtime.engines.exec_command import ExecSpec
-from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
+from minik8s.node.runtime.engines.launch import ShimmedProgram, launch, read_exit
 from minik8s.node.runtime.engines.oci import image_copies, overlay, processes
+from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity, write_process_identity
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
-from minik8s.node.runtime.engines.rootless_images import start
+from minik8s.node.runtime.engines.rootless_images import shared_processes, start
 from minik8s.node.runtime.engines.rootless_images.pod_network import PORT, PodNetworkRelay, PodNetworkSettings
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
@@ -58,7 +59,8 @@ class RootlessImageEngine:
     Another engine manages the sandboxes; `ensure_pod_first_process` adds the pod's network.
     """
 
-    def __init__(self, state: RuntimeStateStore, store: ImageStore) -> None:
+    def __init__(self, state: RuntimeStateStore, store: ImageStore, programs: SystemPrograms) -> None:
+        self._programs = programs
         self._state = state
         self._store = store
         self._relay_tasks: dict[str, asyncio.Task[None]] = {}
@@ -99,6 +101,7 @@ class RootlessImageEngine:
         self._relays.pop(sandbox_id, None)
         if relay_task := self._relay_tasks.pop(sandbox_id, None):
             relay_task.cancel()
+        shared_processes.stop_pause_process(self._state.sandbox_directory(sandbox_id))
         record_file = self._state.sandbox_directory(sandbox_id) / _FIRST
         if (first_process := read_process_identity(record_file)) and first_process.is_alive():
             with suppress(ProcessLookupError):
@@ -120,12 +123,27 @@ class RootlessImageEngine:
             if holder.startswith(own_prefix) and holder not in current_holders:
                 self._store.release_image(holder)
 
-    def prepare_container(self, bundle: EngineContainerSpec, ip: str) -> PreparedContainer:
-        image = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id))
-        user = bundles.write_bundle(bundle, image, ip, target=self._target_pid(bundle))
+    def prepare_container(self, bundle: EngineContainerSpec, ip: str, *, is_any: bool = False) -> PreparedContainer:
+        self._target_pid(bundle)  # raises an error if the target has ended
+        if is_any:
+            image, mounts = self._programs.create_image(
+                bundle.home, bundle.config.mounts, has_recursive_readonly=recursive_readonly.is_supported()
+            )
+        else:
+            image, mounts = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id)), []
+        user = bundles.write_bundle(bundle, image, ip, image_mounts=mounts)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
+
+        fields = list(unenforced_security.BY_IMAGES)
+        if os.getuid() != 0:
+            fields.append("fsGroup")  # Without root, the kubelet cannot give a volume's files to a group.
+        if id_mappings.has_only_root():
+            fields += ["fsGroup", "supplementalGroups"]
+        unenforced = unenforced_security.requested_among(bundle, set(fields))
+        if user.uid and id_mappings.has_only_root():
+            unenforced.append(unenforced_security.PERMISSIONS_OF_USER)
         image_ref = next(iter(image.repo_digests), image.id)
-        return PreparedContainer(image_ref, uid=user.uid, groups=user.groups, image_id=image.id)
+        return PreparedContainer(image_ref, uid=user.uid, groups=user.groups, unenforced=unenforced, image_id=image.id)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self._store.release_image(self._image_holder_name(bundle.id))
@@ -134,9 +152,14 @@ class RootlessImageEngine:
 
     async def start(self, bundle: EngineContainerSpec, around: PodNetworkSettings) -> ShimmedProgram:
         first_process = await self.ensure_pod_first_process(bundle.sandbox_id, around)
-        # This raises if the target container has ended. The bundle has its PID, which another process may have by now.
-        self._target_pid(bundle)
-        argv = [*BARE_PYTHON, start.__file__, str(bundle.home), str(first_process.pid)]
+        target = self._target_pid(bundle)
+        if bundle.config.linux.security_context.namespace_options.pid == NamespaceMode.POD:
+            sandbox = self._state.sandbox_directory(bundle.sandbox_id)
+            async with self._start_locks[bundle.sandbox_id]:
+                target = await uncancellable_threads.run_to_completion(
+                    shared_processes.ensure_pause_process, sandbox, first_process
+                )
+        argv = [*BARE_PYTHON, start.__file__, str(bundle.home), str(first_process.pid), str(target)]
         task = ExecSpec(argv, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)})
         program = await launch(bundle.home, task, has_terminal=bundle.config.tty)
         try:
@@ -147,9 +170,6 @@ class RootlessImageEngine:
             program.close()
             raise
         return program
-
-    def adopt_program(self, bundle: EngineContainerSpec) -> ShimmedProgram | None:
-        return find_running_program(bundle.home, has_terminal=bundle.config.tty)
 
     def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         program = _main_process(bundle.home)
@@ -188,9 +208,12 @@ class RootlessImageEngine:
     def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
         return read_exit(bundle.home)
 
+    def list_pids(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, Sequence[int]]:
+        """Returns the processes of running containers by ID."""
+        return processes.list_pids(_main_pids(containers))
+
     def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
-        programs = {bundle.id: program.pid for bundle in containers if (program := _main_process(bundle.home))}
-        return processes.usages(programs)
+        return processes.usages(_main_pids(containers))
 
     def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         return overlay.writable_layer_usage(bundle.home)
@@ -288,6 +311,10 @@ def _first_process_error(home: Path) -> ProgramStartError:
     """Returns an error with the last message of the first process."""
     _, _, last_line = (home / _LOG).read_text(errors="replace").strip().rpartition("\n")
     return ProgramStartError(f"cannot create the pod's network: {last_line} (minik8s doctor shows what to change)")
+
+
+def _main_pids(containers: Sequence[EngineContainerSpec]) -> dict[str, int]:
+    return {bundle.id: program.pid for bundle in containers if (program := _main_process(bundle.home))}
 
 
 def _main_process(home: Path) -> ProcessIdentity | None:

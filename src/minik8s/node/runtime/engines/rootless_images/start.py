@@ -1,8 +1,9 @@
 """Starts a rootless container from an image: sets up its namespaces and file system, and runs its program as process 1.
 
-`start.py HOME FIRST` starts the container whose files bundle.py has written to HOME. It joins the user namespace and
-the network of the pod's first process FIRST. It waits for the program and returns its exit code. If it is killed, the
-program is killed, too. It creates HOME/started when the program runs, or else writes the reason to HOME/failure.
+`start.py HOME FIRST TARGET` starts the container whose files bundle.py has written to HOME. It joins the user namespace
+and the network of the pod's first process FIRST, and the PID namespace of TARGET unless that is 0. It waits for the
+program and returns its exit code. If it is killed, the program is killed, too. It creates HOME/started when the program
+runs, or else writes the reason to HOME/failure.
 
 `start.py HOME/FILE PROGRAM -- [NAME=VALUE…] -- COMMAND…` runs an additional command in the container, and creates FILE
 when the command runs.
@@ -12,12 +13,14 @@ This file may only import the standard library, and nothing after it has entered
 
 import ctypes
 import errno
+import fcntl
 import json
 import os
 import signal
 import socket
 import stat
 import sys
+import termios
 import warnings  # noqa: F401 (os.execvpe imports it, which would happen within the image)
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -31,7 +34,8 @@ STARTED = "started"
 FAILURE = "failure"
 
 # The numbers are those of the kernel's headers.
-_CLONE_FLAGS = {"mnt": 0x20000, "uts": 0x4000000, "pid": 0x20000000}
+_CLONE_FLAGS = {"mnt": 0x20000, "uts": 0x4000000, "user": 0x10000000, "pid": 0x20000000}
+_NS_GET_USERNS = 0xB701
 _MS_RDONLY = 1
 _MS_NOSUID_NODEV_NOEXEC = 0xE
 _MS_BIND = 0x1000
@@ -57,6 +61,7 @@ _DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
 _STREAMS = {"stdin": "/proc/self/fd/0", "stdout": "/proc/self/fd/1", "stderr": "/proc/self/fd/2"}
 _DEV_LINKS = {"fd": "/proc/self/fd", "ptmx": "pts/ptmx", **_STREAMS}
 _SYS_MOUNT_SETATTR = 442
+_SYS_PIDFD_OPEN = 434
 _AT_FDCWD = -100
 _AT_RECURSIVE = 0x8000
 _PASSWD_BYTES_MAX = 1024 * 1024
@@ -68,35 +73,41 @@ _IMAGE_COPIES_PROGRAM = Path(__file__).parents[1] / "oci/image_copies.py"
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
 
-def start(home: Path, first: int) -> NoReturn:
+def start(home: Path, first: int, target: int) -> NoReturn:
     """Starts the container and ends with its program's exit code. Raises OSError."""
     spec: About = json.loads((home / "run.json").read_text())
     _set_oom_score(spec)
-    is_root = os.getuid() == 0
-    if is_root:  # Some attributes of layers can only be read by the machine's root.
-        _call_libc("unshare", _CLONE_FLAGS["mnt"])
+    # Some attributes of layers can only be read by the machine's root.
+    is_root = os.getuid() == 0 and _LIBC.unshare(_CLONE_FLAGS["mnt"]) == 0
+    if is_root:
         _mount_layers(home, spec, "")
 
     for kind in ("user", "net", "ipc"):
         _join_namespace(first, kind)
     _become_root()
     _call_libc("unshare", _CLONE_FLAGS["uts"])
-    if spec["target"]:
-        _join_namespace(spec["target"], "pid")
+    if target:
+        _join_namespace(target, "pid")
     else:
         _call_libc("unshare", _CLONE_FLAGS["pid"])
     reader, writer = os.pipe()
+    unshared_reader, unshared_writer = os.pipe()
 
     def become_program() -> NoReturn:
         os.close(writer)
         _call_libc("unshare", _CLONE_FLAGS["mnt"])
+        os.close(unshared_writer)
         if not os.read(reader, 1):  # wait until the PID is recorded
             os._exit(1)
-        if not os.isatty(0):  # A terminal belongs to the session of this process's parent.
+        if not os.isatty(0):  # With a terminal, `_fork` has done that.
             os.setsid()
         if not is_root:
             _mount_layers(home, spec, ",userxattr")
         _enter_rootfs(home / "rootfs", spec)
+        if _has_capability(spec["capabilities"], _CAP_SYS_ADMIN):
+            _lock_mounts()
+        if spec.get("is_renumbered"):
+            _renumber_only_user(spec["uid"], spec["gid"])
         _exec_program(spec)
 
     # The child waits until its identity is in the file `init`: its line in /proc, and the ID of this boot.
@@ -104,10 +115,17 @@ def start(home: Path, first: int) -> NoReturn:
     pid, error_pipe = _fork(become_program)
     (home / "init.new").write_bytes(Path(f"/proc/{pid}/stat").read_bytes() + b"boot=" + boot_id)
     (home / "init.new").rename(home / "init")
+    os.close(unshared_writer)
+    os.read(unshared_reader, 1)
+    mounts = _open_mount_namespace(pid) if target else None
     os.write(writer, b"\n")
     _wait_until_executed(pid, error_pipe)
+    mounts = mounts and (_open_mount_namespace(pid) or mounts)  # `_lock_mounts` replaces it.
     (home / STARTED).touch()
-    _wait_and_exit(pid)
+    exit_code = _wait_for_exit_code(pid)
+    if mounts is not None:  # In a PID namespace of its own, the kernel does that.
+        _kill_processes_in(mounts)
+    os._exit(exit_code)
 
 
 def exec_in_container(started: Path, program: int, more: list[str], command: list[str]) -> NoReturn:
@@ -124,22 +142,25 @@ def exec_in_container(started: Path, program: int, more: list[str], command: lis
     _set_oom_score(spec)
 
     home_descriptor = os.open(started.parent, os.O_PATH)
-    kinds = ("user", "net", "ipc", "uts", "pid", "mnt")
+    kinds = ("ipc", "net", "uts", "pid", "mnt", *(["user"] if spec.get("is_renumbered") else []))
     namespaces = [os.open(f"/proc/{program}/ns/{kind}", os.O_RDONLY) for kind in kinds]
+    pod_users = fcntl.ioctl(namespaces[0], _NS_GET_USERNS)  # The program's own may be within it.
+    _call_libc("setns", pod_users, 0)
+    os.close(pod_users)
+    _become_root()
     for namespace in namespaces:
         _call_libc("setns", namespace, 0)
         os.close(namespace)
 
     def become_command() -> NoReturn:
         os.close(home_descriptor)
-        _become_root()
         _exec_program(spec)
 
     pid, error_pipe = _fork(become_command)
     _wait_until_executed(pid, error_pipe)
     with suppress(OSError):  # The command runs, also on a full disk.
         os.close(os.open(started.name, os.O_CREAT, 0o600, dir_fd=home_descriptor))
-    _wait_and_exit(pid)
+    os._exit(_wait_for_exit_code(pid))
 
 
 def resolve_in_root(root: Path, path: str) -> Path:
@@ -208,6 +229,28 @@ def _enter_rootfs(root: Path, spec: About) -> None:
     socket.sethostname(spec["hostname"])
 
 
+def _lock_mounts() -> None:
+    """Keeps read-only mounts read-only, although the container may mount. They include the programs of the machine.
+
+    The kernel locks the mounts that it copies between user namespaces. So they go to a further one and back.
+    """
+    reader, writer = os.pipe()
+    if (helper := os.fork()) == 0:
+        if _LIBC.unshare(_CLONE_FLAGS["user"] | _CLONE_FLAGS["mnt"]) == 0:
+            os.write(writer, b"\n")
+            signal.pause()
+        os._exit(1)
+    os.close(writer)
+    try:
+        if not os.read(reader, 1):
+            raise OSError(errno.EPERM, "a further user namespace is refused", "lock the mounts")
+        _call_libc("setns", _LIBC.syscall(_SYS_PIDFD_OPEN, helper, 0), _CLONE_FLAGS["mnt"])
+        _call_libc("unshare", _CLONE_FLAGS["mnt"])
+    finally:
+        os.kill(helper, signal.SIGKILL)
+        os.waitpid(helper, 0)
+
+
 def _make_readonly(path: Path) -> None:
     if path.exists():
         _mount(path, path, flags=_MS_BIND | _MS_REC)
@@ -219,7 +262,7 @@ def _mask(path: Path) -> None:
     if path.is_dir():
         _mount("tmpfs", path, "tmpfs", _MS_RDONLY | _MS_NOSUID_NODEV_NOEXEC)
     elif path.exists():
-        _mount("/dev/null", path, flags=_MS_BIND)
+        _bind_mount("/dev/null", path, {"ro"})
 
 
 def _apply_mount(root: Path, entry: dict[str, Any]) -> None:
@@ -245,7 +288,14 @@ def _apply_mount(root: Path, entry: dict[str, Any]) -> None:
         return
     flags = sum(_MOUNT_FLAGS[option] for option in options & _MOUNT_FLAGS.keys())
     data = ",".join(option for option in entry["options"] if option not in _MOUNT_FLAGS)
-    _mount(source, target, kind, flags, data)
+    try:
+        _mount(source, target, kind, flags, data)
+    except PermissionError:
+        # The kernel refuses a new one if parts of the machine's are covered, as in containers. Processes outside of
+        # the pod's user namespace are then listed, but cannot be entered.
+        if kind not in ("proc", "sysfs"):
+            raise
+        _bind_mount(entry["destination"], target, {"rprivate", "rro"} if kind == "sysfs" else {"rprivate"})
     if entry["destination"] == "/dev":
         _fill_dev(target)
 
@@ -280,7 +330,10 @@ def _fill_dev(dev: Path) -> None:
     """Adds the devices and links that every container has."""
     for name in _DEVICES:
         (dev / name).touch()
-        _mount(Path("/dev", name), dev / name, flags=_MS_BIND)
+        _bind_mount(f"/dev/{name}", dev / name, {"ro"})  # That only protects the owner and mode of the machine's file.
+    if os.isatty(0):  # It is not among the container's own terminals, and programs look for its name.
+        (dev / "console").touch()
+        _bind_mount(os.ttyname(0), dev / "console", {"ro"})
     for name, target in _DEV_LINKS.items():
         (dev / name).symlink_to(target)
     if Path("/proc/kcore").exists():
@@ -362,11 +415,19 @@ def _set_oom_score(spec: About) -> None:
 
 def _fork(execute: Callable[[], NoReturn]) -> tuple[int, int]:
     """Calls a function that executes a program, in a child process. Returns its PID, and a pipe for its error."""
+    has_terminal = os.isatty(0)
+    if has_terminal:  # A shell needs a session within its PID namespace. So the child takes the terminal over.
+        handler = signal.signal(signal.SIGHUP, signal.SIG_IGN)
+        fcntl.ioctl(0, termios.TIOCNOTTY)
+        signal.signal(signal.SIGHUP, handler)
     reader, writer = os.pipe()
     pid = os.fork()
     if pid == 0:
         try:
             _call_libc("prctl", _PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+            if has_terminal:
+                os.setsid()
+                fcntl.ioctl(0, termios.TIOCSCTTY, 0)
             execute()
         except Exception as error:  # Whatever the reason is, the pod's status has to show it.
             os.write(writer, _error_message(error).encode(errors="replace"))
@@ -405,16 +466,43 @@ def _share_standard_streams(uid: int) -> None:
                 os.fchmod(descriptor, 0o666)
             elif os.isatty(descriptor):
                 os.fchown(descriptor, uid, -1)
+            elif os.path.samestat(os.fstat(descriptor), Path(os.devnull).stat()):  # It leads to a writable mount.
+                os.dup2(os.open(os.devnull, os.O_RDWR), descriptor)
 
 
-def _wait_and_exit(pid: int) -> NoReturn:
-    """Waits for the program and ends with its exit code."""
+def _wait_for_exit_code(pid: int) -> int:
+    """As in a shell, the exit code after a signal is 128 plus its number."""
     _, status = os.waitpid(pid, 0)
     code = os.waitstatus_to_exitcode(status)
-    if code < 0:  # A signal has ended it. As in a shell, the exit code is then 128 plus the signal's number.
-        signal_number = -code
-        code = 128 + signal_number
-    os._exit(code)
+    return 128 - code if code < 0 else code
+
+
+def _open_mount_namespace(pid: int) -> int | None:
+    """Returns None if the process has ended."""
+    with suppress(OSError):
+        return os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY)
+    return None
+
+
+def _kill_processes_in(mount_namespace: int) -> None:
+    """Kills what a program has left behind. While the namespace is open, no other one can get its number."""
+    name = Path(f"/proc/self/fd/{mount_namespace}").readlink()
+    killed: set[str] = set()
+    count = -1
+    while len(killed) > count:  # They may start further ones meanwhile.
+        count = len(killed)
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                if (process / "ns/mnt").readlink() == name:
+                    os.kill(int(process.name), signal.SIGKILL)
+                    killed.add(process.name)
+
+
+def _renumber_only_user(uid: int, gid: int) -> None:
+    """Enters a further user namespace, in which root of the pod has these numbers."""
+    _call_libc("unshare", _CLONE_FLAGS["user"])
+    for name, text in (("setgroups", "deny"), ("uid_map", f"{uid} 0 1"), ("gid_map", f"{gid} 0 1")):
+        Path("/proc/self", name).write_text(text)
 
 
 def _become_root() -> None:
@@ -469,7 +557,7 @@ def _call_libc(name: str, *arguments: object) -> None:
 if __name__ == "__main__":
     try:
         if "--" not in sys.argv:
-            start(Path(sys.argv[1]), int(sys.argv[2]))
+            start(Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3]))
         end = sys.argv.index("--", 4)  # the second separator; the first one is at index 3
         exec_in_container(Path(sys.argv[1]), int(sys.argv[2]), sys.argv[4:end], sys.argv[end + 1 :])
     except OSError as error:

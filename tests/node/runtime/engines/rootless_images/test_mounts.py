@@ -2,13 +2,11 @@
 
 import asyncio
 import os
-import subprocess
 from pathlib import Path
 
 import pytest
 
 from minik8s.node.kubelet.runtime.cri import CriError
-from minik8s.node.runtime.engines import mount_namespace
 from minik8s.wire.cri import api_pb2 as cri
 from tests.helpers.waiting import until
 from tests.node.runtime.process import RuntimeProcess, host_pid, is_alive, running_runtime
@@ -16,28 +14,6 @@ from tests.node.runtime.process import RuntimeProcess, host_pid, is_alive, runni
 pytestmark = pytest.mark.long
 
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
-
-
-def test_host_directories_are_recreated_only_where_a_mount_point_is_missing(tmp_path):
-    host, root = tmp_path / "host", tmp_path / "root"
-    for name in ("usr/bin", "usr/lib", "run/user", "etc", "srv"):
-        (host / name).mkdir(parents=True)
-    (host / "run/socket").touch()
-    (host / "bin").symlink_to("usr/bin")
-    rooms = {"usr/lib": True, "run/secrets/here": True, "run/file": False, "new/deep": True, "new": True, "etc": True}
-    mounted = dict(
-        mount_namespace.mirror_host_directory(host, root, {host / name: kind for name, kind in rooms.items()})
-    )
-    assert mounted == {host / name: root / name for name in ("usr", "run/user", "run/socket", "srv")}
-    made = {str(path.relative_to(root)): path.is_dir() for path in root.rglob("*")}
-    names = ("usr", "run", "run/user", "run/secrets", "run/secrets/here", "new", "new/deep", "etc", "srv", "bin")
-    assert made == dict.fromkeys(names, True) | {"run/socket": False, "run/file": False, "bin": False}
-    assert (root / "bin").readlink() == Path("usr/bin")
-
-
-def read(path: Path) -> str:
-    """ "" if it is not there yet."""
-    return path.read_text() if path.exists() else ""
 
 
 def mount(path: str, source: Path, **more) -> cri.Mount:
@@ -70,7 +46,7 @@ cat {ACCOUNT}/token /etc/hosts /etc/config/key /data/key /data/nested/deep/key '
 {{ echo no >/etc/config/key; echo no >{ACCOUNT}/token; }} 2>/dev/null
 echo out of order >/dev/termination-log
 hostname; cat /etc/resolv.conf
-id -u; pwd; echo $HOME "[$CONTAINER_ROOT]"; ls -d /dev/tty1 2>/dev/null
+id -u; pwd; echo $HOME; ls -d /dev/tty1 2>/dev/null
 grep -c . /etc/passwd >/dev/null && test -c /dev/null && test -d /usr/bin && echo the rest is there
 """
 SEEN = """\
@@ -84,9 +60,9 @@ web
 search ns.svc.cluster.local cluster.local
 nameserver 10.0.0.10
 options ndots:5
-{uid}
+0
 /work/dir
-/ []
+/root
 the rest is there
 """
 
@@ -144,28 +120,27 @@ def test_mounts_are_at_the_pod_paths_and_invisible_to_the_host(who):
         container = await runtime.launch(
             sandbox_id, sandbox, "m", "sh", "-c", script, mounts=mounts, working_dir="/work/dir"
         )
-        seen = SEEN.format(uid=65534 if options else os.getuid())
-        logged = "".join(f"stdout F {line}\n" for line in seen.splitlines())
+        logged = "".join(f"stdout F {line}\n" for line in SEEN.splitlines())
         await until(lambda: runtime.log_text("web") == logged, lambda: runtime.log_text("web"))
         await runtime.kill()
         await runtime.start()
         # A command beside the program sees the same, also from the runtime's successor.
-        assert await runtime.client.exec_sync(container, ["sh", "-c", LOOK + "exit 3"], 10) == (3, seen.encode())
+        assert await runtime.client.exec_sync(container, ["sh", "-c", LOOK + "exit 3"], 10) == (3, SEEN.encode())
         assert [(home / name).read_text() for name in ("volume/key", "token", "log")] == [
             "value\n",
             "token\n",
             "out of order\n",
         ]
-        if options:  # What it took to mount is nothing for the program, nor for commands.
-            asked = ["grep", "-h", "CapEff", "/proc/self/status", "/proc/1/status"]
-            assert await runtime.client.exec_sync(container, asked, 10) == (0, b"CapEff:\t0000000000000000\n" * 2)
+        # What it took to mount is nothing for the program, nor for commands.
+        asked = ["grep", "-h", "CapEff", "/proc/self/status", "/proc/1/status"]
+        assert await runtime.client.exec_sync(container, asked, 10) == (0, b"CapEff:\t00000000a80425fb\n" * 2)
         assert not Path("/etc/config").exists()
         assert str(home) not in Path("/proc/self/mountinfo").read_text()
-        wrong = mount("/usr/bin/env", home / "volume")
-        with pytest.raises(CriError, match=r"mount: .*/usr/bin/env"):
+        wrong = mount("/etc/passwd", home / "volume")
+        with pytest.raises(CriError, match=r"mount .*/etc/passwd"):
             await runtime.launch(sandbox_id, sandbox, "wrong", "true", mounts=[wrong])
         place = home / "root/containers" / container
-        deserter = host_pid(place, int(await until(lambda: read(place / "rootfs/deserter"))))
+        deserter = host_pid(place, int((await runtime.client.exec_sync(container, ["cat", "/deserter"], 10))[1]))
         assert is_alive(deserter)
         await runtime.client.stop_sandbox(sandbox_id)
         assert not is_alive(deserter)
@@ -176,33 +151,6 @@ def test_mounts_are_at_the_pod_paths_and_invisible_to_the_host(who):
     async def main() -> None:
         async with asyncio.timeout(120), running_runtime(home, "--mount-namespaces", **options) as runtime:
             await scenario(runtime)
-
-    asyncio.run(main())
-
-
-def test_volumes_fall_back_to_symlinks_without_mount_namespaces_and_status_reports_it(tmp_path):
-    forbidding = 'echo 0 >/proc/sys/user/max_mnt_namespaces && exec "$@"'
-    prefix = ["unshare", "--user", "--map-root-user", "sh", "-c", forbidding, "sh"]
-    if subprocess.run([*prefix, "true"], capture_output=True).returncode:
-        pytest.skip("needs user namespaces")
-
-    async def main() -> None:
-        async with asyncio.timeout(120), running_runtime(tmp_path, prefix=prefix) as runtime:
-            status = await runtime.client._call(cri.StatusRequest(verbose=True))
-            assert status.info["mountNamespaces"].startswith("no: unshare: unshare failed")
-            sandbox = runtime.sandbox_config("web")
-            sandbox_id = await runtime.client.run_sandbox(sandbox)
-            (tmp_path / "key").write_text("value\n")
-            mounts = [mount("/etc/config/key", tmp_path / "key")]
-            container = await runtime.launch(
-                sandbox_id, sandbox, "m", "sh", "-c", "cat $CONTAINER_ROOT/etc/config/key", mounts=mounts
-            )
-            await runtime.ended("uid-web", container)
-            assert runtime.log_text("web") == "stdout F value\n"
-        insisting = RuntimeProcess(tmp_path, "--mount-namespaces", prefix=prefix)
-        await insisting.spawn()
-        assert await asyncio.wait_for(insisting.process.wait(), 120) == 1
-        assert "this host does not allow mount namespaces" in (tmp_path / "runtime.log").read_text()
 
     asyncio.run(main())
 

@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from minik8s.node.kubelet.runtime.cri import CriError
-from minik8s.node.runtime.engines import signal_guard
 from minik8s.wire.cri import api_pb2 as cri
 from tests.helpers.waiting import until
 from tests.node.runtime.process import RuntimeProcess, running_runtime
@@ -41,13 +40,11 @@ def sharing(pid: int, target: str = "") -> cri.LinuxContainerConfig:
 
 
 @contextlib.asynccontextmanager
-async def machine(home: Path, *flags: str, forbidding: str = "") -> AsyncIterator[RuntimeProcess]:
-    """A runtime on it. `forbidding` names namespaces of which it allows none."""
-    limits = "".join(f"echo 0 >/proc/sys/user/max_{kind}_namespaces; " for kind in forbidding.split())
+async def machine(home: Path) -> AsyncIterator[RuntimeProcess]:
+    """A runtime on it."""
     within = ["unshare", "--user", "--map-root-user", "--pid", "--mount-proc", "--kill-child"]
-    # Limits are those of a user namespace, so they hold for this one alone.
-    init = ["sh", "-c", f'{limits}exec "$@"', "sh", sys.executable, "-c", INIT]
-    runtime = RuntimeProcess(home, *flags, prefix=[*within, *init])
+    init = [sys.executable, "-c", INIT]
+    runtime = RuntimeProcess(home, prefix=[*within, *init])
     try:
         await runtime.start()
         yield runtime
@@ -64,10 +61,9 @@ async def says(runtime: RuntimeProcess, pod: str, text: str) -> None:
     await until(has_said)
 
 
-@pytest.mark.parametrize("flags", [(), ("--no-mount-namespaces",)], ids=["view", "links"])
-def test_pid_1_in_a_container_is_the_container_process(tmp_path, flags):
+def test_pid_1_in_a_container_is_the_container_process(tmp_path):
     async def main() -> None:
-        async with asyncio.timeout(120), machine(tmp_path, *flags) as runtime:
+        async with asyncio.timeout(120), machine(tmp_path) as runtime:
             pod = runtime.sandbox_config("web")
             container = await runtime.launch(await runtime.client.run_sandbox(pod), pod, "m", "sh", "-c", HEARD)
             await says(runtime, "web", "up")
@@ -76,40 +72,11 @@ def test_pid_1_in_a_container_is_the_container_process(tmp_path, flags):
             assert (await runtime.ended("uid-web", container)).exit_code == 0
             assert runtime.log_text("web") == "stdout F up\nstdout F heard\n"
             status = await runtime.client._call(cri.StatusRequest(verbose=True))
-            assert status.info["pidNamespaces"] == "yes"
+            assert status.info["namespaces"] == "yes"
             assert all(condition.status for condition in status.status.conditions)
         assert not (tmp_path / "signals").exists()
 
     asyncio.run(main())
-
-
-def test_without_pid_namespaces_host_pid_1_is_protected_and_the_status_warns(tmp_path):
-    async def main() -> None:
-        async with asyncio.timeout(120), machine(tmp_path, forbidding="pid") as runtime:
-            pod = runtime.sandbox_config("web")
-            script = "kill -2 1; kill -s HUP -- -1; sleep 1000 & kill $!; wait $!; echo ended by $?; exec sleep 1000"
-            container = await runtime.launch(await runtime.client.run_sandbox(pod), pod, "m", "sh", "-c", script)
-            await says(runtime, "web", "ended by 143")
-            assert runtime.log_text("web").count("Operation not permitted") == 2
-            code, said = await runtime.client.exec_sync(container, ["sh", "-c", "kill -2 1"], 10)
-            assert (code, b"Operation not permitted" in said) == (1, True)
-            status = (await runtime.client._call(cri.StatusRequest())).status
-            mounts, warning = (condition for condition in status.conditions if not condition.status)
-            assert (warning.type, warning.reason) == ("RuntimeHasNoWarnings", "NoPidNamespaces")
-            assert "pods can send signals to this machine's processes, except process 1" in warning.message
-            seen = await runtime.client.runtime_status()  # For kubelets the node is ready, and has an event.
-            assert (seen.unmet, seen.warnings) == (
-                (),
-                (("NoMountNamespaces", mounts.message), (warning.reason, warning.message)),
-            )
-        assert not (tmp_path / "signals").exists()
-
-    asyncio.run(main())
-
-
-def test_seccomp_signal_filter_has_16_instructions_on_x86_64_and_aarch64():
-    for machine_name in ("x86_64", "aarch64"):
-        assert len(signal_guard.build_seccomp_filter(machine_name)) == 8 * 16
 
 
 def test_containers_share_the_pid_namespace_of_the_pod_or_of_a_debug_target(who):
@@ -125,9 +92,20 @@ def test_containers_share_the_pid_namespace_of_the_pod_or_of_a_debug_target(who)
             await says(runtime, "web", "up")
             await runtime.kill()  # What holds the processes together outlives the runtime.
             await runtime.start()
-            look = "grep -qs 'hear[d]' /proc/2/cmdline && echo shared || echo alone"
+            look = "grep -qs 'hear[d]' /proc/[0-9]*/cmdline && echo shared || echo alone"
             second = await runtime.launch(sandbox, pod, "second", "sleep", "1000", linux=shared)
             assert await runtime.client.exec_sync(second, ["sh", "-c", look], 10) == (0, b"shared\n")
+            holder = ["sh", "-c", "cat /proc/1/comm; tr -d '\\0' </proc/1/cmdline; ls -A /proc/1/root/ 2>/dev/null; :"]
+            assert await runtime.client.exec_sync(second, holder, 10) == (0, b"pause\n/pause")
+            leaving = await runtime.launch(sandbox, pod, "leaving", "sh", "-c", "setsid sleep 4321 &", linux=shared)
+            await runtime.ended("uid-web", leaving)
+
+            async def has_left_nothing() -> bool:
+                return (await runtime.client.exec_sync(second, ["sh", "-c", "grep -qs '432[1]' /proc/*/cmdline"], 10))[
+                    0
+                ] != 0
+
+            await until(has_left_nothing)
             alone = await runtime.launch(sandbox, pod, "alone", "sleep", "1234", linux=own)
             assert await runtime.client.exec_sync(alone, ["sh", "-c", look], 10) == (0, b"alone\n")
             target = sharing(cri.NamespaceMode.TARGET, alone)

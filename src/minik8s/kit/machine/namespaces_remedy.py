@@ -1,0 +1,37 @@
+"""Says which command allows user namespaces on a machine, for `minik8s doctor` and for refused pods. Pure."""
+
+from minik8s.kit.machine.facts import NAMESPACE_SETTINGS, MachineFacts
+
+_SYSCTL_FILE = "/etc/sysctl.d/99-minik8s.conf"  # keeps a setting after a reboot
+_CONTAINER_OPTIONS = "start the container with --security-opt " + " --security-opt ".join(
+    ("seccomp=unconfined", "apparmor=unconfined", "systempaths=unconfined")
+)
+
+
+def namespaces_remedy(machine: MachineFacts) -> str:
+    """Return the command, or what else to do."""
+    sysctl = _sysctl_command(machine)
+    if machine.is_container:
+        # These options allow user namespaces. Root would also need capabilities, as its clusters do not use one.
+        remedy = _CONTAINER_OPTIONS
+        if not machine.user:
+            remedy += ", and run the cluster as an ordinary user"
+        # A container sees the settings of its host, but cannot change them.
+        return f"{remedy}. On the container's host, also run: {sysctl}" if sysctl else remedy
+    if not machine.user:  # The other settings only restrict ordinary users.
+        return sysctl if machine.settings.get("user/max_user_namespaces") == "0" else "run it where root may mount"
+    if sysctl:
+        return sysctl
+    if machine.hides_processes:
+        return "sudo mount -o remount,hidepid=0 /proc"
+    return "run the cluster as root"
+
+
+def _sysctl_command(machine: MachineFacts) -> str:
+    """Return the command that changes all settings which forbid user namespaces; "" if none does."""
+    changes = [
+        f"{name.replace('/', '.')}={allowing}"
+        for name, (forbidding, allowing) in NAMESPACE_SETTINGS.items()
+        if machine.settings.get(name) == forbidding
+    ]
+    return f"sudo sysctl -w {' '.join(changes)} | sudo tee -a {_SYSCTL_FILE}" if changes else ""

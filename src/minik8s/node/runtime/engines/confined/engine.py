@@ -1,0 +1,147 @@
+"""Starts, ends and measures the containers of the engine `process` (process.py) on a node without user namespaces.
+
+They are programs in the machine's network, with a session of their own.
+"""
+
+import asyncio
+import os
+import signal
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from minik8s.kit.process.python_command import BARE_PYTHON
+from minik8s.node.runtime.engines import shim, unenforced_security
+from minik8s.node.runtime.engines.confined import bundle as bundles
+from minik8s.node.runtime.engines.confined import start
+from minik8s.node.runtime.engines.confined.limits import Confinement
+from minik8s.node.runtime.engines.container_processes import MARK, ContainerProcess, list_container_processes
+from minik8s.node.runtime.engines.engine import (
+    ContainerExit,
+    ContainerResourceUsage,
+    EngineContainerSpec,
+    PreparedContainer,
+)
+from minik8s.node.runtime.engines.exec_command import ExecSpec
+from minik8s.node.runtime.engines.kill import kill_processes
+from minik8s.node.runtime.engines.launch import ShimmedProgram, launch, read_exit
+from minik8s.node.runtime.engines.oci.spec import command_line
+from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
+from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
+from minik8s.node.runtime.engines.stop_signals import send_stop_signal
+from minik8s.node.runtime.engines.unconfined_containers import ENDED
+from minik8s.node.runtime.engines.writable_layer import DiskUsage, disk_usage_of_changed_files
+from minik8s.node.runtime.errors import failed_precondition
+from minik8s.node.runtime.images.system_image import SYSTEM_IMAGE_ID
+
+_GRACE_PERIOD = "io.kubernetes.pod.terminationGracePeriod"  # an annotation of kubelets, in seconds
+_GRACE_S_DEFAULT = 30
+_TERMINATED = 128 + signal.SIGTERM
+_ENDED_MARK = "ended-to-confine"
+
+
+class ConfinedEngine:
+    """Runs the programs of this machine without namespaces. Its methods are those of `Engine`."""
+
+    def __init__(self, programs: SystemPrograms) -> None:
+        self._programs = programs
+        self._cpu_times: dict[str, tuple[int, int]] = {}
+        """The CPU time by container: of its processes at the last measurement, and the total since its start."""
+
+    def prepare_container(self, bundle: EngineContainerSpec, confinement: Confinement) -> PreparedContainer:
+        shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
+        bundles.write_bundle(bundle, self._programs, confinement)
+        fields = list(unenforced_security.WITHOUT_NAMESPACES)
+        if os.getuid() != 0:
+            fields += unenforced_security.WITHOUT_OTHER_USERS
+        return PreparedContainer(SYSTEM_IMAGE_ID, unenforced=unenforced_security.requested_among(bundle, fields))
+
+    def discard_container(self, bundle: EngineContainerSpec) -> None:
+        self._cpu_times.pop(bundle.id, None)
+
+    async def start(self, bundle: EngineContainerSpec) -> ShimmedProgram:
+        command = command_line(bundle.config, self._programs.image_config())
+        return await launch(bundle.home, _confined_command(bundle, command), has_terminal=bundle.config.tty)
+
+    def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+        program = _main_process(bundle)
+        if program is None or not program.is_alive():
+            raise failed_precondition(f'container "{bundle.id}" is not running')
+        return _confined_command(bundle, argv, ["TERM=xterm"] if has_terminal else [])
+
+    def terminate(self, bundle: EngineContainerSpec) -> bool:
+        # As in containerd, only the program gets the signal.
+        program = _main_process(bundle)
+        if program is None or not program.is_alive():
+            return True
+        return send_stop_signal(program.pid, signal.SIGTERM)
+
+    def kill(self, bundle: EngineContainerSpec) -> None:
+        kill_processes(process.pid for _, process in _processes([bundle]))
+
+    def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
+        container_exit = read_exit(bundle.home)
+        self.kill(bundle)
+        if container_exit and (bundle.home / _ENDED_MARK).exists():  # It has not completed, whatever it says.
+            return replace(container_exit, code=container_exit.code or _TERMINATED, message=ENDED)
+        return container_exit
+
+    def end_unconfined(self, bundle: EngineContainerSpec) -> None:
+        """Begins to end a container of unconfined_containers.py, with the grace period of its pod."""
+        program = _main_process(bundle)
+        if program and program.is_alive():
+            with suppress(OSError):
+                (bundle.home / _ENDED_MARK).touch()
+            grace = bundle.config.annotations.get(_GRACE_PERIOD, "")
+            grace_s = int(grace) if grace.isdecimal() else _GRACE_S_DEFAULT
+            asyncio.get_running_loop().call_later(grace_s if self.terminate(bundle) else 0, self.kill, bundle)
+
+    def list_pids(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, Sequence[int]]:
+        """Returns the processes of running containers by ID."""
+        pids: dict[str, list[int]] = {}
+        for container_id, process in _processes(containers):
+            pids.setdefault(container_id, []).append(process.pid)
+        return pids
+
+    def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
+        usages: dict[str, ContainerResourceUsage] = {}
+        for container_id, process in _processes(containers):
+            if container_id in usages:
+                usages[container_id] += process.usage()
+            else:
+                usages[container_id] = process.usage()
+        return {
+            container_id: replace(usage, cpu_ns=self._total_cpu_ns(container_id, usage.cpu_ns))
+            for container_id, usage in usages.items()
+        }
+
+    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
+        return disk_usage_of_changed_files(bundle.home / "pid", bundle.home / "rootfs")
+
+    def _total_cpu_ns(self, container_id: str, cpu_ns: int) -> int:
+        """Returns the total CPU time, which never decreases, even if ended processes are missing in `cpu_ns`."""
+        previous_ns, total_ns = self._cpu_times.get(container_id, (0, 0))
+        total_ns += max(0, cpu_ns - previous_ns)
+        self._cpu_times[container_id] = cpu_ns, total_ns
+        return total_ns
+
+
+def _confined_command(bundle: EngineContainerSpec, command: Sequence[str], variables: Sequence[str] = ()) -> ExecSpec:
+    """Raises CriCallError, OSError."""
+    if not bundles.is_confined_container(bundle.home):
+        raise failed_precondition(f'container "{bundle.id}" was created without confinement, and is being replaced')
+    command = bundles.resolve_command(bundle.home, command)
+    argv = [*BARE_PYTHON, start.__file__, str(bundle.home), *variables, "--", *command]
+    return ExecSpec(argv, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)})
+
+
+def _processes(containers: Sequence[EngineContainerSpec]) -> Iterator[tuple[str, ContainerProcess]]:
+    """Yields each process of these containers, with the ID of its container."""
+    ids_by_home = {str(bundle.home): bundle.id for bundle in containers}
+    for process in list_container_processes({str(bundle.home): _main_process(bundle) for bundle in containers}):
+        yield ids_by_home[process.home], process
+
+
+def _main_process(bundle: EngineContainerSpec) -> ProcessIdentity | None:
+    return read_process_identity(bundle.home / "pid")

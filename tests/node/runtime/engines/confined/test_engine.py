@@ -1,0 +1,141 @@
+"""Without user namespaces, only the image `any` runs, without volumes, and it cannot touch the user's files."""
+
+import asyncio
+import os
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from minik8s.node.kubelet.runtime.cri import CriError
+from minik8s.node.runtime.engines.confined import start, system_calls
+from minik8s.node.runtime.engines.confined.limits import Confinement
+from minik8s.node.runtime.engines.engine import EngineContainerSpec, EngineOptions
+from minik8s.node.runtime.errors import CriCallError
+from minik8s.wire.cri import api_pb2 as cri
+from tests.node.runtime.process import container_config, running_runtime, runtime_in_process
+
+needs_landlock = pytest.mark.skipif(not start.landlock_version(), reason="the kernel has no Landlock")
+WITHOUT_NAMESPACES = EngineOptions(mount_namespaces=False)
+
+# It prints each attempt that has not failed.
+ATTEMPTS = """
+import os, socket, sys
+file, path, pid = sys.argv[1:]
+attempts = {
+    "read": lambda: open(file),
+    "list": lambda: os.listdir(os.path.dirname(file)),
+    "write": lambda: open(file, "a"),
+    "create": lambda: open(file + ".new", "w"),
+    "truncate": lambda: os.truncate(file, 0),
+    "open and truncate": lambda: os.open(file, os.O_RDONLY | os.O_TRUNC),
+    "chmod": lambda: os.chmod(file, 0o777),
+    "chown": lambda: os.chown(file, os.getuid(), -1),
+    "utime": lambda: os.utime(file, (1, 1)),
+    "link": lambda: os.link(file, "stolen"),
+    "delete": lambda: os.unlink(file),
+    "connect": lambda: socket.socket(socket.AF_UNIX).connect(path),
+    "datagrams": lambda: socket.socketpair(type=socket.SOCK_DGRAM),
+    "signal": lambda: os.kill(int(pid), 0),
+    "own file": lambda: open(os.environ["TMPDIR"] + "/own", "w"),
+    "own sockets": socket.socketpair,
+}
+for name, attempt in attempts.items():
+    try:
+        attempt()
+        print(name)
+    except OSError:
+        pass
+"""
+
+
+@needs_landlock
+def test_program_and_its_commands_reach_only_their_own_files(tmp_path: Path) -> None:
+    file = tmp_path / "notes"
+    file.write_text("mine")
+    before = file.stat()
+    command = ["python3", "-c", ATTEMPTS, str(file), str(tmp_path / "socket"), str(os.getpid())]
+    allowed = ["own file", "own sockets"]
+    if start.landlock_version() < start.VERSION_WITH_SCOPES:
+        allowed.insert(0, "signal")
+
+    async def main() -> None:
+        async with runtime_in_process(tmp_path, WITHOUT_NAMESPACES) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            await runtime.ended("uid-web", await runtime.launch(sandbox, pod, "m", *command))
+            assert runtime.log_text("web").replace("stdout F ", "").splitlines() == allowed
+            sleeper = await runtime.launch(sandbox, pod, "sleeper", "sleep", "1000")
+            code, output = await runtime.client.exec_sync(sleeper, command, 60)
+            assert (code, output.decode().splitlines()) == (0, allowed)
+
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(str(tmp_path / "socket"))
+        listener.listen()
+        asyncio.run(main())
+    assert file.stat().st_ctime_ns == before.st_ctime_ns
+
+
+@pytest.mark.parametrize(
+    ("version", "call"),
+    [(1, "os.truncate(file, 0)"), (1, "os.open(file, os.O_TRUNC)"), (5, "os.kill(1, 0)"), (0, "os.kill(-1, 0)")],
+)
+def test_filter_closes_what_an_older_landlock_leaves_open(tmp_path: Path, version: int, call: str) -> None:
+    (tmp_path / "file").write_text("mine")
+    record = {"env": {}, "cwd": str(tmp_path), "is_confined": False, "uid": 0, "gid": 0, "groups": []}
+    record["filter"] = system_calls.build_filter(os.uname().machine, version).hex()
+    command = [sys.executable, "-c", f"import os; file = 'file'; open('new', 'w'); {call}"]
+    script = f"from {start.__name__} import run_confined; run_confined({record!r}, [], {command!r})"
+    result = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True)
+    assert "PermissionError: [Errno 1]" in result.stderr
+    assert (tmp_path / "new").exists() and (tmp_path / "file").read_text() == "mine"
+
+
+def container_with(*sources: str) -> EngineContainerSpec:
+    mounts = [cri.Mount(container_path="/data", host_path=source) for source in sources]
+    sandbox = cri.PodSandboxConfig(metadata={"uid": "u"})
+    return EngineContainerSpec("c", Path(), cri.ContainerConfig(image={"image": "web"}, mounts=mounts), "s", sandbox)
+
+
+def confinement(**fields) -> Confinement:
+    return Confinement(**{"reason": "refused", "remedy": "sudo allow", "landlock_version": 6} | fields)
+
+
+def test_files_that_the_kubelet_gives_every_container_are_no_volumes() -> None:
+    names = ("etc-hosts", "containers/c/0", "volumes/kubernetes.io~projected/kube-api-access-x")
+    confinement().check_container(container_with(*(f"/kubelet/pods/u/{name}" for name in names)), is_any=True)
+
+
+@pytest.mark.parametrize("source", ["/kubelet/pods/u/volumes/kubernetes.io~configmap/c", "/srv/containers/c/0"])
+def test_volume_is_refused_with_the_remedy(source: str) -> None:
+    with pytest.raises(CriCallError, match=r'cannot mount the volume at "/data".*sudo allow$'):
+        confinement().check_container(container_with(source), is_any=True)
+
+
+def test_without_landlock_a_pod_runs_only_if_unconfined_ones_are_allowed() -> None:
+    with pytest.raises(CriCallError, match=r"refuses all pods.*allow-unconfined-pods.*sudo allow$"):
+        confinement(landlock_version=0).check_container(container_with(), is_any=True)
+    allowing = confinement(landlock_version=0, allows_unconfined=True)
+    allowing.check_container(container_with(), is_any=True)
+    assert "unconfined" in allowing.warning()
+
+
+@pytest.mark.long
+def test_machine_that_forbids_namespaces_refuses_an_image_before_it_is_pulled(tmp_path: Path) -> None:
+    forbidding = 'echo 0 >/proc/sys/user/max_user_namespaces && exec "$@"'
+    prefix = ["unshare", "--user", "--map-root-user", "sh", "-c", forbidding, "sh"]
+    refusal = r'no user namespaces, so it cannot run the image "localhost:1/web".*max_user_namespaces='
+
+    async def main() -> None:
+        async with running_runtime(tmp_path, prefix=prefix) as runtime:
+            assert [reason for reason, _ in (await runtime.client.runtime_status()).warnings] == ["NoNamespaces"]
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            with pytest.raises(CriError, match=refusal):
+                await runtime.client.pull_image("localhost:1/web", pod)
+            with pytest.raises(CriError, match=refusal):
+                await runtime.client.create_container(sandbox, container_config(pod, "m", image="localhost:1/web"), pod)
+
+    asyncio.run(main())

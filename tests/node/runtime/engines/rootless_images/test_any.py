@@ -1,0 +1,72 @@
+"""The image `any` has the system's programs and the active Python environment, read-only, and nothing else."""
+
+import asyncio
+import os
+import socket
+import venv
+from pathlib import Path
+
+import pytest
+
+from minik8s.wire.cri import api_pb2 as cri
+from tests.node.runtime.process import OWN_PROCESSES, running_runtime
+
+pytestmark = pytest.mark.long
+
+
+def with_security(**fields) -> cri.LinuxContainerConfig:
+    return cri.LinuxContainerConfig(security_context={"namespace_options": OWN_PROCESSES, **fields})
+
+
+def create_project(home: Path) -> Path:
+    """Creates a project with an editable install in its environment. Returns the environment's packages."""
+    venv.create(home / "project/.venv", symlinks=True)
+    (packages,) = home.glob("project/.venv/lib/*/site-packages")
+    (packages / "installed.py").write_text("print('installed')")
+    (packages / "editable.pth").write_text(str(home / "project"))
+    (home / "project/.env").write_text("secret")
+    return packages
+
+
+@pytest.mark.parametrize("is_privileged", [False, True], ids=["plain", "privileged"])
+def test_pod_imports_packages_but_cannot_change_them_or_reach_the_machine(tmp_path: Path, is_privileged: bool) -> None:
+    packages = create_project(tmp_path)
+    library = packages.parents[1]
+    server = socket.create_server(("127.0.0.1", 0))
+    script = f"""exec 2>/dev/null
+    python3 -m installed
+    cat {tmp_path}/project/.env && echo read
+    mount -o remount,bind,rw {library} && echo remounted
+    rm {packages}/installed.py && echo deleted
+    chmod u+r /dev/null || chmod u+r /dev/stdin && echo changed a device
+    python3 -c 'import socket; socket.create_connection({server.getsockname()})' && echo connected
+    echo own >/tmp/own && cat /tmp/own"""
+
+    async def main() -> None:
+        environment = os.environ | {"PATH": f"{tmp_path}/project/.venv/bin:{os.environ['PATH']}"}
+        async with running_runtime(tmp_path / "node", env=environment) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            linux = with_security(privileged=is_privileged)
+            await runtime.ended("uid-web", await runtime.launch(sandbox, pod, "m", "sh", "-c", script, linux=linux))
+            assert runtime.log_text("web") == "stdout F installed\nstdout F own\n"
+
+    (tmp_path / "node").mkdir()
+    with server:
+        asyncio.run(main())
+
+
+def test_only_user_of_a_node_gets_the_number_of_run_as_user(tmp_path: Path) -> None:
+    async def main() -> None:
+        async with running_runtime(tmp_path, prefix=("unshare", "--user", "--map-root-user")) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            linux = with_security(run_as_user={"value": 1000}, run_as_group={"value": 2000})
+            container = await runtime.launch(sandbox, pod, "m", "sleep", "1000", linux=linux)
+            look = ["sh", "-c", "id -u; id -g; stat -c %u /proc/1; grep CapEff /proc/self/status; echo >/proc/1/fd/1"]
+            seen = b"1000\n2000\n1000\nCapEff:\t0000000000000000\n"
+            assert await runtime.client.exec_sync(container, look, 60) == (0, seen)
+            (warning,) = await runtime.client.unenforced_security_fields(container)
+            assert warning.startswith("runAsUser") and "uidmap" in warning
+
+    asyncio.run(main())
