@@ -129,16 +129,13 @@ def _aliases(cluster: Cluster) -> str:
 
 
 def _policies(cluster: Cluster) -> str:
-    """Whether a pod is closed to others. The engine `process` ignores that: there it has to answer all the same."""
+    """Whether a pod is closed to others."""
     asks, served = cluster.get("pods", "-l", "app=served")["items"]
     url, who = f"{served['status']['podIP']}:8080", asks["metadata"]["name"]
     wait_until(lambda: _asks(cluster, url, who), "an answer")
     closed = {"podSelector": {}, "policyTypes": ["Ingress"]}
     _apply(cluster, "NetworkPolicy", "deny", "networking.k8s.io/v1", spec=closed)
     try:
-        if _record(cluster)["engine"] == "process":
-            wait_until(lambda: _asks(cluster, url, who), "an answer in spite of the policy")
-            return "no"
         wait_until(lambda: not _asks(cluster, url, who), "the policy to be followed")
         _apply(cluster, "NetworkPolicy", "deny", "networking.k8s.io/v1", spec=closed | {"ingress": [{}]})
         wait_until(lambda: _asks(cluster, url, who), "an answer that the policy allows")

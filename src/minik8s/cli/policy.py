@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from minik8s.cli.options.built_in_services import built_in_service_flags
 from minik8s.cli.options.client import build_grpc_transport, client_flags
 from minik8s.cli.options.component import as_component_command
 from minik8s.kit.data import ids
@@ -28,26 +29,13 @@ Example:
     help="Name of the node on which this process runs. NetworkPolicies are enforced for its pods only.  [default: "
     "this machine's host name]",
 )
-@click.option(
-    "--cluster-dns",
-    default="",
-    metavar="IP",
-    help="Cluster IP of the DNS Service. For egress rules, its server counts as a pod with the label k8s-app=kube-dns "
-    "in kube-system, at the port 53.  [default: rules see only the real endpoints of the Service]",
-)
+@built_in_service_flags
 @click.option(
     "--cluster-cidr",
     default="",
     metavar="CIDR",
     help="Network of all pods, in the IP family of --cluster-dns. An ipBlock admits the DNS server if it contains the "
     "first address of this network.  [default: it must contain the real address of the server]",
-)
-@click.option(
-    "--kubernetes-service-ip",
-    default="",
-    metavar="IP",
-    help="Cluster IP of the Service `kubernetes`. For egress rules, connections to it also count as connections to "
-    "the port 6443 of the API server.  [default: rules see only the real port]",
 )
 @click.option(
     "--ipv6",

@@ -72,6 +72,12 @@ Example:
     "Ignored with --engine fake.  [default: $PATH]",
 )
 @click.option(
+    "--policy-table",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="File in which `minik8s proxy` says what NetworkPolicies allow. Ignored with engines other than process.  "
+    "[default: enforce none]",
+)
+@click.option(
     "--cni-bin-dir",
     default="/usr/lib/cni",
     show_default=True,
@@ -149,6 +155,7 @@ def command(
     allow_unconfined_pods: bool,
     program_path: str,
     node_files: Path | None,
+    policy_table: Path | None,
     stop_grace: float,
 ) -> Component:
     """Run a container runtime that serves CRI.
@@ -182,6 +189,7 @@ def command(
             registries=registries,
             image_limits=limits,
             registry_network=registry_network,
+            policy_table=policy_table.absolute() if policy_table else None,
             image_dir=image_dir.absolute() if image_dir else None,
             image_pool=current_user_subdirectory(image_pool.absolute()) if image_pool else None,
         ),

@@ -48,7 +48,6 @@ LIMITS = {
         "restricted_pod_reads_secret": "does not apply fsGroup",
         "shared_process_namespace": "ignores shareProcessNamespace",
         "daemon_set_follows_config_map": "ignores hostPort",
-        "network_policy": "enforces no NetworkPolicies",
         "load_balancer_at_port_80": "1024",
     },
 }

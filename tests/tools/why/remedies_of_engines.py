@@ -11,7 +11,6 @@ from tests.tools.why.manifests import (
     WEB,
     Situation,
     deployment,
-    policy,
     service,
     single_pod,
     situation,
@@ -28,7 +27,7 @@ from tests.tools.why.real_programs import (
     once,
     volumes,
 )
-from tests.tools.why.remedies_of_containers import POD, STAYS, named
+from tests.tools.why.remedies_of_containers import POD, STAYS
 from tests.tools.why.remedies_of_programs import AT_W, words
 
 POD_IP = ", env: [{name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}]"
@@ -133,14 +132,6 @@ FOR_OTHER_ENGINE = (
     situation("ignored-sharing", POD, "ignores shareProcessNamespace", ADVICE,
               in_image(single_pod("web", ", shareProcessNamespace: true", command(STAYS) + SECOND_SLEEPER)),
               NEW_CLUSTER, "until kubectl exec web -c c -- sh -c 'ps | grep 77[7]'"),
-    situation("ignored-policy", "networkpolicy/guard", "enforces no NetworkPolicies", ADVICE,
-              image_server(8080), service(port="port: 8080"),
-              in_image(named("client", single_pod("web", container=command(STAYS)))),
-              "until kubectl exec client -- timeout 2 wget -qO- http://web:8080/main",
-              policy("guard", "podSelector: {matchLabels: {app: web}}, ingress: [{ports: [{port: 9090}]}]"),
-              NEW_CLUSTER, "until not kubectl exec client -- timeout 2 wget -qO- http://web:8080/main",
-              policy("guard", "podSelector: {matchLabels: {app: web}}, ingress: [{ports: [{port: 8080}]}]"),
-              "until kubectl exec client -- timeout 2 wget -qO- http://web:8080/main"),
     situation("own-ports", WEB, "is in use by", ADVICE,
               "do listen 0.0.0.0 7010", image_server(7010), "follow: pods have ports of their own",
               "until kubectl exec deployment/web -- wget -qO- http://localhost:7010/main"),

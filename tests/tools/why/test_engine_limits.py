@@ -32,10 +32,10 @@ def test_missing_users_are_named_if_the_node_has_reported_them(log: str) -> None
     assert "uidmap" not in ask([web, reported], {"web/c": "error: no database"}).cause
 
 
-@pytest.mark.parametrize(("runs", "is_ignored"), [("programs.images", True), ("images", False)])
-def test_network_policy_has_no_effect_with_the_default_engine(runs: str, is_ignored: bool) -> None:
+@pytest.mark.parametrize(("runs", "is_ignored"), [("programs", True), ("programs.images", False), ("images", False)])
+def test_network_policy_has_no_effect_where_pods_share_the_network(runs: str, is_ignored: bool) -> None:
     policy = document("networking.k8s.io/v1/NetworkPolicy", "closed", "spec: {podSelector: {}, policyTypes: [Ingress]}")
-    assert ("enforces no NetworkPolicies" in ask([policy, pod(), node_that_runs(runs)]).cause) is is_ignored
+    assert ("share the network of their machine" in ask([policy, pod(), node_that_runs(runs)]).cause) is is_ignored
 
 
 @pytest.mark.parametrize(

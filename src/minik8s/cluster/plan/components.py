@@ -244,6 +244,8 @@ class _TaskBuilder:
         flags: Flags = {"node-files": self._directory / f"volumes/{HOST_PATHS}{node}"}
         if self._cluster.has_networks:
             flags["registry-network"] = self._host_network
+        else:
+            flags["policy-table"] = network_components.policy_table_path(self._directory)
         return flags
 
     def _kubelet_flags(self, node: str) -> Flags:

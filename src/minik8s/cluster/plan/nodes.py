@@ -96,13 +96,18 @@ def proxy_task(node: PlannedNode) -> SupervisedTask:
 
 def network_policy_task(node: PlannedNode) -> SupervisedTask:
     """Return the task that enforces NetworkPolicies for the node's pods."""
-    flags: Flags = {"hostname-override": node.name, "cluster-dns": node.dns_ip, "cni-conf-dir": node.pod_network}
-    flags["kubernetes-service-ip"] = str(ip_address(node.dns_ip) - _API_TO_DNS_DISTANCE)
+    flags: Flags = {"hostname-override": node.name, "cni-conf-dir": node.pod_network}
+    flags |= built_in_service_flags(node.dns_ip)
     ipv4_cidr, _, ipv6_cidr = node.cluster_cidr.partition(",")
     flags["cluster-cidr"] = ipv4_cidr
     if ipv6_cidr:
         flags["ipv6"] = "true"
     return _node_component_task(node, "policy", flags, stage=STAGE_CLIENT)
+
+
+def built_in_service_flags(dns_ip: str) -> Flags:
+    """Return the flags that tell NetworkPolicies the addresses of the Services `kube-dns` and `kubernetes`."""
+    return {"cluster-dns": dns_ip, "kubernetes-service-ip": str(ip_address(dns_ip) - _API_TO_DNS_DISTANCE)}
 
 
 def _node_component_task(

@@ -27,6 +27,7 @@ _LINK = struct.Struct("=4xiII")  # struct ifinfomsg: index, flags, the flags tha
 _ROUTE = struct.Struct("=BB2xBBBB4x")  # struct rtmsg: family, prefix length, table, origin, scope, type
 _LOOPBACK_INDEX = 1
 _IFF_UP = 0x1
+_IFLA_GSO_MAX_SEGS = 40
 _RT_TABLE_LOCAL = 255
 _RTPROT_BOOT = 3
 _RT_SCOPE_HOST = 254
@@ -44,8 +45,8 @@ class NetlinkRequest(NamedTuple):
 
 
 def set_loopback_up() -> None:
-    """Does what `ip link set lo up` does. Raises OSError."""
-    link = _LINK.pack(_LOOPBACK_INDEX, _IFF_UP, _IFF_UP)
+    """Does what `ip link set lo up gso_max_segs 1` does: a packet socket then sees single datagrams. Raises OSError."""
+    link = _LINK.pack(_LOOPBACK_INDEX, _IFF_UP, _IFF_UP) + attribute(_IFLA_GSO_MAX_SEGS, struct.pack("=I", 1))
     send(socket.NETLINK_ROUTE, [NetlinkRequest(_RTM_NEWLINK, ACKNOWLEDGE, link)])
 
 

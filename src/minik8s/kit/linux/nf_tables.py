@@ -77,6 +77,11 @@ def has_destination_port(port: int) -> bytes:
     return _load(_TRANSPORT_HEADER, offset=2, length=2) + _equals(port.to_bytes(2))
 
 
+def has_icmp_type(number: int) -> bytes:
+    """Returns `icmp type NUMBER`."""
+    return is_protocol(socket.IPPROTO_ICMP) + _load(_TRANSPORT_HEADER, offset=0, length=1) + _equals(bytes([number]))
+
+
 def has_tcp_flags(flags: int, *, among: int) -> bytes:
     """Returns `tcp flags & AMONG == FLAGS`."""
     mask = _expression("bitwise", {1: _REGISTER, 2: _REGISTER, 3: 1, 4: _data(bytes([among])), 5: _data(b"\0")})

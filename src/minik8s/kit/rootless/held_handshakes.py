@@ -17,6 +17,7 @@ Address = tuple[str, int]
 HELD = 0x6D380001
 ACCEPTED = 0x6D380002
 REFUSED = 0x6D380003
+INCOMING = 0x6D380004  # of the relay's connections into a pod, which are neither held nor redirected
 
 PACKET_BYTES_MAX = 65535
 _ETH_P_IP = 0x0800

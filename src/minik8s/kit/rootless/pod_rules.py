@@ -1,8 +1,9 @@
 """The routes and the packet rules in the network of a pod of the engine `process`. pod.py loads them.
 
-That network has only a loopback link, on which every address is local. TCP connections and DNS queries to other
-addresses than the pod's own are redirected to the runtime's relay. All else is rejected, so that its sender gets an
-error: it would otherwise vanish, or be answered by the pod itself.
+That network has only a loopback link, on which every address is local. TCP connections to other addresses than the
+pod's own are redirected to the runtime's relay. While a runtime is connected, their first packets and all UDP datagrams
+are held for it. All else is rejected, so that its sender gets an error: it would otherwise vanish, or be answered by
+the pod itself.
 """
 
 from socket import IPPROTO_TCP, IPPROTO_UDP
@@ -20,17 +21,19 @@ from minik8s.kit.linux.nf_tables import (
     BaseChain,
     has_destination,
     has_destination_port,
+    has_icmp_type,
     has_mark,
     has_tcp_flags,
     is_protocol,
     redirect_to,
     set_mark,
 )
-from minik8s.kit.rootless.held_handshakes import ACCEPTED, HELD, REFUSED
+from minik8s.kit.rootless.held_handshakes import ACCEPTED, HELD, INCOMING, REFUSED
 
 _TABLE = "minik8s"
 _HANDSHAKES_TABLE = "minik8s_handshakes"
 _DNS_PORT = 53
+_UNREACHABLE = 3  # a type of ICMP
 _SYN = 0x02
 _ACK = 0x10
 # The priorities of chains.
@@ -47,23 +50,38 @@ def redirect_to_relay(address: str, port: int) -> None:
 
     own = _accept_own_addresses(address)
     tcp = is_protocol(IPPROTO_TCP)
-    dns = is_protocol(IPPROTO_UDP) + has_destination_port(_DNS_PORT)
+    redirect = [
+        has_mark(INCOMING) + ACCEPT,
+        has_destination("127.0.0.1") + ACCEPT,
+        has_destination(address) + ACCEPT,
+        # Before the other loopback addresses, where the machine's resolv.conf may name a resolver.
+        is_protocol(IPPROTO_UDP) + has_destination_port(_DNS_PORT) + redirect_to(port),
+        *own,
+        tcp + redirect_to(port),
+    ]
+    relayed = [tcp, IS_REPLY, has_icmp_type(_UNREACHABLE), *map(has_mark, (HELD, ACCEPTED, REFUSED))]
+    reject = [*own, *(condition + ACCEPT for condition in relayed), REJECT]
     chains = [
-        BaseChain("out", "nat", OUTPUT, _NAT, [*own, tcp + redirect_to(port), dns + redirect_to(port)]),
-        BaseChain("unrelayed", "filter", OUTPUT, _FILTER, [*own, tcp + ACCEPT, IS_REPLY + ACCEPT, REJECT]),
+        BaseChain("out", "nat", OUTPUT, _NAT, redirect),
+        BaseChain("unrelayed", "filter", OUTPUT, _FILTER, reject),
     ]
     nf_tables.add_table(_TABLE, chains)
 
 
 def hold_handshakes(address: str) -> None:
-    """Adds the rules that held_handshakes.py describes. Raises OSError."""
+    """Adds the rules that held_handshakes.py and held_datagrams.py describe. Raises OSError."""
+    udp = is_protocol(IPPROTO_UDP)
     hold = [
+        has_mark(ACCEPTED) + udp + NOTRACK + ACCEPT,
         *_accept_own_addresses(address),
         has_mark(ACCEPTED) + ACCEPT,
+        has_mark(INCOMING) + ACCEPT,
         has_mark(REFUSED) + NOTRACK + ACCEPT,
         has_tcp_flags(_SYN, among=_SYN | _ACK) + set_mark(HELD) + NOTRACK,
+        udp + set_mark(HELD) + NOTRACK,
     ]
-    answer = [has_mark(HELD) + DROP, has_mark(REFUSED) + is_protocol(IPPROTO_TCP) + RESET]
+    refused = has_mark(REFUSED)
+    answer = [has_mark(HELD) + DROP, refused + is_protocol(IPPROTO_TCP) + RESET, refused + udp + REJECT]
     chains = [
         BaseChain("hold", "filter", OUTPUT, _BEFORE_CONNECTION_TRACKING, hold),
         BaseChain("answer", "filter", INPUT, _FILTER, answer),

@@ -1,12 +1,15 @@
-"""Finds out who has a TCP port at the address of a pod or Service on this machine's loopback.
+"""Finds out who has a port at the address of a pod or Service on this machine's loopback.
 
 A program that listens on all addresses also gets the connections to those of pods and Services. So the relay of pods,
 the service proxy and probes ask here before they connect. Ports are those of the machine (`reachable_port`).
 """
 
+import errno
 import functools
 import os
+import socket
 from contextlib import suppress
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import NamedTuple
 
@@ -65,6 +68,23 @@ def is_pod_port_closed(ip: str, port: int) -> bool:
         return False
     listener = _find_listener(ip, port)
     return listener is None or _is_foreign(listener)
+
+
+def has_foreign_udp_owner(ip: str, port: int) -> bool:
+    """Returns whether a program that has a UDP port at all addresses would get the datagrams for a pod or Service."""
+    if not is_pod_or_service_address(ip):
+        return False
+    try:
+        with socket.socket(type=socket.SOCK_DGRAM) as trial:
+            trial.bind((_unused_ip(), port))
+    except OSError as error:
+        return error.errno == errno.EADDRINUSE
+    return False
+
+
+def _unused_ip() -> str:
+    """Returns an address on loopback that only this process tries, so that two trials do not disturb each other."""
+    return str(IPv4Address("127.255.255.254") - os.getpid())
 
 
 def _is_foreign(listener: TcpListener) -> bool:

@@ -10,6 +10,8 @@ from minik8s.api.pod_phases import has_ended
 Labels = Mapping[str, str]
 Network = IPv4Network | IPv6Network
 
+_MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
+
 
 def pod_addresses(pod: Pod) -> tuple[str, ...]:
     """Returns the pod's addresses; none for pods to which policies do not apply.
@@ -20,6 +22,11 @@ def pod_addresses(pod: Pod) -> tuple[str, ...]:
         return ()
     addresses = [address.ip for address in pod.status.podIPs or ()] or [pod.status.podIP or ""]
     return tuple(address for address in addresses if address)
+
+
+def static_pod_uid(pod: Pod) -> str:
+    """Returns the uid by which the runtime knows the static pod of a mirror; "" for other pods."""
+    return (pod.metadata.annotations or {}).get(_MIRROR_ANNOTATION, "")
 
 
 def subtract_networks(cidr: str, exceptions: Sequence[str]) -> list[Network]:

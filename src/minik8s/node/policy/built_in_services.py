@@ -14,7 +14,7 @@ from minik8s.api.cluster_dns import DNS_NAMESPACE, DNS_POD_LABELS, DNS_PORTS
 from minik8s.api.networking_v1 import NetworkPolicy, NetworkPolicyEgressRule
 from minik8s.node.policy.allowed_traffic import Labels
 from minik8s.node.policy.peers import ImaginaryPod, contains_address, selects_pod
-from minik8s.node.policy.policy_rules import AcceptRule, block_networks
+from minik8s.node.policy.policy_rules import AcceptRule, accept_rules, block_networks
 
 _API_SERVICE_PORT = 443
 _USUAL_API_PORT = 6443
@@ -27,6 +27,11 @@ class BuiltInServices(msgspec.Struct, frozen=True, kw_only=True):
     api_ip: str = ""
     pod_cidr: str = ""  # where an ipBlock finds the DNS server; "": at its real address
     dns_namespace_labels: Labels = {}
+
+    def all_rules(self, policy: NetworkPolicy, direction: str, node: str = "") -> list[AcceptRule]:
+        """Returns all that a policy accepts in one direction, for the pods of a node, or of all nodes."""
+        rules = list(accept_rules(policy, direction, node))
+        return [*rules, *self.egress_rules(policy)] if direction == "Egress" else rules
 
     def egress_rules(self, policy: NetworkPolicy) -> Iterator[AcceptRule]:
         """Yields the rules that accept the connections to these Services which a policy allows."""

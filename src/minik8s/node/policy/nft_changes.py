@@ -24,15 +24,14 @@ from minik8s.api.networking_v1 import NetworkPolicy
 from minik8s.api.pod_phases import has_ended
 from minik8s.api.syntax.selectors import ParsedLabelSelector
 from minik8s.node.pod_links import NAMESPACE_GROUP_MASK, POD_GROUP_BIT, namespace_link_group, pod_link_group
-from minik8s.node.policy.allowed_traffic import Labels, pod_addresses
+from minik8s.node.policy.allowed_traffic import Labels, pod_addresses, static_pod_uid
 from minik8s.node.policy.built_in_services import BuiltInServices
 from minik8s.node.policy.label_matching import ItemsByLabels, ItemsBySelector
 from minik8s.node.policy.pod_sets import ADDRESS_TYPES, PodSet, PodSets, addresses_in_families, family_of, name_digest
-from minik8s.node.policy.policy_rules import ENDS, accept_rules, directions_of, pod_selector_of
+from minik8s.node.policy.policy_rules import ENDS, directions_of, pod_selector_of
 from minik8s.node.policy.table_changes import TABLE, TableChanges, TableObject
 
 _CHAIN_NAME_MAX = 120
-_MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 _LINK_ENDS = {"Ingress": ("oifgroup", "iifgroup"), "Egress": ("iifgroup", "oifgroup")}
 """Direction → the fields with the group of the pod's link, and with that of its peer."""
 
@@ -165,8 +164,7 @@ class IncrementalPolicyRenderer:
 
     def _add_local_pod(self, namespace: str, pod: Pod) -> _LocalPod:
         uid = pod.metadata.uid
-        # The runtime knows a static pod by the uid in this annotation.
-        static_uid = (pod.metadata.annotations or {}).get(_MIRROR_ANNOTATION)
+        static_uid = static_pod_uid(pod)
         addresses = addresses_in_families(pod, self._families)
         # Runtimes of earlier releases leave the namespace out.
         groups = {pod_link_group(static_uid or uid, namespace), pod_link_group(static_uid or uid)}
@@ -234,9 +232,7 @@ class IncrementalPolicyRenderer:
         used = set[PodSet]()
         needed_chains = state.chains if state.selected else {}
         for direction, chain in needed_chains.items():
-            rules = list(accept_rules(state.policy, direction, self._node))
-            if direction == "Egress":
-                rules += self._built_in.egress_rules(state.policy)
+            rules = self._built_in.all_rules(state.policy, direction, self._node)
             used.update(pod_set for rule in rules for pod_set in rule.pod_sets())
             for family in self._families:
                 lines = filter(None, (rule.render(direction, family) for rule in rules))

@@ -29,6 +29,10 @@ class PodSet(msgspec.Struct, frozen=True, cache_hash=True):
         """Returns the name of the set in nftables."""
         return f"pods-{name_digest(self)}"
 
+    def has_namespace(self, name: str, labels: Labels) -> bool:
+        """Returns whether the pods of a namespace can be in the set."""
+        return self.namespaces == name if isinstance(self.namespaces, str) else self.namespaces.matches(labels)
+
 
 def name_digest(value: object) -> str:
     """Returns a short text that stands for a value in a name of nftables."""
@@ -137,9 +141,7 @@ class PodSets:
                 self._table.set_objects((set_name, namespace, name), elements if are_included else {})
 
     def _has_namespace(self, pod_set: PodSet, namespace: str) -> bool:
-        if isinstance(pod_set.namespaces, str):
-            return pod_set.namespaces == namespace
-        return pod_set.namespaces.matches(self._namespaces.get(namespace, {}))
+        return pod_set.has_namespace(namespace, self._namespaces.get(namespace, {}))
 
     def _elements(self, pod_set: PodSet, set_name: str, pod: Pod) -> TableObjects:
         """Returns the elements for a pod of one of the set's namespaces."""

@@ -27,7 +27,7 @@ class AcceptRule(msgspec.Struct, frozen=True):
 
     peers: _Peers
     protocol: str = ""
-    ports: PodSet | str = ""  # the servers with their numbers of a named port; or a number, or a range
+    ports: PodSet | tuple[int, int] | None = None  # the servers with their numbers of a named port; or a range
     service: tuple[str, int] | None = None  # the address and the port to which the client has opened the connection
 
     def pod_sets(self) -> list[PodSet]:
@@ -50,7 +50,8 @@ class AcceptRule(msgspec.Struct, frozen=True):
         if isinstance(self.ports, PodSet):
             conditions.append(f"{family} daddr . th dport @{self.ports.name()}")
         elif self.ports:
-            conditions.append(f"th dport {self.ports}")
+            first, last = self.ports
+            conditions.append(f"th dport {first}-{last}" if last > first else f"th dport {first}")
         if self.service:
             service_ip, service_port = self.service
             if family_of(service_ip) != family:
@@ -91,11 +92,9 @@ def accept_rules(policy: NetworkPolicy, direction: str, node: str) -> Iterator[A
                     yield AcceptRule(None, protocol, servers)
 
 
-def _port_range(first: int | None, last: int | None) -> str:
-    """Returns "80" or "80-90"; "" for all ports."""
-    if not first:
-        return ""
-    return f"{first}-{last}" if last and last > first else str(first)
+def _port_range(first: int | None, last: int | None) -> tuple[int, int] | None:
+    """Returns the first and the last port; None for all ports."""
+    return (first, max(first, last or 0)) if first else None
 
 
 def _peer_groups(namespace: str, peers: Sequence[NetworkPolicyPeer]) -> Iterator[_Peers]:

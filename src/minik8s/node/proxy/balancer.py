@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator
 from ipaddress import ip_address
-from itertools import filterfalse
 
 from minik8s.kit.data.bounded_cache import ExpiringCache
 from minik8s.kit.time.clock import Clock
@@ -23,10 +22,12 @@ class EndpointBalancer:
         clock: Clock,
         start: int = 0,
         is_skipped: Callable[[ServiceEndpoint], bool] = lambda endpoint: False,
+        is_allowed: Callable[[str, ServiceEndpoint], bool] = lambda client_ip, endpoint: True,
     ) -> None:
-        """`is_skipped` is asked about each endpoint just before it would be tried."""
+        """`is_skipped` and `is_allowed` are asked about each endpoint just before it would be tried."""
         self.rule = rule
         self._is_skipped = is_skipped
+        self._is_allowed = is_allowed
         self._rotation = EndpointRotation(clock, start=start)
         self._clients: ExpiringCache[str, ServiceEndpoint] = ExpiringCache(CLIENTS_MAX, clock)
 
@@ -39,7 +40,9 @@ class EndpointBalancer:
         if self.rule.sources and not any(ip_address(client_ip) in network for network in self.rule.sources):
             return
         previous = self._clients.get(client_ip) if self.rule.affinity_s else None
-        yield from filterfalse(self._is_skipped, self._rotation.next_order(self.rule.endpoints, preferred=previous))
+        for endpoint in self._rotation.next_order(self.rule.endpoints, preferred=previous):
+            if self._is_allowed(client_ip, endpoint) and not self._is_skipped(endpoint):
+                yield endpoint
         if self.rule.fallback:
             yield self.rule.fallback
 

@@ -65,7 +65,9 @@ class UserspaceProxy:
         network: SocketOpener = OWN_NETWORK,
         is_healthy: Callable[[], bool] = lambda: True,
         checks_listeners: bool = False,
+        is_allowed: Callable[[ServiceFrontend, str, ServiceEndpoint], bool] = lambda *_: True,
     ) -> None:
+        self._is_allowed = is_allowed  # whether NetworkPolicies let a client's address use an endpoint
         self._checks_listeners = checks_listeners
         self._network = network
         self._on_trouble = on_trouble
@@ -201,7 +203,11 @@ class UserspaceProxy:
 
     async def _open_frontend(self, frontend: ServiceFrontend, rule: FrontendRule, tasks: ConnectionTasks) -> None:
         balancer = EndpointBalancer(
-            rule, clock=self._clock, start=self._rng.randrange(1024), is_skipped=partial(self._skips_endpoint, frontend)
+            rule,
+            clock=self._clock,
+            start=self._rng.randrange(1024),
+            is_skipped=partial(self._skips_endpoint, frontend),
+            is_allowed=partial(self._is_allowed, frontend),
         )
         try:
             try:

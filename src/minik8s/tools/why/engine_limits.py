@@ -8,6 +8,7 @@ import re
 from msgspec.structs import replace
 
 from minik8s.api.documents import Document
+from minik8s.api.nodes.runtime_version import has_pod_networks
 from minik8s.tools.why.cluster_objects import ClusterObjects, condition_or_empty, container_statuses, display_name
 from minik8s.tools.why.container_settings import ContainerContext
 from minik8s.tools.why.diagnosis import Diagnosis, hint_diagnosis
@@ -72,9 +73,9 @@ def if_enforced(refusal: Diagnosis | None, objects: ClusterObjects) -> Diagnosis
 
 
 def _ignores_policies(objects: ClusterObjects) -> bool:
-    """Whether all nodes have the engine process, which enforces no NetworkPolicies."""
+    """Whether the pods of all nodes share the network of their machine."""
     nodes = objects.list_objects("nodes")
-    return bool(nodes) and all(map(_has_process_engine, nodes))
+    return bool(nodes) and not any(map(has_pod_networks, nodes))
 
 
 def diagnose_policy_and_engine(policy: Document, objects: ClusterObjects) -> Diagnosis:
@@ -82,10 +83,10 @@ def diagnose_policy_and_engine(policy: Document, objects: ClusterObjects) -> Dia
     diagnosis = diagnose_policy(policy, objects)
     if not _ignores_policies(objects):
         return diagnosis
-    why = f"{display_name(policy)} has no effect: the engine process enforces no NetworkPolicies, but {_OCI} does"
+    why = f"{display_name(policy)} has no effect: without user namespaces, pods share the network of their machine"
     if diagnosis.is_problem:
-        return replace(diagnosis, cause=f"{why}. There, {diagnosis.cause}")
-    return Diagnosis(why, advice=_NEW_CLUSTER)
+        return replace(diagnosis, cause=f"{why}. With them, {diagnosis.cause}")
+    return Diagnosis(why, advice="`minik8s doctor` prints the command that allows them.")
 
 
 def _has_process_engine(node: Document) -> bool:

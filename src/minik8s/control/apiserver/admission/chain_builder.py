@@ -32,7 +32,7 @@ from minik8s.control.apiserver.admission.event_rate_limit import EventRateLimit
 from minik8s.control.apiserver.admission.image_policy_webhook import ImagePolicyWebhook
 from minik8s.control.apiserver.admission.ingress_protection_warning import IngressProtectionWarning
 from minik8s.control.apiserver.admission.namespace_auto_provision import NamespaceAutoProvision
-from minik8s.control.apiserver.admission.network_policy_warning import NetworkPolicyWarning
+from minik8s.control.apiserver.admission.network_policy_enforcement import NetworkPolicyEnforcement
 from minik8s.control.apiserver.admission.policy_param_access import PolicyParamAccessCheck
 from minik8s.control.apiserver.admission.service_allocation import ServiceAddressAllocator
 from minik8s.control.apiserver.authz.rbac import RbacPolicy
@@ -88,9 +88,8 @@ def build_admission_chain(
         PolicyParamAccessCheck(around.authorizer, around.served),
     ]
 
-    has_shared_network = config.allow_loopback_endpoints and has_running_pods
-    if has_shared_network:
-        plugins.append(NetworkPolicyWarning())
+    if config.allow_loopback_endpoints and has_running_pods:
+        plugins.append(NetworkPolicyEnforcement())
     if has_running_pods:
         plugins += [IngressProtectionWarning(), CorefileWarning()]
     return AdmissionChain(plugins)

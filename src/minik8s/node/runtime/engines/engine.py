@@ -96,6 +96,7 @@ class EngineOptions(msgspec.Struct, frozen=True):
     registry_network: Path | None = None  # the network namespace for connections to registries; None: the runtime's own
     image_dir: Path | None = None  # None: in the state directory
     image_pool: Path | None = None  # the shared content of several image directories; None: not shared
+    policy_table: Path | None = None  # the file of node/policy_table.py; None: `process` enforces no NetworkPolicies
     registries: RegistriesConfig = NO_SETTINGS
     image_limits: ImageLimits = LIMITS
     program_path: str = ""

@@ -15,7 +15,6 @@ from minik8s.kit.machine.namespaces_remedy import namespaces_remedy
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.python_command import BARE_PYTHON
 from minik8s.kit.process.run import StartError
-from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines import recursive_readonly
 from minik8s.node.runtime.engines.confined import system_calls
@@ -37,7 +36,7 @@ from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images import trial
 from minik8s.node.runtime.engines.rootless_images.engine import RootlessImageEngine
-from minik8s.node.runtime.engines.rootless_images.pod_network import DNS_PORT, PodNetworkSettings
+from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings, pod_network_settings
 from minik8s.node.runtime.engines.unconfined_containers import is_unconfined_container
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import unimplemented
@@ -79,6 +78,7 @@ class ProcessEngine:
         self._confined = ConfinedEngine(programs)
         self._addresses = LoopbackAddressAllocator(state)
         self._memory_limits = MemoryLimitWatcher(self._list_pids, self.kill)
+        self._policy_table = options.policy_table
         self._pods: dict[str, PodNetworkSettings] = {}
 
     def has_recursive_readonly(self, handler: str) -> bool:
@@ -92,14 +92,15 @@ class ProcessEngine:
 
     async def adopt_sandbox(self, record: SandboxRecord) -> bool:
         self._addresses.reserve_existing(record)
-        self._pods[record.id] = _pod_network_settings(record.ip, PodSandboxConfig.FromString(record.config))
+        config = PodSandboxConfig.FromString(record.config)
+        self._pods[record.id] = pod_network_settings(record.ip, config, self._policy_table)
         if self._images.has_pod(record.id) and not self._confinement:
             await self._images.ensure_pod_first_process(record.id, self._pods[record.id])
         return True
 
     async def start_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> Sequence[str]:
         addresses = self._addresses.allocate(record, config)
-        self._pods[record.id] = _pod_network_settings(next(iter(addresses), ""), config)
+        self._pods[record.id] = pod_network_settings(next(iter(addresses), ""), config, self._policy_table)
         return addresses
 
     async def stop_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> None:
@@ -254,12 +255,3 @@ def _by_isolation(
     for bundle in containers:
         (in_namespaces if bundles.is_image_container(bundle.home) else others).append(bundle)
     return in_namespaces, others
-
-
-def _pod_network_settings(ip: str, config: PodSandboxConfig) -> PodNetworkSettings:
-    ip = ip or "127.0.0.1"
-    dns = bundles.cluster_dns_config(config)
-    if dns and dns.servers:
-        dns_port = reachable_port(dns.servers[0], DNS_PORT)
-        return PodNetworkSettings(ip, nameservers=tuple(dns.servers), dns_port=dns_port)
-    return PodNetworkSettings(ip, nameservers=tuple(config.dns_config.servers))

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import os
+import select
 import socket
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -15,7 +16,8 @@ from minik8s.kit.rootless import pod
 from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.runtime.engines.rootless_images.engine import RootlessImageEngine
-from minik8s.node.runtime.engines.rootless_images.pod_network import PodNetworkRelay, PodNetworkSettings
+from minik8s.node.runtime.engines.rootless_images.pod_network import PodNetworkRelay
+from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings
 from tests.helpers.ports import free_port
 from tests.helpers.waiting import until
 from tests.node.proxy.programs import backend
@@ -26,15 +28,16 @@ pytestmark = [
 ]
 
 POD = PodNetworkSettings("127.78.2.2")
+UDP_SEGMENT = 103  # the option with which QUIC sends several datagrams in one call
 
 
 @contextlib.asynccontextmanager
-async def pod_network(home: Path) -> AsyncIterator[RootlessImageEngine]:
+async def pod_network(home: Path, settings: PodNetworkSettings = POD) -> AsyncIterator[RootlessImageEngine]:
     state: Any = SimpleNamespace(sandbox_directory=lambda _: home)
     engine = RootlessImageEngine(state, None, None)  # type: ignore[arg-type]  # no container is made
     try:
         async with asyncio.timeout(60):
-            await engine.ensure_pod_first_process("p", POD)
+            await engine.ensure_pod_first_process("p", settings)
             yield engine
     finally:
         engine.stop_pod_process_and_network("p")
@@ -53,9 +56,9 @@ async def ask(home: Path, server: ServiceEndpoint, text: bytes = b"hello", sourc
         return await loop.sock_recv(client, 100)
 
 
-def is_open(port: int) -> bool:
+def is_open(port: int, ip: str = POD.ip) -> bool:
     with socket.socket() as client:
-        return client.connect_ex((POD.ip, port)) == 0
+        return client.connect_ex((ip, port)) == 0
 
 
 def test_ports_are_followed_without_reading_the_table_of_all_connections(tmp_path, monkeypatch):
@@ -105,19 +108,95 @@ def test_pod_gets_its_network_without_any_program(tmp_path, monkeypatch):
     asyncio.run(scenario())
 
 
-def test_datagram_that_would_leave_the_pod_is_rejected_and_one_within_it_arrives(tmp_path):
+def udp_socket(home: Path | None, address: tuple[str, int] = ("", 0)) -> socket.socket:
+    """Returns a socket in the pod's network, or with None in the machine's."""
+    opened = SocketBroker(home / pod.GATE).create_socket(socket.SOCK_DGRAM) if home else socket.socket(type=2)
+    opened.bind(address)
+    opened.setblocking(False)
+    return opened
+
+
+async def receive(receiver: socket.socket) -> tuple[bytes, tuple[str, int]]:
+    return await asyncio.get_running_loop().sock_recvfrom(receiver, 65535)
+
+
+def test_datagrams_leave_the_pod_whole_from_its_address_and_are_answered(tmp_path):
     async def scenario():
         async with pod_network(tmp_path):
-            gate = SocketBroker(tmp_path / pod.GATE)
+            with udp_socket(None, ("127.78.2.3", 0)) as server, udp_socket(tmp_path) as client:
+                client.sendto(b"x" * 65507, server.getsockname())
+                data, sender = await receive(server)
+                assert (len(data), sender[0]) == (65507, POD.ip)
+                server.sendto(b"answer", sender)
+                assert await receive(client) == (b"answer", server.getsockname())
+                client.setsockopt(socket.SOL_UDP, UDP_SEGMENT, 2)
+                client.sendto(b"aabbc", server.getsockname())
+                assert [(await receive(server))[0] for _ in range(3)] == [b"aa", b"bb", b"c"]
+
+    asyncio.run(scenario())
+
+
+def test_datagrams_reach_a_port_of_the_pod_and_are_answered(tmp_path):
+    async def scenario():
+        async with pod_network(tmp_path):
+            with udp_socket(tmp_path, ("", 8125)) as server, udp_socket(None) as client:
+                await until(lambda: client.sendto(b"ask", (POD.ip, 8125)) and select.select([server], [], [], 0)[0])
+                data, sender = await receive(server)
+                assert (data, sender[0]) == (b"ask", "10.0.2.2")
+                server.sendto(b"answer", sender)
+                assert await receive(client) == (b"answer", (POD.ip, 8125))
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize("bound_ip", ["127.0.0.1", "0.0.0.0"], ids=["closed", "taken by a program of the machine"])
+def test_datagram_for_a_port_that_its_pod_does_not_have_is_refused(tmp_path, bound_ip):
+    async def scenario():
+        async with pod_network(tmp_path):
+            with udp_socket(None, (bound_ip, 0)) as other, udp_socket(tmp_path) as client:
+                client.connect(("127.78.2.3", other.getsockname()[1]))
+                client.send(b"ask")
+                with pytest.raises(ConnectionRefusedError):
+                    await receive(client)
+                assert not select.select([other], [], [], 0)[0]
+
+    asyncio.run(scenario())
+
+
+def test_datagram_is_rejected_while_no_runtime_relays_it(tmp_path):
+    def is_rejected(client: socket.socket) -> bool:
+        with contextlib.suppress(PermissionError):
+            client.sendto(b"ask", ("127.78.2.3", 8125))
+            return False
+        return True
+
+    async def scenario():
+        async with pod_network(tmp_path) as engine:
+            engine._relay_tasks["p"].cancel()
+            with udp_socket(tmp_path) as client:
+                await until(lambda: is_rejected(client))
+
+    asyncio.run(scenario())
+
+
+def test_pod_with_host_network_shares_the_address_of_its_node_but_not_the_localhost_of_the_machine(tmp_path):
+    node_ip = "127.78.255.1"
+
+    async def scenario():
+        async with pod_network(tmp_path, PodNetworkSettings(node_ip, is_node_ip=True)):
+            port = free_port()
+            with SocketBroker(tmp_path / pod.GATE).listen(socket.SOCK_STREAM, (node_ip, port)) as server:
+                await until(lambda: is_open(port, node_ip) and select.select([server], [], [], 0)[0])
             with (
-                gate.listen(socket.SOCK_DGRAM, ("0.0.0.0", 8125)) as server,
-                gate.create_socket(socket.SOCK_DGRAM) as client,
+                socket.create_server(("0.0.0.0", 0)) as kubelet,
+                SocketBroker(tmp_path / pod.GATE).create_socket(socket.SOCK_STREAM) as client,
             ):
-                with pytest.raises(PermissionError):
-                    client.sendto(b"to another pod", ("127.78.2.3", 8125))
-                for ip in ("127.0.0.1", POD.ip):
-                    client.sendto(b"to a sidecar", (ip, 8125))
-                    assert server.recv(100) == b"to a sidecar"
+                _, port = kubelet.getsockname()
+                with pytest.raises(ConnectionRefusedError):
+                    await ask(tmp_path, ServiceEndpoint("127.0.0.1", port))
+                client.setblocking(False)
+                await asyncio.get_running_loop().sock_connect(client, (node_ip, port))
+                assert kubelet.accept()[1][0] == node_ip
 
     asyncio.run(scenario())
 

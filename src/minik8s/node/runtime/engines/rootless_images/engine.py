@@ -36,7 +36,8 @@ from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity, write_process_identity
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images import shared_processes, start
-from minik8s.node.runtime.engines.rootless_images.pod_network import PORT, PodNetworkRelay, PodNetworkSettings
+from minik8s.node.runtime.engines.rootless_images.pod_network import PORT, PodNetworkRelay
+from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import failed_precondition
@@ -75,7 +76,7 @@ class RootlessImageEngine:
         async with self._start_locks.setdefault(sandbox_id, asyncio.Lock()):  # several containers may start at once
             first_process = read_process_identity(home / _FIRST)
             if first_process is None or not first_process.is_alive():
-                first_process = await uncancellable_threads.run_to_completion(_start_first_process, home, around.ip)
+                first_process = await uncancellable_threads.run_to_completion(_start_first_process, home, around.own_ip)
             await _wait_for_network(home, first_process)
             if sandbox_id not in self._relay_tasks:
                 sockets = await asyncio.to_thread(_request_relay_sockets, home)

@@ -1,6 +1,7 @@
-"""Relays the TCP connections that leave a pod with images, through the machine's network.
+"""Relays the TCP connections that leave a pod, through the machine's network.
 
 The destination is connected first (kit/rootless/held_handshakes.py), so that the pod is refused if its port is closed.
+A connection that NetworkPolicies forbid gets no answer, as with `oci`. They are asked again for each repeated packet.
 """
 
 import asyncio
@@ -13,6 +14,7 @@ from minik8s.kit.rootless.held_handshakes import Address, HeldSyn
 from minik8s.kit.rootless.pod import RelaySockets
 from minik8s.kit.rootless.port_owners import foreign_port_owner
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
+from minik8s.node.runtime.engines.rootless_images.pod_policy import PodPolicy
 
 CONNECT_TIMEOUT_S = 30.0
 HANDSHAKES_MAX = 1024  # at a time; further packets are ignored, and their clients repeat them
@@ -32,17 +34,15 @@ class _Handshake:
 class OutgoingConnections:
     """Connects the clients of the pod with the address `ip` to their destinations."""
 
-    def __init__(self, ip: str, tasks: ConnectionTasks) -> None:
+    def __init__(self, ip: str, policy: PodPolicy, tasks: ConnectionTasks) -> None:
         self._ip = ip
+        self._policy = policy
         self._tasks = tasks
         self._handshakes: dict[tuple[int, Address], _Handshake] = {}  # by source port and destination
 
-    def read_held_packet(self, sockets: RelaySockets) -> None:
-        """Begins to connect to the destination of the next packet that is held."""
-        try:
-            syn = held_handshakes.parse_syn(sockets.held.recv(held_handshakes.PACKET_BYTES_MAX, socket.MSG_DONTWAIT))
-        except OSError:
-            return
+    def begin_handshake(self, packet: bytes, sockets: RelaySockets) -> None:
+        """Begins to connect to the destination of a packet that is held."""
+        syn = held_handshakes.parse_syn(packet)
         if syn is None:
             return
         key = syn.source_port, syn.destination
@@ -97,6 +97,8 @@ class OutgoingConnections:
         return server
 
     async def _connect(self, ip: str, port: int) -> RelayConnection:
+        if not self._policy.allows_outgoing(self._ip, (ip, port), "TCP"):
+            raise TimeoutError("NetworkPolicies forbid the connection")
         port = reachable_port(ip, port)
         if owner := foreign_port_owner(ip, port):
             raise ConnectionRefusedError(f"the connection would lead to {owner}")

@@ -1,8 +1,8 @@
-"""Connects the network of a rootless pod with images to the machine's network, while the runtime is running.
+"""Connects the network of a pod to the machine's network, while the runtime is running.
 
 In the pod's network, all outgoing connections are redirected to PORT. outgoing_connections.py relays them through the
 machine's network, so that a pod reaches everything that the machine reaches, including Services. For each port on which
-the pod's programs listen, this module listens at the pod's address on the machine.
+the pod's programs listen, this module listens at the pod's address on the machine. datagram_relay.py does both for UDP.
 """
 
 import asyncio
@@ -10,22 +10,24 @@ import contextlib
 import errno
 import socket
 from asyncio import sleep
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from typing import cast
-
-import msgspec
 
 from minik8s.kit.linux import tcp_listeners
 from minik8s.kit.net import resolv
 from minik8s.kit.net.relay import RelayConnection, connect_socket, relay_accepted_socket
 from minik8s.kit.process.listener import BACKLOG, ConnectionAcceptor, ConnectionTasks
+from minik8s.kit.rootless import held_handshakes
+from minik8s.kit.rootless.held_datagrams import parse_datagram
 from minik8s.kit.rootless.pod import RelaySockets
-from minik8s.kit.rootless.port_owners import port_owner
+from minik8s.kit.rootless.port_owners import is_pod_or_service_address, port_owner
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.rootless.socket_broker import RESOLV_CONF, SocketBroker
+from minik8s.node.runtime.engines.rootless_images.datagram_relay import PodDatagramRelay
 from minik8s.node.runtime.engines.rootless_images.outgoing_connections import CONNECT_TIMEOUT_S, OutgoingConnections
-from minik8s.node.runtime.engines.rootless_images.pod_ports import PodPortReader, listening_ports
+from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings
+from minik8s.node.runtime.engines.rootless_images.pod_ports import PodPortReader, PodUdpPortReader, listening_ports
 
 PORT = 1023  # in the pod's network; rarely used by programs
 DNS_PORT = 53
@@ -35,17 +37,10 @@ LOOK_EVERY_S = 0.2
 _ANYWHERE = "0.0.0.0"  # noqa: S104 (in the pod's own network)
 _DNS_ANSWER_BYTES_MAX = 4096
 _DNS_TIMEOUT_S = 5.0
+_PACKETS_AT_ONCE_MAX = 64  # of one pod, before others are served
 _LOCALHOST = "127.0."  # These addresses are private to each pod, and to the machine.
 
 Address = tuple[str, int]
-
-
-class PodNetworkSettings(msgspec.Struct, frozen=True):
-    """The address of a pod on this machine, and its DNS servers."""
-
-    ip: str = "127.0.0.1"
-    nameservers: Sequence[str] = ()  # empty: those of this machine
-    dns_port: int = DNS_PORT  # at which this machine reaches them
 
 
 class PodNetworkRelay:
@@ -67,11 +62,11 @@ class PodNetworkRelay:
         self._gate = gate
         self._ip = surroundings.ip
         self._pid = pid
-        self._nameservers = surroundings.nameservers
-        self._dns_port = surroundings.dns_port
+        self._settings = surroundings
+        self._policy = surroundings.policy
         self._sockets = sockets
         self._on_change = on_change
-        self._is_host_network = self._ip.startswith(_LOCALHOST)
+        self._has_machine_ip = self._ip.startswith(_LOCALHOST)
         self._servers: dict[int, ConnectionAcceptor] = {}
         self.port_conflict = ""
         """Says who has a port of the pod on the machine; "" if nobody has."""
@@ -84,11 +79,12 @@ class PodNetworkRelay:
         loop = asyncio.get_running_loop()
         async with ConnectionTasks() as tasks:
             with contextlib.ExitStack() as cleanup:
-                self._serve_outgoing_connections(tasks, cleanup)
+                datagrams = self._serve_outgoing_traffic(tasks, cleanup)
+                udp_ports = PodUdpPortReader(self._pid, self._ip, cleanup)
                 read_ports = self._port_reader(cleanup)
                 dns_socket = self._gate.listen(socket.SOCK_DGRAM, (_ANYWHERE, PORT))
                 transport, _ = await loop.create_datagram_endpoint(
-                    lambda: _DnsForwarder(tasks, self._nameservers, self._dns_port), sock=dns_socket
+                    lambda: _DnsForwarder(tasks, self._settings), sock=dns_socket
                 )
                 cleanup.callback(transport.close)
                 cleanup.callback(self._mirror_pod_ports, tasks, set())  # Without ports, this closes all listeners.
@@ -96,20 +92,26 @@ class PodNetworkRelay:
                     ports = read_ports() - {PORT}
                     if ports != self._servers.keys() or self.port_conflict:
                         self._mirror_pod_ports(tasks, ports)
+                    if datagrams:
+                        datagrams.update(udp_ports.read() - {PORT})
                     # All pods poll at the same moment, because waking the process costs more than polling.
                     next_poll_s = (round(loop.time() / LOOK_EVERY_S) + 1) * LOOK_EVERY_S
                     await sleep(next_poll_s - loop.time())
 
-    def _serve_outgoing_connections(self, tasks: ConnectionTasks, cleanup: contextlib.ExitStack) -> None:
-        outgoing = OutgoingConnections(self._ip, tasks)
+    def _serve_outgoing_traffic(self, tasks: ConnectionTasks, cleanup: contextlib.ExitStack) -> PodDatagramRelay | None:
+        outgoing = OutgoingConnections(self._ip, self._policy, tasks)
+        datagrams = None
         if sockets := self._sockets:
             for relay_socket in sockets:
                 cleanup.enter_context(relay_socket)
+            datagrams = PodDatagramRelay(self._ip, sockets, self._policy, self._visible_ip)
+            cleanup.callback(datagrams.close)
             loop = asyncio.get_running_loop()
-            loop.add_reader(sockets.held, outgoing.read_held_packet, sockets)
+            loop.add_reader(sockets.held, _relay_held_packets, sockets, outgoing, datagrams)
             cleanup.callback(loop.remove_reader, sockets.held)
         listener = self._gate.listen(socket.SOCK_STREAM, (_ANYWHERE, PORT))
         cleanup.callback(ConnectionAcceptor(listener, outgoing.relay, tasks).close)
+        return datagrams
 
     def _port_reader(self, cleanup: contextlib.ExitStack) -> Callable[[], set[int]]:
         if self._sockets and tcp_listeners.is_supported():
@@ -126,8 +128,8 @@ class PodNetworkRelay:
             try:
                 listener = socket.create_server(address, backlog=BACKLOG)
             except OSError as error:
-                # The pods of a DaemonSet with hostNetwork share one address, at which the first one answers.
-                if error.errno == errno.EADDRINUSE and not self._is_host_network:
+                # Several nodes may have this address for their pods with hostNetwork. The first pod answers there.
+                if error.errno == errno.EADDRINUSE and not self._has_machine_ip:
                     conflicts.append(f"the pod's port {port} is in use by {port_owner(*address) or 'another program'}")
             else:
                 self._servers[port] = ConnectionAcceptor(listener, partial(self._relay_inbound, port), tasks)
@@ -142,19 +144,37 @@ class PodNetworkRelay:
 
     async def _connect_inbound(self, port: int, client_ip: str) -> RelayConnection:
         """Connects to the pod from the client's own address, which works as every address is local in its network."""
-        if client_ip.startswith(_LOCALHOST) and not self._is_host_network:
-            client_ip = MACHINE_IP  # Servers trust localhost, which is the pod itself.
+        if not self._policy.allows_incoming(client_ip, (self._ip, port), "TCP"):
+            raise ConnectionRefusedError("NetworkPolicies forbid the connection")
         connection = self._gate.create_socket(socket.SOCK_STREAM)
-        return await connect_socket(connection, (self._ip, port), CONNECT_TIMEOUT_S, source_ip=client_ip)
+        if self._settings.is_node_ip:
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, held_handshakes.INCOMING)
+        source_ip = self._visible_ip(client_ip)
+        return await connect_socket(connection, (self._ip, port), CONNECT_TIMEOUT_S, source_ip=source_ip)
+
+    def _visible_ip(self, client_ip: str) -> str:
+        """Returns the address from which the pod sees a client. Servers trust localhost, which is the pod itself."""
+        return MACHINE_IP if client_ip.startswith(_LOCALHOST) and not self._has_machine_ip else client_ip
+
+
+def _relay_held_packets(sockets: RelaySockets, connections: OutgoingConnections, datagrams: PodDatagramRelay) -> None:
+    for _ in range(_PACKETS_AT_ONCE_MAX):
+        try:
+            packet = sockets.held.recv(held_handshakes.PACKET_BYTES_MAX, socket.MSG_DONTWAIT)
+        except OSError:  # BlockingIOError is one
+            return
+        if datagram := parse_datagram(packet):
+            datagrams.send(datagram)
+        else:
+            connections.begin_handshake(packet, sockets)
 
 
 class _DnsForwarder(asyncio.DatagramProtocol):
-    """Forwards DNS queries of the pod to a DNS server."""
+    """Forwards the DNS queries that are not held, such as those for a resolver at the machine's 127.0.0.53."""
 
-    def __init__(self, tasks: ConnectionTasks, nameservers: Sequence[str], port: int = DNS_PORT) -> None:
+    def __init__(self, tasks: ConnectionTasks, settings: PodNetworkSettings) -> None:
         self._tasks = tasks
-        self._nameservers = nameservers
-        self._port = port
+        self._settings = settings
         self._transport: asyncio.DatagramTransport | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -165,12 +185,18 @@ class _DnsForwarder(asyncio.DatagramProtocol):
 
     async def _forward_query(self, question: bytes, client: Address) -> None:
         text = RESOLV_CONF.read_text(errors="replace") if RESOLV_CONF.exists() else ""
-        nameservers = self._nameservers or resolv.parse(text).nameservers
+        nameservers = self._settings.nameservers or resolv.parse(text).nameservers
         ipv4_server = next((server for server in nameservers if ":" not in server), "")
+        if not (
+            ipv4_server and self._settings.policy.allows_outgoing(self._settings.ip, (ipv4_server, DNS_PORT), "UDP")
+        ):
+            return
+        # Only the cluster's own server stands at another port for users other than root.
+        port = reachable_port(ipv4_server, DNS_PORT) if is_pod_or_service_address(ipv4_server) else DNS_PORT
         loop = asyncio.get_running_loop()
         with contextlib.suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as connection:
             connection.setblocking(False)
-            connection.connect((ipv4_server, self._port))
+            connection.connect((ipv4_server, port))
             connection.send(question)
             async with asyncio.timeout(_DNS_TIMEOUT_S):
                 answer = await loop.sock_recv(connection, _DNS_ANSWER_BYTES_MAX)

@@ -1,0 +1,27 @@
+"""Asks the cluster's NetworkPolicies (node/policy_table.py) about the connections of one pod."""
+
+from pathlib import Path
+
+import msgspec
+
+from minik8s.node.policy_table import Address, PolicedConnection, PolicyTable, read_policy_table
+
+
+class PodPolicy(msgspec.Struct, frozen=True):
+    """The pod with this uid, and the file with the table. Without a file, everything is allowed."""
+
+    file: Path | None = None
+    uid: str = ""
+
+    def allows_outgoing(self, pod_ip: str, destination: Address, protocol: str) -> bool:
+        """Returns whether the pod may connect to an address."""
+        table = self._table()
+        return table is None or table.allows_outgoing(self.uid, pod_ip, destination, protocol)
+
+    def allows_incoming(self, client_ip: str, server: Address, protocol: str) -> bool:
+        """Returns whether a client may connect to an address of the pod."""
+        table = self._table()
+        return table is None or table.allows_incoming(self.uid, PolicedConnection(client_ip, server, protocol))
+
+    def _table(self) -> PolicyTable | None:
+        return read_policy_table(self.file) if self.file else None
