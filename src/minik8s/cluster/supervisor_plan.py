@@ -10,7 +10,6 @@ import msgspec
 
 from minik8s.cluster.clients import health
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.addresses import has_permission_to_listen
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.machines import node_components
@@ -36,7 +35,6 @@ def build_supervisor_plan(
         directory,
         ClusterCertificates(cluster, directory / "pki"),
         follow_parent=follow_parent,
-        has_dns_port=cluster.is_rootless or has_permission_to_listen(cluster.dns_ip, 53),
         host_network=f"/proc/{1 if cluster.is_rootless else supervisor}/ns/net",
     )
     node = node_record.load(directory)

@@ -63,16 +63,15 @@ def build_cluster_plan(
     certificates: ClusterCertificates,
     *,
     follow_parent: bool = False,
-    has_dns_port: bool = True,
     host_network: str = "/proc/1/ns/net",
 ) -> SupervisorPlan:
     """Return the supervisor's plan to run `cluster` in `directory`.
 
     Nodes with networks of their own connect to registries and storage servers from `host_network`, as they have no
-    other way out. Resolvers use only port 53. If the user may not listen there, pods find Services in their /etc/hosts.
+    other way out.
     """
     shared = SharedFlagBuilder(cluster, directory, certificates)
-    builder = _TaskBuilder(shared, has_dns_port=has_dns_port, host_network=host_network)
+    builder = _TaskBuilder(shared, host_network=host_network)
     timed_tasks = _add_cluster_time_flag(builder.build_tasks(keeps_fork_server=follow_parent), cluster, directory)
     tasks = [_with_faults_flag(task, directory) for task in timed_tasks]
     extra_config = copies.FLAGS | cluster.extra_config if cluster.is_copy else cluster.extra_config
@@ -135,12 +134,11 @@ def history_recorder_task(directory: Path) -> SupervisedTask:
 class _TaskBuilder:
     """Generates the tasks of all components of one cluster."""
 
-    def __init__(self, shared: SharedFlagBuilder, *, has_dns_port: bool, host_network: str) -> None:
+    def __init__(self, shared: SharedFlagBuilder, *, host_network: str) -> None:
         self._shared = shared
         self._cluster = shared.cluster
         self._directory = shared.directory
         self._certificates = shared.certificates
-        self._has_dns_port = has_dns_port
         self._host_network = host_network
 
     def build_tasks(self, *, keeps_fork_server: bool) -> Iterator[SupervisedTask]:
@@ -216,7 +214,6 @@ class _TaskBuilder:
             pod_cidr=cluster.node_pod_cidrs(name) if cluster.has_networks else "",
             cluster_cidr=cluster.pod_cidrs,
             dns_ip=cluster.dns_ip,
-            has_dns=self._has_dns_port,
             runtime=directory / f"runtime-{name}",
             kubelet=self._kubelet_directory(name),
             socket=directory / f"run/runtime-{name}.sock",

@@ -31,7 +31,6 @@ class PlannedNode(msgspec.Struct, frozen=True, kw_only=True):
     pod_cidr: str = ""  # "": a controller assigns it, and pods are programs of this machine
     cluster_cidr: str  # of all pods
     dns_ip: str
-    has_dns: bool = True  # otherwise pods find Services in their /etc/hosts
     runtime: Path  # the directory of the runtime's state
     kubelet: Path  # that of the kubelet's state
     socket: Path  # between runtime and kubelet
@@ -74,11 +73,7 @@ def kubelet_task(node: PlannedNode) -> SupervisedTask:
         flags["cgroup-root"] = node.cgroup
     else:
         flags["no-cgroups-per-qos"] = None  # None gives a flag without a value.
-    if node.has_dns:
-        flags["cluster-dns"] = node.dns_ip
-    else:
-        flags["services-in-hosts-file"] = None
-        flags["image-cluster-dns"] = node.dns_ip
+    flags["cluster-dns"] = node.dns_ip
     if node.pod_cidr:
         flags["pod-cidr"] = node.pod_cidr
     else:

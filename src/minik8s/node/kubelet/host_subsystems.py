@@ -34,7 +34,7 @@ from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionManager
 from minik8s.node.kubelet.pods.cgroups import PodCgroupManager
 from minik8s.node.kubelet.pods.hosts_files import EtcHostsWriter
 from minik8s.node.kubelet.pods.launcher import PodLauncher
-from minik8s.node.kubelet.pods.pod_directories import uids_with_directories
+from minik8s.node.kubelet.pods.pod_directories import home_directories, uids_with_directories
 from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.subsystems import SubsystemContext
@@ -164,6 +164,8 @@ class HostSubsystems:
         async with asyncio.TaskGroup() as group:
             if context.config.dns.has_hosts_file:
                 self._keep_hosts_files_updated(group)
+            else:
+                group.create_task(self._hosts.remove_services(home_directories(context.config.root)))
             parts = (
                 self.events,
                 self._services,

@@ -57,3 +57,12 @@ def test_hosts_file_that_stands_in_for_dns_has_the_machine_too(tmp_path):
     writer = EtcHostsWriter(cluster, list, list, lambda uid: tmp_path)
     asyncio.run(writer.write_file_and_get_mounts(pod, pod.spec.containers[0], ["10.1.0.2"]))
     assert "10.1.253.2\thost.minik8s.internal\n" in (tmp_path / "etc-hosts").read_text()
+
+
+def test_services_leave_the_file_of_a_running_pod_when_the_kubelet_stops_updating_them(tmp_path):
+    pod = api_pod()
+    earlier = EtcHostsWriter(ClusterDns(has_hosts_file=True), list, list, lambda uid: tmp_path)
+    asyncio.run(earlier.write_file_and_get_mounts(pod, pod.spec.containers[0], ["10.1.0.2"]))
+    own_lines, _services = (tmp_path / "etc-hosts").read_text().split("\n# Services")
+    asyncio.run(EtcHostsWriter(ClusterDns(), list, list, lambda uid: tmp_path).remove_services(["uid"]))
+    assert (tmp_path / "etc-hosts").read_text() == own_lines

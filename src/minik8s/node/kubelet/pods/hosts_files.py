@@ -53,7 +53,7 @@ class EtcHostsWriter:
             text = hosts.replace_services_section(text, self._services_section(pod))
         elif pod.spec.hostNetwork:  # Its default dnsPolicy leads to the node's resolver, which lacks these names.
             text = text.rstrip("\n") + "\n" + self._extra_lines()
-        path = self._hosts_file_path(pod)
+        path = self._hosts_file_path(pod.metadata.uid)
         path.parent.mkdir(parents=True, exist_ok=True)
         async with self._lock:
             await asyncio.to_thread(_write_in_place, path, text)
@@ -75,18 +75,23 @@ class EtcHostsWriter:
                     namespace = pod.metadata.namespace
                     if not sections.get(namespace):
                         sections[namespace] = self._services_section(pod)
-                    await self._refresh_hosts_file(pod, sections[namespace])
+                    await self._refresh_hosts_file(pod.metadata.uid, sections[namespace])
 
-    async def _refresh_hosts_file(self, pod: Pod, section: str) -> None:
+    async def remove_services(self, uids: Iterable[str]) -> None:
+        """Removes the Services that a kubelet with other flags has written for these pods. They would go stale."""
+        for uid in uids:
+            await self._refresh_hosts_file(uid, "")
+
+    async def _refresh_hosts_file(self, uid: str, section: str) -> None:
         async with self._lock:
             try:
-                await asyncio.to_thread(_rewrite_services_section, self._hosts_file_path(pod), section)
+                await asyncio.to_thread(_rewrite_services_section, self._hosts_file_path(uid), section)
             except FileNotFoundError:
                 pass  # not started yet, or deleted
             except OSError as error:
-                log.warning("hosts file not refreshed", path=str(self._hosts_file_path(pod)), error=error.strerror)
+                log.warning("hosts file not refreshed", path=str(self._hosts_file_path(uid)), error=error.strerror)
             except Exception:
-                log.error("unexpected error of a hosts file", path=str(self._hosts_file_path(pod)), exc_info=True)
+                log.error("unexpected error of a hosts file", path=str(self._hosts_file_path(uid)), exc_info=True)
 
     def _needs_service_entries(self, pod: Pod) -> bool:
         return self.cluster.has_hosts_file and uses_cluster_dns(pod)
@@ -98,8 +103,8 @@ class EtcHostsWriter:
     def _extra_lines(self) -> str:
         return "".join(f"{ip}\t{name}\n" for name, ip in self.cluster.extra_hosts)
 
-    def _hosts_file_path(self, pod: Pod) -> Path:
-        return self.home(pod.metadata.uid) / "etc-hosts"
+    def _hosts_file_path(self, uid: str) -> Path:
+        return self.home(uid) / "etc-hosts"
 
 
 def _read_hosts_file(path: Path) -> str:

@@ -1,6 +1,6 @@
 """Builds a pod's hostname, and the /etc/hosts of its containers, as upstream does. Pure.
 
-Where no DNS server can run (port 53 needs root), the file also lists the cluster's Services at its end, with the names
+With --services-in-hosts-file, the file also lists the cluster's Services at its end, with the names
 that the pod's namespace uses. They are updated when Services change.
 """
 
