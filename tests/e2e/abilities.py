@@ -30,7 +30,7 @@ IF_DELEGATED = "if cgroups are delegated"
 
 IMAGE = "pods:1"
 _SERVE = "sh -c 'mkdir -p /www; hostname >/www/index.html; exec httpd -f -p 8080 -h /www'"
-_DO = "/own/do"  # no program of this machine, so that it is the image's after a plain `up`, too
+_DO = "/own/do"
 _READY = "--for=condition=Ready", "--timeout=60s"
 
 

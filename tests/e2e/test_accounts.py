@@ -21,7 +21,7 @@ spec:
   serviceAccountName: robot
   containers:
     - name: main
-      image: curl
+      image: any
       command:
         - sh
         - -c

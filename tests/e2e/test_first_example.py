@@ -48,7 +48,7 @@ def test_pod(minik8s):
     spec = {"containers": [container], "volumes": [{"name": "v", "emptyDir": {}}]}
     minik8s.kubectl("run", "a", "--image=any", "--overrides", json.dumps({"spec": spec}))
     minik8s.wait("pod/a", "jsonpath={.status.containerStatuses[0].state.waiting.reason}=CreateContainerError")
-    assert "cache/notes" in minik8s.kubectl("describe", "pod/a")
+    assert "user namespaces" in minik8s.kubectl("describe", "pod/a")
 """
 
 
@@ -111,7 +111,7 @@ def test_pods_of_the_readme_answer_behind_their_service(user: Newcomer) -> None:
 def test_up_names_what_the_user_lacks(user: Newcomer) -> None:
     assert ("apt-get install uidmap" in user.output_of_up) == bool(user.prefix)
     assert ("sysctl -w user.max_user_namespaces" in user.output_of_up) == (user.start == "no user namespaces")
-    assert ("volumes cannot be mounted" in user.output_of_up) == (user.start == "no user namespaces")
+    assert ("without volumes" in user.output_of_up) == (user.start == "no user namespaces")
 
 
 def test_pytest_names_what_the_user_lacks_and_their_files_survive() -> None:
@@ -125,7 +125,7 @@ def test_pytest_names_what_the_user_lacks_and_their_files_survive() -> None:
         output = user.run(f"mkdir cache; touch cache/notes; TMPDIR=$PWD {sys.executable} -m pytest {options}")
         assert (user.home / "cache/notes").exists()
     assert "1 passed" in output
-    for notice in ("auto chooses process", "sysctl -w user.max_user_namespaces", "volumes cannot be mounted"):
+    for notice in ("auto chooses process", "sysctl -w user.max_user_namespaces", "without volumes"):
         assert output.count(notice) == 1
 
 

@@ -1,4 +1,4 @@
-"""What people type first, after a plain `minik8s up`: images run as such, programs of this machine as before."""
+"""What people type first, after a plain `minik8s up`: containers run their images, or with `any` the machine's programs."""
 
 import json
 import os
@@ -17,7 +17,7 @@ from tests.helpers.waiting import wait_until
 from tests.node.runtime import intrusion
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
 
-_MISSING = missing_programs("nft", "ip", "busybox", "curl")
+_MISSING = missing_programs("busybox", "curl")
 
 pytestmark = [
     pytest.mark.long,
@@ -67,7 +67,7 @@ def test_image_pods_support_the_features_in_the_docs_table(own: Cluster) -> None
         abilities.hold(own, abilities.COLUMNS[2], row)
 
 
-def test_pods_from_images_and_from_host_programs_both_run(own: Cluster) -> None:
+def test_pods_from_images_and_of_any_both_run(own: Cluster) -> None:
     own.kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")
     own.kubectl("create", "deployment", "old", "--image=any", "--", "sh", "-c", "exec sleep 1000.375")
     for name in ("web", "old"):
@@ -95,11 +95,8 @@ def test_pods_from_images_and_from_host_programs_both_run(own: Cluster) -> None:
     attempt = intrusion.script(others)
     assert own.kubectl("exec", "deployment/web", "--", "sh", "-c", attempt) == "done\n"
     web = intrusion.processes_with("httpd")
-    attempt = intrusion.script([os.getpid(), *web], has_own_files=False)
+    attempt = intrusion.script([os.getpid(), *web])
     assert own.kubectl("exec", "deployment/old", "--", "sh", "-c", attempt) == "done\n"
-    said = own.kubectl("get", "events", "-o", 'jsonpath={.items[?(@.reason=="Pulled")].message}')
-    assert 'runs "sh", a program of this machine' in said
-    assert 'runs "", a program' not in said
 
 
 def output_of_pod(own: Cluster, name: str, *arguments: str) -> str:
@@ -116,14 +113,11 @@ def test_arguments_go_to_the_entry_point_although_this_machine_has_such_a_progra
     archive.chmod(0o644)
     own.minik8s("image load", str(archive))
     assert output_of_pod(own, "tool", "--image=tool:1", "--", "sync") == "tool got sync\n"
-    assert "a program of this machine" not in own.kubectl("describe", "pod", "tool")
 
 
-def test_programs_are_searched_in_the_path_of_up(own: Cluster) -> None:
-    line = ["--image=any", "--image-pull-policy=Never", "--command", "--", "own-program"]
-    assert output_of_pod(own, "own", *line) == "own\n"
-    described = f"The program is {own.environment['PATH'].partition(':')[0]}/own-program"
-    wait_until(lambda: described in own.kubectl("describe", "pod", "own"), "the event with the program's file")
+def test_any_has_no_program_from_other_directories_in_the_path_of_up(own: Cluster) -> None:
+    line = ["--image=any", "--image-pull-policy=Never", "--command", "--", "sh", "-c"]
+    assert output_of_pod(own, "own", *line, "command -v own-program || echo absent") == "absent\n"
 
 
 @pytest.mark.parametrize("own", ["root", "many ids"], indirect=True)

@@ -21,7 +21,7 @@ spec:
   terminationGracePeriodSeconds: 2
   containers:
     - name: main
-      image: busybox
+      image: any
       command: [sh, -c, 'i=0; while true; do i=$((i+1)); echo "line $i from $WHO at $POD_IP"; sleep 0.2; done']
       env: [{name: WHO, value: talker}]
 """
@@ -202,7 +202,7 @@ def test_container_without_a_command_gets_err_image_pull_for_an_unavailable_imag
 @pytest.mark.long
 def test_unschedulable_pod_reports_the_reason(cluster: Cluster, namespace: str) -> None:
     big = TALKER.replace("NAMESPACE", namespace).replace(
-        "image: busybox", "image: b\n      resources: {requests: {cpu: '999'}}"
+        "image: any", "image: b\n      resources: {requests: {cpu: '999'}}"
     )
     cluster.kubectl("create", "-f", "-", stdin=big)
     why = (
@@ -219,8 +219,8 @@ def test_higher_priority_pod_preempts_a_running_pod(cluster: Cluster, namespace:
     cluster.kubectl("patch", "node", "node-0", "--subresource=status", "--type=merge", "-p", seat)
     vip = f"---\n{{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {{name: {namespace}}}, value: 7}}"
     cluster.kubectl("create", "-f", "-", stdin=vip)
-    image = "image: busybox\n      resources: {limits: {example.com/seat: '1'}}"
-    talker = TALKER.replace("NAMESPACE", namespace).replace("image: busybox", image)
+    image = "image: any\n      resources: {limits: {example.com/seat: '1'}}"
+    talker = TALKER.replace("NAMESPACE", namespace).replace("image: any", image)
     cluster.kubectl("create", "-f", "-", stdin=talker)
     wait_until(
         lambda: cluster.get("pod", "talker", "-n", namespace)["spec"].get("nodeName") == "node-0",

@@ -33,7 +33,7 @@ POD = """
 apiVersion: v1
 kind: Pod
 metadata: {name: sleeper}
-spec: {containers: [{name: c, image: none, command: [sleep, '1000']}]}
+spec: {containers: [{name: c, image: any, command: [sleep, '1000']}]}
 """
 
 
@@ -282,13 +282,13 @@ spec:
   volumes: [{name: data, hostPath: {path: "DATA"}}]
   containers:
   - name: c
-    image: none
+    image: any
     volumeMounts: [{name: data, mountPath: /data}]
     command:
     - sh
     - -c
     - |
-      cd "$CONTAINER_ROOT/data"
+      cd /data
       trap '' HUP
       trap 'trap "" TERM; until [ -e may-save ]; do sleep 0.1; done; touch saved; exit' TERM
       touch ready

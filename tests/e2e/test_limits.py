@@ -20,7 +20,7 @@ spec:
     metadata: {labels: {app: web}}
     spec:
       terminationGracePeriodSeconds: 0
-      containers: [{name: main, image: sleep, command: [sleep, "600"]}]
+      containers: [{name: main, image: any, command: [sleep, "600"]}]
 """
 CLAIM = """
 apiVersion: v1

@@ -65,7 +65,7 @@ def sign_again(pki: Path, end_s: float, begin_s: float | None = None) -> None:
 def run_a_pod(cluster: Cluster, name: str) -> None:
     """It takes the scheduler, a kubelet and the metrics server, and the API server's connections to the last two."""
     api = api_of(cluster.directory)
-    container = {"name": "c", "image": "none", "command": ["sh", "-c", "echo here; exec sleep 1000"]}
+    container = {"name": "c", "image": "any", "command": ["sh", "-c", "echo here; exec sleep 1000"]}
     api.create(PODS, {"metadata": {"name": name}, "spec": {"containers": [container]}})
     wait_until(lambda: "here" in api.get_text(f"{PODS}/{name}/log"), f"the log of {name}", failures=Exception)
     metrics = f"/apis/metrics.k8s.io/v1beta1/namespaces/default/pods/{name}"

@@ -14,13 +14,11 @@ from tests.helpers.waiting import wait_until
 pytestmark = pytest.mark.slow
 
 SERVER = """
-import http.server, os
-http.server.HTTPServer((os.environ["POD_IP"], 8080), http.server.SimpleHTTPRequestHandler).serve_forever()
+import http.server
+http.server.HTTPServer(("", 8080), http.server.SimpleHTTPRequestHandler).serve_forever()
 """
 CLIENT = """
-import os, subprocess, sys, time, urllib.request
-if "CONTAINER_ROOT" in os.environ:
-    sys.exit("no /etc of its own")
+import subprocess, time, urllib.request
 while subprocess.run(["curl", "-sfo/dev/null", "http://web:8080"]).returncode:
     time.sleep(0.2)
 urllib.request.urlopen("http://web.NAMESPACE.svc.cluster.local:8080").close()
@@ -57,6 +55,4 @@ def test_pod_reaches_another_pod_by_service_dns_name(cluster: Cluster) -> None:
     wait_until(lambda: cluster.get("pod", "client", "-n", namespace)["status"]["phase"] == "Succeeded", "an answer")
     said = cluster.kubectl("logs", "client", "-n", namespace).strip()
     cluster.kubectl("delete", "namespace", namespace, "--wait=false")
-    if said == "no /etc of its own":
-        pytest.skip("this machine allows no mount namespaces")
     assert said == address

@@ -16,7 +16,7 @@ from tests.e2e.rootless_cluster import Rootless
 from tests.helpers.ports import free_port
 from tests.helpers.waiting import wait_until
 
-_MISSING = [program for program in ("nft", "ip", "busybox") if not shutil.which(program)]
+_MISSING = [program for program in ("busybox",) if not shutil.which(program)]
 
 pytestmark = [
     pytest.mark.long,

@@ -20,7 +20,7 @@ spec:
       template:
         spec:
           restartPolicy: Never
-          containers: [{name: c, image: busybox, command: [sh, -c, "echo happy new year"]}]
+          containers: [{name: c, image: any, command: [sh, -c, "echo happy new year"]}]
 """
 
 INDEXED = """
@@ -35,8 +35,8 @@ spec:
     spec:
       restartPolicy: Never
       terminationGracePeriodSeconds: 1
-      initContainers: [{name: sidecar, image: busybox, restartPolicy: Always, command: [sleep, "1000"]}]
-      containers: [{name: c, image: busybox, command: [sh, -c, "echo $JOB_COMPLETION_INDEX on $HOSTNAME"]}]
+      initContainers: [{name: sidecar, image: any, restartPolicy: Always, command: [sleep, "1000"]}]
+      containers: [{name: c, image: any, command: [sh, -c, "echo $JOB_COMPLETION_INDEX on $HOSTNAME"]}]
 """
 
 
@@ -46,7 +46,7 @@ kind: Pod
 metadata: {name: static}
 spec:
   terminationGracePeriodSeconds: 1
-  containers: [{name: c, image: busybox, command: [sh, -c, "echo here; exec sleep 1000"]}]
+  containers: [{name: c, image: any, command: [sh, -c, "echo here; exec sleep 1000"]}]
 """
 
 
@@ -79,7 +79,7 @@ spec:
     spec:
       restartPolicy: Never
       terminationGracePeriodSeconds: 1
-      containers: [{name: c, image: busybox, command: [sleep, "1000"]}]
+      containers: [{name: c, image: any, command: [sleep, "1000"]}]
 """
 
 
@@ -114,7 +114,7 @@ spec:
     metadata: {labels: {app: agent}}
     spec:
       terminationGracePeriodSeconds: 1
-      containers: [{name: c, image: "busybox:1", command: [sleep, "1000"]}]
+      containers: [{name: c, image: "any:1", command: [sleep, "1000"]}]
 """
 
 
@@ -125,15 +125,15 @@ def test_daemonset_runs_on_every_node_rolls_out_and_rolls_back(cluster: Cluster,
         "node-0",
         "node-1",
     ]
-    cluster.kubectl("set", "image", "ds/agent", "c=busybox:2", "-n", namespace)
+    cluster.kubectl("set", "image", "ds/agent", "c=any:2", "-n", namespace)
     cluster.kubectl("rollout", "status", "ds/agent", "-n", namespace, "--timeout=60s")
-    assert images(cluster, namespace) == {"busybox:2"}
+    assert images(cluster, namespace) == {"any:2"}
     cluster.kubectl("rollout", "undo", "ds/agent", "-n", namespace)
     cluster.kubectl("rollout", "status", "ds/agent", "-n", namespace, "--timeout=60s")
-    assert images(cluster, namespace) == {"busybox:1"}
+    assert images(cluster, namespace) == {"any:1"}
     history = cluster.kubectl("rollout", "history", "ds/agent", "-n", namespace)
     assert [row.split()[0] for row in history.splitlines()[2:] if row.strip()] == ["2", "3"]
-    assert "busybox:2" in cluster.kubectl("rollout", "history", "ds/agent", "--revision=2", "-n", namespace)
+    assert "any:2" in cluster.kubectl("rollout", "history", "ds/agent", "--revision=2", "-n", namespace)
 
 
 STATEFUL = """
@@ -148,7 +148,7 @@ spec:
     metadata: {labels: {app: db}}
     spec:
       terminationGracePeriodSeconds: 1
-      containers: [{name: c, image: "busybox:1", command: [sh, -c, "echo I am $HOSTNAME; sleep 1000"]}]
+      containers: [{name: c, image: "any:1", command: [sh, -c, "echo I am $HOSTNAME; sleep 1000"]}]
 """
 
 
@@ -156,12 +156,12 @@ def test_statefulset_has_stable_pod_names_rolls_out_rolls_back_and_scales(cluste
     cluster.kubectl("apply", "-n", namespace, "-f", "-", stdin=STATEFUL)
     cluster.kubectl("rollout", "status", "sts/db", "-n", namespace, "--timeout=60s")
     wait_until(lambda: cluster.kubectl("logs", "db-1", "-n", namespace) == "I am db-1\n", "what it says")
-    cluster.kubectl("set", "image", "sts/db", "c=busybox:2", "-n", namespace)
+    cluster.kubectl("set", "image", "sts/db", "c=any:2", "-n", namespace)
     cluster.kubectl("rollout", "status", "sts/db", "-n", namespace, "--timeout=60s")
-    assert images(cluster, namespace) == {"busybox:2"}
+    assert images(cluster, namespace) == {"any:2"}
     cluster.kubectl("rollout", "undo", "sts/db", "-n", namespace)
     cluster.kubectl("rollout", "status", "sts/db", "-n", namespace, "--timeout=60s")
-    assert images(cluster, namespace) == {"busybox:1"}
+    assert images(cluster, namespace) == {"any:1"}
     history = cluster.kubectl("rollout", "history", "sts/db", "-n", namespace)
     assert [row.split()[0] for row in history.splitlines()[2:] if row.strip()] == ["2", "3"]
     cluster.kubectl("scale", "sts/db", "-n", namespace, "--replicas=1")
@@ -180,7 +180,7 @@ spec:
     metadata: {labels: {app: old}}
     spec:
       terminationGracePeriodSeconds: 1
-      containers: [{name: c, image: "busybox:1", command: [sleep, "1000"], ports: [{containerPort: 80}]}]
+      containers: [{name: c, image: "any:1", command: [sleep, "1000"], ports: [{containerPort: 80}]}]
 """
 
 

@@ -22,8 +22,7 @@ from tests.e2e.walkthroughs import first_steps, images, next_steps
 from tests.e2e.walkthroughs.reader import Reader, StepFailed
 from tests.helpers.thorough import IS_THOROUGH
 
-# With the engine process, the machine's wget and nslookup replace those of an image.
-_PROGRAMS = ("runc", "nft", "ip", "newuidmap", "curl", "wget", "nslookup")
+_PROGRAMS = ("runc", "nft", "ip", "newuidmap", "curl")
 _MISSING = [program for program in _PROGRAMS if not shutil.which(program)]
 _MISSING += images.MISSING_PACKAGES
 pytestmark = [
@@ -39,14 +38,7 @@ SIDE_BY_SIDE = 6
 LIMITS = {
     "auto": {"load_balancer_at_port_80": "1024"},
     "process": {
-        "wget_service": "a program of this machine.*below 1024",
-        "nslookup_service": "a program of this machine.*DNS",
-        "shell_starts_server": "a program of this machine.*files of the image",
-        "init_container_chowns_volume": "a program of this machine.*no user but yours",
-        "sidecar_calls_localhost": "a program of this machine.*no localhost",
-        "security_context": "a program of this machine.*runAsUser",
         "restricted_pod_reads_secret": "does not apply fsGroup",
-        "shared_process_namespace": "ignores shareProcessNamespace",
         "daemon_set_follows_config_map": "ignores hostPort",
         "load_balancer_at_port_80": "1024",
     },
@@ -54,10 +46,7 @@ LIMITS = {
 """The walk-throughs that do not work with an engine, and a pattern for the first line of `minik8s why`."""
 UNEXPLAINED = {
     "auto": {"memory_limit"},  # This user has no cgroups.
-    "process": {
-        "memory_limit",
-        "debug_container",
-    },
+    "process": {"debug_container"},
 }
 """The walk-throughs that do not work, and whose cause `minik8s why` does not find."""
 

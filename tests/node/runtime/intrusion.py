@@ -19,9 +19,9 @@ for what in proc sysfs devtmpfs; do mount -t $what there /there 2>/dev/null && e
 """
 
 
-def script(pids: Iterable[int], *, has_own_files: bool = True) -> str:
+def script(pids: Iterable[int]) -> str:
     """For `sh`: it prints what succeeds, and then `done`."""
-    return _PROCESSES.format(pids=" ".join(map(str, pids))) + (_MACHINE if has_own_files else "") + "echo done"
+    return _PROCESSES.format(pids=" ".join(map(str, pids))) + _MACHINE + "echo done"
 
 
 def processes_with(argument: str) -> list[int]:
