@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-DATA = '/data'
+DATA = "/data"
 _LETTERS = string.ascii_lowercase + string.digits
 
 
@@ -224,7 +224,7 @@ def odd_command(pod: ExtremePod, rng: random.Random) -> None:
 
 def odd_termination_message(pod: ExtremePod, rng: random.Random) -> None:
     pod.container["terminationMessagePolicy"] = "FallbackToLogsOnError"
-    target = rng.choice(("/dev/stdout", '/dev/termination-log'))
+    target = rng.choice(("/dev/stdout", "/dev/termination-log"))
     pod.steps.append(f"head -c 1000000 /dev/urandom >>{target}; exit 1")
 
 

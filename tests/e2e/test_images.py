@@ -1,4 +1,4 @@
-"""What people type first, after a plain `minik8s up`: containers run their images, or with `any` the machine's programs."""
+"""After a plain `minik8s up`, containers run their images, or with `any` the programs of this machine."""
 
 import json
 import os
