@@ -25,7 +25,8 @@ def test_backup_command_errors_state_the_cause_or_remedy(tmp_path: Path) -> None
     assert refusal(file, *place, "--every", "1h") == f"--every and --keep need a directory, but {file} is not one"
     file.write_text("")
     assert "empty" in refusal(file, *place, "--passphrase-file", file)
-    assert refusal(file, "--check", "--every", "1h") == "--check cannot be used with --volumes, --every or --keep"
+    assert refusal(file, "--check", "--every", "1h").startswith("--check cannot be used with")
+    assert "is not NAMESPACE/NAME" in refusal(file, *place, "--skip-claim", "data")
     (tmp_path / "key").write_bytes(b"\xff")
     assert "cannot be read as text" in refusal(file, *place, "--passphrase-file", tmp_path / "key")
     (tmp_path / "key").unlink()

@@ -137,7 +137,7 @@ def test_cluster_and_backups_of_a_release_open_whole(release: Release, cluster: 
     cluster.kubectl("create", "configmap", "new")
     if release != RELEASES[0]:  # Its backups are known as this cluster's.
         earlier = shutil.copy(tmp_path / "cluster.backup", tmp_path / f"{cluster.name}-20200101T000000Z.backup")
-        cluster.minik8s("backup", str(tmp_path), "--keep=1")
+        cluster.minik8s("backup", str(tmp_path), "--keep=1", "--no-volumes")
         assert not earlier.exists()
     cluster.down("--delete")
     assert not cluster.directory.exists()

@@ -1,21 +1,24 @@
 """`minik8s backup`: saves a whole cluster in one file, once or at an interval."""
 
 import functools
+import re
 import signal
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import NoReturn
+from typing import NamedTuple, NoReturn
 
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, require_name_among_several, select_cluster_directory
 from minik8s.cli.options.option_types import DURATION, FILE, exit_with_message_on_error
+from minik8s.cli.options.progress_line import progress_line
 from minik8s.cluster.backups import backup, bound_claims
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.backup_folder import BackupFolder
-from minik8s.cluster.backups.volumes import VolumesError
+from minik8s.cluster.backups.progress import BackupProgress
+from minik8s.cluster.backups.tar_process import VolumesError
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else
@@ -60,16 +63,47 @@ def exiting_on_signals() -> Iterator[None]:
             signal.signal(number, signal.SIG_DFL)
 
 
+@contextmanager
+def _ignoring_ctrl_z() -> Iterator[None]:
+    """A suspended backup would keep its pods paused."""
+    previous = signal.signal(signal.SIGTSTP, signal.SIG_IGN)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTSTP, previous)
+
+
+def _check_claim_names(ctx: click.Context, param: click.Parameter, names: tuple[str, ...]) -> tuple[str, ...]:
+    for name in names:
+        if not re.fullmatch(r"[^/]+/[^/]+", name):
+            raise click.BadParameter(f"{name!r} is not NAMESPACE/NAME, such as default/data")
+    return names
+
+
 @click.command()
 @click.argument("file", type=click.Path(path_type=Path))
 @cluster_flags
 @click.option(
-    "--volumes",
+    "--volumes/--no-volumes",
     "has_volumes",
-    is_flag=True,
-    help="Include the data of the PersistentVolumes that the cluster has created on this machine. Pods may write "
-    "meanwhile, so files of a volume can be from different moments, except on disks of the driver disks.minik8s.io. "
-    "Refused with --check.  [default: the backup contains no data of volumes]",
+    default=True,
+    help="Whether to save the data of volumes. The containers that can write to them are paused while it is copied. "
+    "If a bound PVC cannot be saved, the command fails.  [default: save it]",
+)
+@click.option(
+    "--skip-claim",
+    "skipped_claims",
+    metavar="NAMESPACE/NAME",
+    multiple=True,
+    callback=_check_claim_names,
+    help="A PVC whose data the backup need not have, such as one on NFS or on another machine. Can be repeated.  "
+    "[default: none]",
+)
+@click.option(
+    "--images/--no-images",
+    "has_images",
+    default=True,
+    help="Whether to save the images that were loaded or built. Pulled images are never saved.  [default: save them]",
 )
 @click.option(
     "--passphrase-file",
@@ -92,7 +126,7 @@ def exiting_on_signals() -> Iterator[None]:
     "--keep",
     type=click.IntRange(1),
     help="Number of backups of this cluster to keep in the directory FILE, which must exist. After each backup, older "
-    "ones there are deleted, also those of earlier commands. Backups of another cluster with the same name remain, and "
+    "ones there are deleted, also those of earlier commands. Backups of another cluster or directory remain, and "
     "so do those that cannot be read. Backups with and without volumes are counted separately. "
     "Refused with --check.  [default: keep all]",
 )
@@ -109,14 +143,16 @@ def command(
     name: str | None,
     data_dir: Path | None,
     has_volumes: bool,
+    skipped_claims: tuple[str, ...],
+    has_images: bool,
     secret: str,
     every_s: float | None,
     keep: int | None,
     only_check: bool,
 ) -> None:
-    """Save a whole running cluster in FILE: its store, CA keys and settings. `minik8s restore` restores it.
+    """Save a whole running cluster in FILE: its store, volumes, local images, CA keys and settings.
 
-    The backup is consistent, although clients may write meanwhile. FILE appears, or is replaced, after the
+    `minik8s restore` restores it. Clients may write meanwhile. FILE appears, or is replaced, after the
     backup was written and verified. Keep it safe: it contains the cluster's keys and Secrets. If FILE is an existing
     directory, the backup is a new file in it, named after the cluster and the time.
 
@@ -128,13 +164,15 @@ def command(
     from minik8s.store.backups import restore_member_data
 
     if only_check:
-        if has_volumes or every_s is not None or keep:
-            raise click.UsageError("--check cannot be used with --volumes, --every or --keep")
+        if not (has_volumes and has_images) or skipped_claims or every_s is not None or keep:
+            raise click.UsageError("--check cannot be used with the flags that say what or when to save")
         if backup_formats.is_store_snapshot(file):
             click.echo(_check_store_snapshot(file))
             return
-        with exit_with_message_on_error(*BACKUP_ERRORS):
-            click.echo(backup.verify_backup(file, restore_member_data.check_backup, secret))
+        progress = BackupProgress()
+        with exit_with_message_on_error(*BACKUP_ERRORS), progress_line(progress.__str__):
+            summary = backup.verify_backup(file, restore_member_data.check_backup, secret, progress)
+        click.echo(summary)
         return
     if (every_s is not None or keep) and not file.is_dir():
         raise click.UsageError(f"--every and --keep need a directory, but {file} is not one")
@@ -145,7 +183,8 @@ def command(
 
     # Chosen once: a later backup must not be that of a cluster with another name.
     directory = functools.cache(lambda: select_cluster_directory(name, data_dir))
-    job = functools.cache(lambda: _BackupJob(directory(), file, secret, keep, has_volumes=has_volumes))
+    scope = _Scope(has_volumes, has_images, skipped_claims)
+    job = functools.cache(lambda: _BackupJob(directory(), file, secret, keep, scope))
 
     click.get_current_context().with_resource(exiting_on_signals())
     if every_s is not None:
@@ -180,15 +219,23 @@ def _save_at_interval(job: Callable[[], "_BackupJob"], interval_s: float) -> NoR
         next_backup.wait()
 
 
+class _Scope(NamedTuple):
+    """What a backup has besides the store and the settings."""
+
+    has_volumes: bool
+    has_images: bool
+    skipped_claims: tuple[str, ...]
+
+
 class _BackupJob:
     """Makes the backups of one command, and reports them."""
 
-    def __init__(self, directory: Path, file: Path, passphrase: str, keep: int | None, *, has_volumes: bool) -> None:
+    def __init__(self, directory: Path, file: Path, passphrase: str, keep: int | None, scope: _Scope) -> None:
         self._directory = directory
         self._file = file
         self._passphrase = passphrase
         self._keep = keep
-        self._has_volumes = has_volumes
+        self._scope = scope
         self._folder = BackupFolder(file, directory.name, passphrase) if file.is_dir() else None
         self._uid = ""  # of the cluster at the last backup; empty before the first one
         self._reported_skipped: set[str] = set()
@@ -216,8 +263,8 @@ class _BackupJob:
         if not self._reported_skipped.issuperset(skipped):
             earlier = f", and {len(skipped) - 1} earlier ones" if len(skipped) > 1 else ""
             _warn(
-                "--keep leaves these backups alone, because they are of another cluster, are damaged, or have another "
-                f"passphrase: {skipped[-1]}{earlier}"
+                "--keep leaves these backups alone, because they are of another cluster or directory, are damaged, "
+                f"or have another passphrase: {skipped[-1]}{earlier}"
             )
         self._reported_skipped = set(skipped)
 
@@ -238,25 +285,28 @@ class _BackupJob:
         from minik8s.store.backups.restore_member_data import check_backup
 
         directory = self._directory
+        progress = BackupProgress()
         try:
-            summary = backup.save_backup(
-                cluster,
-                directory,
-                target,
-                check_backup,
-                passphrase=self._passphrase,
-                has_volumes=self._has_volumes,
-                number=number,
-            )
+            with _ignoring_ctrl_z(), progress_line(progress.__str__):
+                summary = backup.save_backup(
+                    cluster,
+                    directory,
+                    target,
+                    check_backup,
+                    passphrase=self._passphrase,
+                    number=number,
+                    progress=progress,
+                    **self._scope._asdict(),
+                )
         except StoreCallError as error:
             raise ClusterError("\n".join(filter(None, (str(error), full_disk_message(directory))))) from error
         protection = "encrypted" if self._passphrase else "not encrypted"
         click.echo(f"{target}: {summary}; {protection}, readable by its owner only")
-        if not self._has_volumes and (volumes := list_volumes(directory)):
-            click.echo(f"the data of {len(volumes)} volumes is not included: use --volumes to add it", err=True)
-        if summary.foreign_claims:
-            claims = bound_claims.join_claim_names(summary.foreign_claims)
-            _warn(f"the data of these claims is not in {directory}, and not included: {claims}")
+        if not self._scope.has_volumes and (volumes := list_volumes(directory)):
+            click.echo(f"the data of {len(volumes)} volumes is not included", err=True)
+        if summary.mounted_claims:
+            claims = bound_claims.join_claim_names(summary.mounted_claims)
+            click.echo(f"the data of these claims is in your own directories, and was not copied: {claims}", err=True)
 
 
 def _warn(message: str) -> None:

@@ -422,6 +422,7 @@ def command(
         cgroup_parents=tuple(filter(None, cgroup_root.split("/"))),
         pod_max_pids=pod_max_pids,
         cgroup_driver=cgroup_driver,
+        was_paused_within=functools.partial(_was_paused_within, root_dir.absolute().parent),
         find_running_pod=functools.partial(_find_running_pod, root_dir.absolute().parent),
         registered_names=_registered_names(cluster_dir) if node_mounts is not None else {},
     )
@@ -443,6 +444,13 @@ def _find_running_pod(cluster_directory: Path, node: str, uid: str) -> str:
     from minik8s.node.runtime.running_pods import find_running_pod
 
     return find_running_pod(cluster_directory / f"runtime-{node}", uid)
+
+
+def _was_paused_within(cluster_directory: Path, duration_s: float) -> bool:
+    from minik8s.node.runtime.pause_file import was_paused_between
+
+    now_s = SystemClock().now_s()
+    return any(was_paused_between(root, now_s - duration_s, now_s) for root in cluster_directory.glob("runtime-node*"))
 
 
 def _registered_names(cluster_dir: str) -> dict[str, str]:

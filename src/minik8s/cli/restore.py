@@ -12,8 +12,10 @@ from minik8s.cli.options.cluster_selection import (
     require_name_among_several,
 )
 from minik8s.cli.options.option_types import FILE, exit_with_message_on_error
+from minik8s.cli.options.progress_line import progress_line
 from minik8s.cluster import force_new_cluster, launch
 from minik8s.cluster.backups import restore_notes
+from minik8s.cluster.backups.progress import BackupProgress
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
 from minik8s.cluster.directory.cluster import check_name_and_size, default_data_directory, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
@@ -129,7 +131,17 @@ def command(
                 progress.print_line(f"the old data of the store is kept in {old_data}, until you delete it")
             else:
                 write_members = restore_member_data.create_from_backup
-                restore_cluster(file, directory, options, write_members, secret, report_saved_name=report_saved_name)
+                reading = BackupProgress()
+                with progress_line(reading.__str__):
+                    restore_cluster(
+                        file,
+                        directory,
+                        options,
+                        write_members,
+                        secret,
+                        report_saved_name=report_saved_name,
+                        progress=reading,
+                    )
                 progress.print_line(f"restored {file} to {directory}")
 
             settings = RequestedSettings(name=name, kubeconfig=options.kubeconfig)

@@ -53,7 +53,7 @@ class _Neighbours:
         home.create_cluster("shop-2", SMALL.replace("fake", "process"))
         home.must("image build tiny:1 /bin/true --output tiny.tar")
         home.must("image load tiny.tar --name shop-2")
-        home.must("backup backups --name shop --volumes")
+        home.must("backup backups --name shop --no-volumes")
         home.must("backup backups --name shop-2")
         layers = list(home.data.glob(".images/**/layers/*"))
         assert layers

@@ -10,7 +10,7 @@ import msgspec
 from minik8s.api.documents import Document
 from minik8s.api.volumes.volume_matching import PROVISIONED_BY
 from minik8s.cluster.backups import backup
-from minik8s.cluster.backups.volumes import VolumesError
+from minik8s.cluster.backups.tar_process import VolumesError
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
@@ -30,7 +30,7 @@ def volume(name: str, provisioner: str, phase: str = "Bound", node: str = "node-
     return {"metadata": metadata, "spec": spec, "status": {"phase": phase}}
 
 
-def saved(directory: Path, *files: Path, kept: int = 0, volumes: Sequence[Document] = ()) -> list[str]:
+def saved(directory: Path, *files: Path, kept: int = 0, volumes: Sequence[Document] = (), **options) -> list[str]:
     """Save a cluster whose store has `kept` keys in each of the files; what was said."""
     cluster = resolve_settings(directory / "a", wanted(stores=1, engine="fake"))
     certificates = ClusterCertificates(cluster, directory / "a/pki")
@@ -55,8 +55,9 @@ def saved(directory: Path, *files: Path, kept: int = 0, volumes: Sequence[Docume
                         file,
                         restore_member_data.check_backup,
                         has_volumes=bool(volumes),
+                        **options,
                     )
-                    reported.append(" ".join([str(done), *done.foreign_claims]))
+                    reported.append(" ".join([str(done), *done.mounted_claims]))
                 except (ClusterError, VolumesError) as error:
                     ERRORS.append(error)
                     reported.append(str(error))

@@ -62,7 +62,7 @@ def test_encrypted_archive_opens_only_with_its_passphrase():
 
 
 def test_archive_of_a_newer_format_is_rejected_with_the_format_version():
-    with pytest.raises(ArchiveError, match="has format 2, and this minik8s reads up to 1"):
-        read(written().replace(b"backup 1\n", b"backup 2\n", 1))
+    with pytest.raises(ArchiveError, match="has format 3, and this minik8s reads up to 2"):
+        read(written().replace(b"backup 2\n", b"backup 3\n", 1))
     with pytest.raises(ArchiveError, match="not a backup of a cluster"):
         read(b"minik8s store backup 1\n")

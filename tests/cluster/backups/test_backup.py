@@ -85,21 +85,25 @@ def test_a_backup_has_the_data_of_each_bound_claim_or_names_it(tmp_path):
     claims = [volume("files", LOCAL_DIRECTORY), volume("disk", LOCAL_DISKS), volume("remote", "nfs.example.com")]
     (tmp_path / "a/volumes").symlink_to(tmp_path / "large")
     (said,) = saved(tmp_path, file, volumes=claims)
+    assert "their data is not in" in said and said.endswith("pass --skip-claim shop/remote")
+    (said,) = saved(tmp_path, file, volumes=claims, skipped_claims=["shop/remote"])
     assert "their data is missing: shop/disk, shop/files." in said
     assert not file.exists()
 
     for place in ("large/files/rows", "a/disks/volumes/disk/disk"):
         (tmp_path / place).parent.mkdir(parents=True)
         (tmp_path / place).write_text("row")
-    (said,) = saved(tmp_path, file, volumes=claims)
-    assert "keys, volumes, " in said and said.endswith("MB shop/remote")
+    saved(tmp_path, file, volumes=claims, skipped_claims=["shop/remote", "shop/disk", "shop/files"])
+    assert not backup.verify_backup(file, restore_member_data.check_backup).volume_paths
+    (said,) = saved(tmp_path, file, volumes=claims, skipped_claims=["shop/remote"])
+    assert "keys, volumes, " in said
     restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
     assert [(tmp_path / "b" / place).read_text() for place in ("volumes/files/rows", "disks/volumes/disk/disk")] == [
         "row"
     ] * 2
 
     subprocess.run(["mkdir", "-p", f"{'c' * 200}/" * 19], cwd=tmp_path / "large/files", check=True)
-    (said,) = saved(tmp_path, file, volumes=claims)
+    (said,) = saved(tmp_path, file, volumes=claims[:2])
     assert said.startswith("cannot save the claim shop/files: ")
 
 

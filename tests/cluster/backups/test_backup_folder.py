@@ -32,6 +32,7 @@ def save(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Save:
     create_cluster(tmp_path / "a")
     monkeypatch.setattr(store_members, "up_to_date_member_url", lambda urls, identity: "")
     monkeypatch.setattr(store_members, "stream_snapshot", lambda url, identity: (piece for piece in [b"store"]))
+    monkeypatch.setattr(backup, "read_bound_claims", lambda *_: set())
     monkeypatch.setattr(restore_member_data, "check_backup", lambda source: (1, len(source.read())))
 
     def run(now_s: int, keep: int, *flags: str) -> str:
@@ -61,6 +62,15 @@ def test_backups_of_an_earlier_cluster_of_the_same_name_remain(save: Save, tmp_p
     save(1, keep=1)
     assert "of another cluster" in save(3, keep=1)
     assert kept_times(tmp_path) == [1, 3]
+
+
+def test_copy_of_a_directory_leaves_the_backups_of_its_original(save: Save, tmp_path: Path) -> None:
+    save(1, keep=1)
+    shutil.copytree(tmp_path / "a", tmp_path / "copies/a")
+    with running(tmp_path / "copies/a"):
+        done = CliRunner().invoke(command, [str(tmp_path), "--data-dir", str(tmp_path / "copies"), "--keep", "1"])
+    assert "leaves these backups alone" in done.output
+    assert kept_times(tmp_path) == [1, 2]
 
 
 def test_backups_are_deleted_in_the_order_of_their_making_whatever_the_clock_shows(save: Save, tmp_path: Path) -> None:
@@ -96,12 +106,11 @@ def test_slow_backup_keeps_itself_and_the_later_one_of_another_command(
 
 
 def test_backups_with_and_without_volumes_do_not_displace_each_other(save: Save, tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(backup, "read_bound_claims", lambda *_: set())
-    save(1, 1, "--volumes")
-    save(2, 1)
-    assert "leaves these backups alone" not in save(3, 1)
+    save(1, 1)
+    save(2, 1, "--no-volumes")
+    assert "leaves these backups alone" not in save(3, 1, "--no-volumes")
     assert kept_times(tmp_path) == [1, 3]
-    save(4, 1, "--volumes")
+    save(4, 1)
     assert kept_times(tmp_path) == [3, 4]
 
 

@@ -8,7 +8,7 @@ import tarfile
 import pytest
 
 from minik8s.cluster.backups import volumes
-from minik8s.cluster.backups.volumes import VolumesError
+from minik8s.cluster.backups.tar_process import VolumesError
 from minik8s.kit.linux.file_trees import delete_tree_or_raise
 
 

@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 from minik8s.cluster.backups.iterable_file import IterableFile
 from minik8s.kit.process import backup_formats
 
-FORMAT = 1
+FORMAT = 2
 _MAGIC = backup_formats.CLUSTER_BACKUP_MAGIC
 _LENGTH = struct.Struct(">I")
 _PIECE_BYTES = 1 << 20

@@ -1,28 +1,35 @@
 """Saves a running cluster in one file, reads the summary of backups, and selects old backups to delete.
 
-    about, record, keys, store[, volumes, disks] ─▶ FILE.part ─▶ verified completely ─▶ FILE
+    about, record, keys, store[, volumes, disks][, images] ─▶ FILE.part ─▶ verified completely ─▶ FILE
 
 So FILE is always complete, and has the volume of each claim that was bound meanwhile. Its mode is 0600, as it
 gives full access to the cluster.
 """
 
 import fcntl
+import hashlib
 import os
 import re
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
+import socket
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import UTC, datetime
 from importlib import metadata
+from itertools import groupby
 from pathlib import Path, PurePosixPath
 from typing import BinaryIO
 
 import msgspec
 
-from minik8s.cluster.backups import contents, volumes
+from minik8s.cluster.backups import contents, images, volumes
 from minik8s.cluster.backups.archive import ArchiveError, ArchiveWriter
 from minik8s.cluster.backups.bound_claims import BoundClaim, join_claim_names, read_bound_claims
 from minik8s.cluster.backups.contents import BackupMetadata
 from minik8s.cluster.backups.first_machine_nodes import with_first_machine_nodes
+from minik8s.cluster.backups.paused_containers import paused_containers
+from minik8s.cluster.backups.progress import BackupProgress
+from minik8s.cluster.backups.read_ahead import Piece, read_ahead
+from minik8s.cluster.backups.tar_process import VolumesError
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
 from minik8s.cluster.directory.cluster import RECORD, Cluster, ClusterError
@@ -48,7 +55,8 @@ class BackupSummary(msgspec.Struct, frozen=True, kw_only=True):
     has_volumes: bool
     size_bytes: int
     volume_paths: frozenset[PurePosixPath] = frozenset()  # of the saved volumes, below the cluster's folder
-    foreign_claims: frozenset[str] = frozenset()  # bound, but their data is not in the folder; only known when saving
+    images: tuple[str, ...] = ()
+    mounted_claims: frozenset[str] = frozenset()  # whose data is in the user's directories; only known when saving
 
     def __str__(self) -> str:
         volumes_note = ", volumes" if self.has_volumes else ""
@@ -56,6 +64,8 @@ class BackupSummary(msgspec.Struct, frozen=True, kw_only=True):
             volumes_note += " (none found)"
         size = f"{self.size_bytes / 1e6:.1f} MB"
         content = f"revision {self.revision}, {self.keys} keys{volumes_note}"
+        if self.images:
+            content += f", {len(self.images)} image{'s' if len(self.images) > 1 else ''}"
         return f"cluster {self.cluster} as of {self.made}: {content}, {size}"
 
 
@@ -66,30 +76,46 @@ def save_backup(
     check: Check,
     *,
     passphrase: str = "",
-    has_volumes: bool = False,
+    has_volumes: bool = True,
+    has_images: bool = True,
+    skipped_claims: Collection[str] = (),
     number: int = 0,
+    progress: BackupProgress | None = None,
 ) -> BackupSummary:
     """Save a cluster. Raises ClusterError, ArchiveError, StoreCallError, VolumesError, and then creates no file."""
     if cluster.has_external_store:
         raise ClusterError(f"cluster {cluster.name} uses an external store: back it up with the tools of that store")
     cluster = with_known_members(cluster, directory)
+    progress = progress or BackupProgress()
     part = file.with_name(f"{file.name}{PART_SUFFIX}")
     claims = read_bound_claims(cluster, directory, _store_urls(cluster)) if has_volumes else set()
+    kept_data = {claim.data for claim in claims if claim.name not in skipped_claims}
+    skipped_data = [claim.data for claim in claims if claim.is_own_data and claim.data and claim.data not in kept_data]
+    claims = {claim for claim in claims if claim.name not in skipped_claims}
+    _refuse_foreign_claims(claims, directory)
     part_lock = ExitStack()
     try:
         durable_files.require_replaceable(file)
         descriptor = part_lock.enter_context(_create_part(part))
         with os.fdopen(os.dup(descriptor), "wb") as target:
             writer = ArchiveWriter(target, passphrase)
-            _write_entries(writer, cluster, directory, number)
+            local_images = images.list_local_images(directory) if has_images else []
+            image_names = tuple(name for image in local_images for name in images.local_names(image))
+            _write_entries(writer, cluster, directory, number, image_names)
+            _write_store(writer, cluster, directory, progress)
             if has_volumes:
-                _write_volumes(writer, directory, part.parent)
+                _write_volumes(writer, cluster, directory, part.parent, skipped_data, progress)
+            if image_names:
+                with closing(images.stream_image_archive(directory)) as pieces:
+                    counted = progress.count("saving images", pieces)
+                    writer.add_entry(contents.IMAGES, _while_there_is_room(counted, directory, part.parent))
             writer.write_end_marker()
             target.flush()
             os.fsync(target.fileno())
 
         with os.fdopen(os.dup(descriptor), "rb") as source:  # On SMB, only the holder of the lock can read the file.
             source.seek(0)
+            progress.follow("verifying", source)
             summary = _verify_open_backup(source, check, passphrase)
         if claims:  # A claim that was deleted meanwhile needs no data.
             still_bound = claims & read_bound_claims(cluster, directory, _store_urls(cluster))
@@ -99,11 +125,11 @@ def save_backup(
         durable_files.sync_path(file.parent)
     except OSError as error:
         raise ClusterError(f"cannot write {file}: {error.strerror or error}") from error
-    except volumes.VolumesError as error:
+    except VolumesError as error:
         path = error.path or Path()
         affected = [claim.name for claim in claims if claim.data and path.is_relative_to(directory / claim.data)]
         if affected:
-            raise volumes.VolumesError(f"cannot save the claim {join_claim_names(affected)}: {error}", path) from error
+            raise VolumesError(f"cannot save the claim {join_claim_names(affected)}: {error}", path) from error
         raise
     finally:
         part_lock.close()
@@ -131,9 +157,12 @@ def _create_part(part: Path) -> Iterator[int]:
         os.close(descriptor)
 
 
-def verify_backup(file: Path, check: Check, passphrase: str = "") -> BackupSummary:
+def verify_backup(
+    file: Path, check: Check, passphrase: str = "", progress: BackupProgress | None = None
+) -> BackupSummary:
     """Read and check a whole backup. Raises ArchiveError, OSError."""
     with file.open("rb") as source:
+        (progress or BackupProgress()).follow("verifying", source)
         return _verify_open_backup(source, check, passphrase)
 
 
@@ -151,7 +180,7 @@ def _verify_open_backup(source: BinaryIO, check: Check, passphrase: str) -> Back
             elif name == contents.VOLUMES:
                 volume_paths.update("volumes" / path for path in volumes.saved_paths(part))
             elif name == contents.DISKS:
-                volume_paths.update("disks" / path.parent for path in volumes.saved_paths(part) if path.parent.name)
+                volume_paths.update("disks" / path.parent for path in volumes.saved_paths(part, are_disks=True))
         except ValueError as error:
             subject = "store" if name == contents.STORE else "volumes"
             raise ArchiveError(f"the {subject} in the backup cannot be read: {error}") from error
@@ -166,6 +195,7 @@ def _verify_open_backup(source: BinaryIO, check: Check, passphrase: str) -> Back
         has_volumes=contents.VOLUMES in part_names,
         size_bytes=size_bytes,
         volume_paths=frozenset(volume_paths),
+        images=backup.about.images,
     )
 
 
@@ -191,42 +221,103 @@ def backups_to_delete(
     return [name for name in backups[:-keep] if name != newest]
 
 
+def _refuse_foreign_claims(claims: set[BoundClaim], directory: Path) -> None:
+    if foreign := [claim.name for claim in claims if claim.is_foreign]:
+        raise ClusterError(
+            f"cannot save these claims, because their data is not in {directory}: {join_claim_names(foreign)}. Save it "
+            f"with the tools of its storage or on its machine, and pass {_skip_flags(foreign)}"
+        )
+
+
 def _compare_with_claims(summary: BackupSummary, claims: set[BoundClaim]) -> BackupSummary:
-    """Return the summary with the claims that a backup cannot include. Raises ClusterError if it lacks another one."""
+    """Return the summary with the claims in the user's directories. Raises ClusterError if it lacks another one."""
     missing = {claim.name: claim.data for claim in claims if claim.data and claim.data not in summary.volume_paths}
     if missing:
         raise ClusterError(
             f"cannot save these claims, because their data is missing: {join_claim_names(missing)}. The first one "
-            f"should be at {missing[min(missing)]} in the cluster's folder. Bring the data back, or delete the claims"
+            f"should be at {missing[min(missing)]} in the cluster's folder. Bring the data back, or pass "
+            f"{_skip_flags(missing)}"
         )
-    return msgspec.structs.replace(summary, foreign_claims=frozenset(claim.name for claim in claims if not claim.data))
+    return msgspec.structs.replace(
+        summary, mounted_claims=frozenset(claim.name for claim in claims if claim.is_mounted)
+    )
+
+
+def _skip_flags(claims: Iterable[str]) -> str:
+    return " ".join(f"--skip-claim {name}" for name in sorted(claims))
+
+
+def _origin(directory: Path) -> str:
+    """Return what tells a cluster from a copy of its directory, also from one on another machine."""
+    machine = b""
+    with suppress(OSError):
+        machine = Path("/etc/machine-id").read_bytes()
+    return hashlib.sha256((machine or socket.gethostname().encode()) + bytes(directory.resolve())).hexdigest()[:32]
 
 
 def _store_urls(cluster: Cluster) -> list[str]:
     return [*cluster.store_urls, *(member.client for member in cluster.others.values())]
 
 
-def _write_entries(writer: ArchiveWriter, cluster: Cluster, directory: Path, number: int) -> None:
+def _write_entries(
+    writer: ArchiveWriter, cluster: Cluster, directory: Path, number: int, image_names: tuple[str, ...]
+) -> None:
     now = datetime.fromtimestamp(SystemClock().now_s(), UTC)
-    backup_metadata = BackupMetadata(made=rfc3339(now.timestamp()), release=metadata.version("minik8s"), number=number)
+    backup_metadata = BackupMetadata(
+        made=rfc3339(now.timestamp()),
+        release=metadata.version("minik8s"),
+        number=number,
+        origin=_origin(directory),
+        images=image_names,
+    )
     writer.add_entry(contents.ABOUT, [msgspec.json.encode(backup_metadata)])
     writer.add_entry(RECORD, [msgspec.json.encode(with_first_machine_nodes(cluster, directory))])
     pki = directory / "pki"
     for name in AUTHORITIES:
         writer.add_entry(f"{contents.KEYS}{name}", [(pki / name).read_bytes()])
-    identity = ClusterCertificates(cluster, pki).store_client_identity()
+
+
+def _write_store(writer: ArchiveWriter, cluster: Cluster, directory: Path, progress: BackupProgress) -> None:
+    identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
     url = store_members.up_to_date_member_url(_store_urls(cluster), identity)
     # A stream that is still open when Python ends would wait forever for a thread of gRPC.
     with closing(store_members.stream_snapshot(url, identity)) as pieces:
-        writer.add_entry(contents.STORE, pieces)
+        writer.add_entry(contents.STORE, progress.count("saving the store", pieces))
 
 
-def _write_volumes(writer: ArchiveWriter, directory: Path, target_directory: Path) -> None:
-    """Write the volumes, even if there are none, and the disks if their folder exists."""
-    for name, root in ((contents.VOLUMES, directory / "volumes"), (contents.DISKS, directory / "disks")):
-        if name == contents.VOLUMES or root.exists():
-            with closing(volumes.stream_volume_archive(root, are_disks=name == contents.DISKS)) as pieces:
-                writer.add_entry(name, _while_there_is_room(pieces, root, target_directory))
+def _write_volumes(
+    writer: ArchiveWriter,
+    cluster: Cluster,
+    directory: Path,
+    target_directory: Path,
+    skipped: list[PurePosixPath],
+    progress: BackupProgress,
+) -> None:
+    with (
+        closing(_read_volumes(cluster, directory, skipped, progress)) as source,
+        closing(read_ahead(source, directory)) as pieces,
+    ):
+        for name, group in groupby(pieces, key=lambda piece: piece[0]):
+            root = directory / ("volumes" if name == contents.VOLUMES else "disks")
+            counted = progress.count("saving volumes", (data for _, data in group))
+            writer.add_entry(name, _while_there_is_room(counted, root, target_directory))
+
+
+def _read_volumes(
+    cluster: Cluster, directory: Path, skipped: list[PurePosixPath], progress: BackupProgress
+) -> Generator[Piece, None, None]:
+    """Yield the volumes, even if there are none, and the disks if their folder exists. All are of one instant."""
+    with ExitStack() as stack:
+        if cluster.engine != "fake":
+            stack.enter_context(paused_containers(directory))
+        for name, folder in ((contents.VOLUMES, "volumes"), (contents.DISKS, "disks")):
+            if name == contents.VOLUMES or (directory / folder).exists():
+                paths = [str(path.relative_to(folder)) for path in skipped if path.is_relative_to(folder)]
+                pieces = volumes.stream_volume_archive(directory / folder, are_disks=folder == "disks", skipped=paths)
+                stack.enter_context(closing(pieces))
+                yield from (
+                    (name, data) for data in progress.count("copying volumes while their pods are paused", pieces)
+                )
 
 
 def _while_there_is_room(pieces: Iterable[bytes], root: Path, target_directory: Path) -> Generator[bytes, None, None]:

@@ -1,7 +1,7 @@
 """Keeps a series of backups in a directory: names and numbers the next one, and deletes old ones.
 
-Only the UID in a backup says to which cluster it belongs, and its number says when it was made. The file name has
-neither, because another cluster can get the same name, and the clock can be set back.
+Only the UID and the origin in a backup say to which cluster it belongs, and its number says when it was made. Another
+cluster can get the same name, a copy of a directory can have the same UID, and the clock can be set back.
 """
 
 import os
@@ -22,6 +22,7 @@ class _BackupLabel(msgspec.Struct, frozen=True):
     """The cluster of a backup, and the backup's place in the series of that cluster."""
 
     uid: str
+    origin: str
     number: int
     has_volumes: bool
 
@@ -61,6 +62,8 @@ class BackupFolder:
         labels = {name: self._read_label(name) for name in self._names()}
         own_labels = {name: label for name, label in labels.items() if label and label.uid == uid}
         new_label = own_labels.get(just_made.name)
+        origins = ("", new_label.origin) if new_label else ()
+        own_labels = {name: label for name, label in own_labels.items() if label.origin in origins}
         numbers = {}  # of the backups in the same series as the new one, by name
         for name, label in own_labels.items():
             if new_label and label.has_volumes == new_label.has_volumes:
@@ -103,4 +106,4 @@ def _label_of(file: Path, passphrase: str) -> _BackupLabel | None:
     except ArchiveError:
         return None
     uid = cluster_uid(saved.cluster, saved.keys.get("ca.crt", b""))
-    return _BackupLabel(uid=uid, number=saved.about.number, has_volumes=has_volumes)
+    return _BackupLabel(uid=uid, origin=saved.about.origin, number=saved.about.number, has_volumes=has_volumes)

@@ -31,7 +31,14 @@ class BoundClaim(msgspec.Struct, frozen=True):
 
     name: str  # NAMESPACE/NAME
     volume: str
-    data: PurePosixPath | None  # below the cluster's folder; None: another machine or another provisioner has it
+    data: PurePosixPath | None  # below the cluster's folder; None if it is elsewhere, or if no pod has used it yet
+    is_foreign: bool = False  # another machine or another provisioner has its data
+    is_mounted: bool = False  # its data is in a directory of the user
+
+    @property
+    def is_own_data(self) -> bool:
+        """Whether `data` has nothing else, unlike the folder of a node."""
+        return self.data is not None and not self.data.name.startswith(HOST_PATHS)
 
 
 def bound_claims(volumes: Iterable[Document], nodes: Collection[str], *, has_disks: bool = True) -> set[BoundClaim]:
@@ -57,9 +64,18 @@ def read_bound_claims(cluster: Cluster, directory: Path, urls: Sequence[str]) ->
         return set()  # Simulated pods have no files.
     volumes = _read_volumes(cluster, directory, urls)
     folders = list(directory.glob(f"volumes/{HOST_PATHS}*"))
-    node_folders = {volume["metadata"]["name"]: _node_folder(volume, folders, cluster) for volume in volumes}
+    by_name = {volume["metadata"]["name"]: volume for volume in volumes}
     claims = bound_claims(volumes, cluster.registered_names, has_disks=not cluster.machine)
-    return {msgspec.structs.replace(claim, data=claim.data or node_folders[claim.volume]) for claim in claims}
+    return {claim if claim.data else _locate(claim, by_name[claim.volume], folders, cluster) for claim in claims}
+
+
+def _locate(claim: BoundClaim, volume: Document, folders: Sequence[Path], cluster: Cluster) -> BoundClaim:
+    """Return a claim whose volume the cluster has not provisioned here, with the place of its data."""
+    path = (volume["spec"].get("hostPath") or volume["spec"].get("local") or {}).get("path")
+    if not path or _is_on_other_machine(volume, cluster.registered_names):
+        return msgspec.structs.replace(claim, is_foreign=True)
+    folder = _node_folder(volume, folders, cluster)
+    return msgspec.structs.replace(claim, data=folder, is_mounted=not folder and os.path.lexists(path))
 
 
 def _read_volumes(cluster: Cluster, directory: Path, urls: Sequence[str]) -> list[Document]:

@@ -1,4 +1,4 @@
-"""The parts of a cluster backup: metadata, the cluster's record, CA keys, the store's data, and volumes."""
+"""The parts of a cluster backup: metadata, the cluster's record, CA keys, the store's data, volumes and images."""
 
 import itertools
 from collections.abc import Iterator
@@ -17,6 +17,7 @@ KEYS = "pki/"
 STORE = "store"
 VOLUMES = "volumes.tar"
 DISKS = "disks.tar"
+IMAGES = "images.tar"
 T = TypeVar("T")
 
 
@@ -26,6 +27,8 @@ class BackupMetadata(msgspec.Struct, frozen=True, kw_only=True):
     made: str  # the time, in the format of the API
     release: str
     number: int = 0  # its place among the backups of its cluster in a directory; 0 if it has none
+    origin: str = ""  # a hash of the machine and the path of the cluster; empty in format 1
+    images: tuple[str, ...] = ()  # the names of the images that no registry has, if they are saved
 
 
 class BackupContents(msgspec.Struct, frozen=True):

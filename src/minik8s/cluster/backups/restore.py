@@ -1,6 +1,6 @@
 """Creates a cluster from a backup, on the same machine or on another one with other addresses.
 
-    FILE ─▶ the store's data, volumes ─▶ pki/ ─▶ cluster.json
+    FILE ─▶ the store's data, volumes, images ─▶ pki/ ─▶ cluster.json
 
 The record is written last, so an interrupted restore leaves no cluster. Services keep their addresses. The addresses of
 the old machines' servers are removed from the store; `up` and the components write the new ones.
@@ -15,9 +15,10 @@ from typing import BinaryIO
 
 import msgspec
 
-from minik8s.cluster.backups import contents, keys_dropped_on_restore, volumes
+from minik8s.cluster.backups import contents, images, keys_dropped_on_restore, volumes
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.keys_dropped_on_restore import Selector
+from minik8s.cluster.backups.progress import BackupProgress
 from minik8s.cluster.directory import deletion, node_record, ownership
 from minik8s.cluster.directory.addresses import is_local_address, network_lock_names, occupied_networks
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, new_store_token, save_cluster
@@ -55,11 +56,13 @@ def restore_cluster(
     passphrase: str = "",
     *,
     report_saved_name: Callable[[str], None] = lambda name: None,
+    progress: BackupProgress | None = None,
 ) -> Cluster:
     """Restore a cluster, and write its record. `up` can then start it. Raises ClusterError, ArchiveError, VolumesError,
     OSError."""
     with lock_cluster(directory, may_create=True), file.open("rb") as source:
         _check_is_new(directory, file, has_passphrase=bool(passphrase))
+        (progress or BackupProgress()).follow("restoring", source)
         backup = contents.read_backup_contents(source, passphrase)
         cluster = restored_cluster_record(backup.cluster, directory.name, options)
         _check_can_run_here(cluster)
@@ -95,7 +98,7 @@ def _write_directory(
     write_members: Found,
     dropped_keys: Sequence[Selector],
 ) -> None:
-    """Write the store's data, the volumes, the keys and the record. If that fails, they are deleted again."""
+    """Write the store's data, volumes, images, the keys and the record. If that fails, they are deleted again."""
     with deletion.create_or_roll_back(directory), ExitStack() as rollback:
         for name, part in backup.parts:
             if name == contents.STORE:
@@ -104,6 +107,8 @@ def _write_directory(
                 volumes.restore_volumes(part, rollback.enter_context(_empty_folder(directory / "volumes")))
             elif name == contents.DISKS:
                 volumes.restore_volumes(part, rollback.enter_context(_empty_folder(directory / "disks")))
+            elif name == contents.IMAGES:
+                images.restore_images(part, directory, is_rootless=cluster.is_rootless)
 
         (directory / "pki").mkdir(mode=0o700, exist_ok=True)
         for name, data in backup.keys.items():

@@ -37,7 +37,7 @@ def lost_volume_notes(cluster: Cluster, directory: Path) -> list[str]:
         *notes,
         f"warning: the backup has no data for these claims, so their pods do not start on this machine: "
         f"{join_claim_names(claims)}",
-        "restore a backup that was made with --volumes, as a new cluster. Or, for an empty volume, delete the claim "
+        "restore a backup that has their volumes, as a new cluster. Or, for an empty volume, delete the claim "
         "and its pods: a StatefulSet creates both again, and other claims you apply again",
     ]
 

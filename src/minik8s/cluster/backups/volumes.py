@@ -1,35 +1,28 @@
 """Saves the volumes of a cluster in a tar archive, and restores them.
 
-A process with the rights of the cluster's root does this, as containers create files of other users. In the archive
-that root is user 0. Pods may write meanwhile: a file that shrinks is filled with zeros, and a deleted file is omitted.
-Disks are copied at one moment, as their file systems would otherwise be damaged.
+In the archive, the cluster's root is user 0. The containers that write to volumes are paused meanwhile. If something
+else changes them, a file that shrinks is filled with zeros, and a deleted file is omitted. Disks are copied while their
+file systems are frozen, as these would otherwise be damaged.
 """
 
 import errno
-import json
 import os
 import stat
-import subprocess
 import sys
 import tarfile
-from collections.abc import Callable, Generator, Iterator
-from contextlib import AbstractContextManager, nullcontext, suppress
+from collections.abc import Callable, Collection, Generator, Iterator
+from contextlib import AbstractContextManager
 from functools import partial
 from pathlib import Path, PurePosixPath
-from typing import Any, BinaryIO, Protocol
+from typing import BinaryIO
 
-import msgspec
-
-from minik8s.cluster.backups import extended_attributes, sparse_tar
+from minik8s.cluster.backups import extended_attributes, sparse_tar, tar_process
+from minik8s.cluster.backups.tar_process import TarSource, VolumesError
 from minik8s.kit.linux import durable_files
 from minik8s.kit.linux.tree_walk import TreeEntry, walk_tree
-from minik8s.kit.process.python_command import PYTHON
-from minik8s.kit.rootless import probe_user_namespaces, run_as_namespace_root
 from minik8s.node.disks import volume_store
 
-_PROGRAM = "import sys; from minik8s.cluster.backups import volumes; volumes.run_and_report(volumes.{}, sys.argv[1])"
 _DISK_LEVELS = 3  # the parts of a disk's path, such as volumes/ID/disk
-_PATH_CHARS_IN_ERROR = 300
 _NAME_BYTES_MAX = 3800  # With the path of the cluster's folder before it, a longer name could not be restored.
 _TYPES = {
     stat.S_IFREG: tarfile.REGTYPE,
@@ -44,37 +37,14 @@ Still = Callable[[Path], AbstractContextManager[Path]]
 """Given a file that others may change, provides the path of a copy that does not change."""
 
 
-class VolumesError(Exception):
-    """Volumes cannot be saved or restored. The message contains the reason. `path` is the file, if one is the cause."""
-
-    def __init__(self, message: str, path: Path | None = None) -> None:
-        super().__init__(message)
-        self.path = path
-
-
-class TarSource(Protocol):
-    """The interface of a file from which a tar archive is read."""
-
-    def read(self, count: int = -1) -> bytes:
-        """Read bytes, as from a file."""
-
-
-class _TarProcessReport(msgspec.Struct, frozen=True):
-    """The last line on the standard error of the process that packs or extracts."""
-
-    error: str = ""
-    path: str = ""
-    warning: str = ""
-
-
-def stream_volume_archive(root: Path, *, are_disks: bool = False) -> Generator[bytes, None, None]:
-    """Yield a tar archive of everything below `root`. Raises VolumesError, OSError."""
-    function = "pack_disks" if are_disks else "pack"
-    with _start_tar_process(function, root, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
-        assert process.stdout and process.stderr
-        while piece := process.stdout.read(sparse_tar.PIECE_BYTES):
-            yield piece
-        _read_report(process.stderr.read(), process.wait(), root)
+def stream_volume_archive(
+    root: Path, *, are_disks: bool = False, skipped: Collection[str] = ()
+) -> Generator[bytes, None, None]:
+    """Yield a tar archive of everything below `root`, but for the `skipped` paths. Raises VolumesError, OSError."""
+    if root.exists():
+        yield from tar_process.stream_output(pack_disks if are_disks else pack_directories, root, *skipped)
+    else:
+        yield sparse_tar.END_OF_ARCHIVE
 
 
 def restore_volumes(source: TarSource, root: Path) -> None:
@@ -83,62 +53,34 @@ def restore_volumes(source: TarSource, root: Path) -> None:
     Prints a warning if the file system refuses extended attributes.
     """
     root.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with _start_tar_process("extract", root, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as process:
-        assert process.stdin and process.stderr
-        with suppress(BrokenPipeError), process.stdin:  # The process reports the reason.
-            while piece := source.read(sparse_tar.PIECE_BYTES):
-                process.stdin.write(piece)
-        if warning := _read_report(process.stderr.read(), process.wait(), root).warning:
-            sys.stderr.write(f"warning: {warning}\n")
+    tar_process.feed_input(extract, root, source)
     durable_files.sync_file_system(root)
 
 
-def saved_paths(source: BinaryIO) -> set[PurePosixPath]:
-    """Return the paths in an archive that can be a volume: the upper directories, and disks. Raises ValueError."""
+def saved_paths(source: BinaryIO, *, are_disks: bool = False) -> set[PurePosixPath]:
+    """Return the paths in an archive that can be a volume: the upper directories, or disks. Raises ValueError."""
     paths = set()
     try:
         with tarfile.open(fileobj=source, mode="r|", bufsize=1 << 16) as archive:
             while member := archive.next():
-                archive.members.clear()  # type: ignore[attr-defined]
                 path = PurePosixPath(member.name)
-                is_top_directory = member.isdir() and len(path.parts) == 1
-                is_disk = member.isreg() and path.match("volumes/*/disk")
-                if is_top_directory or is_disk:
+                if not are_disks and len(path.parts) > 1:
+                    break  # The upper directories come first.
+                if (member.isreg() and path.match("volumes/*/disk")) if are_disks else member.isdir():
                     paths.add(path)
     except tarfile.TarError as error:
         raise ValueError(str(error)) from error
     return paths
 
 
-def pack(root: Path, still: Still | None = None) -> None:
-    """Write a tar archive of `root` to standard output. For disks, `still` provides a copy that does not change.
-
-    The user may have moved the volumes, or one of them, and left a link. Links within a volume are saved as links.
-    """
-    are_disks = bool(still)
-    includes = partial(_holds_volumes, root, are_disks=are_disks)
-    linked_levels = _DISK_LEVELS if are_disks else 1
-    first_names: dict[tuple[object, ...], str] = {}
-    with tarfile.open(
-        fileobj=sys.stdout.buffer, mode="w|", format=tarfile.PAX_FORMAT, copybufsize=sparse_tar.PIECE_BYTES
-    ) as archive:  # type: ignore[call-overload]
-        for entry in walk_tree(root, linked_levels=linked_levels, includes=includes):
-            if are_disks and any(part.startswith(".") for part in entry.parts):
-                continue  # The driver's temporary files.
-            path = root.joinpath(*entry.parts)
-            try:
-                if member := _tar_header(entry, first_names):
-                    content = still(path) if still and member.isreg() else nullcontext(entry.handle)
-                    _add_member(archive, member, content)
-            except FileNotFoundError:
-                pass  # The disk was deleted.
-            except OSError as error:
-                raise VolumesError(error.strerror or str(error), path) from error
+def pack_directories(root: Path, *skipped: str) -> None:
+    """Write a tar archive of volumes that are directories to standard output."""
+    _pack(root, skipped)
 
 
-def pack_disks(root: Path) -> None:
+def pack_disks(root: Path, *skipped: str) -> None:
     """Write a tar archive of volumes of the driver `disks` to standard output."""
-    pack(root, volume_store.consistent_disk_copy)
+    _pack(root, skipped, volume_store.consistent_disk_copy)
 
 
 def extract(root: Path) -> str:
@@ -151,52 +93,43 @@ def extract(root: Path) -> str:
         return archive.warning
 
 
-def run_and_report(work: Callable[[Path], str | None], root: str) -> None:
-    """Pack or extract as the program of a process, and tell its parent the result."""
-    try:
-        report = _TarProcessReport(warning=work(Path(root)) or "")
-    except VolumesError as error:
-        report = _TarProcessReport(error=str(error), path=str(error.path or ""))
-    except OSError as error:
-        report = _TarProcessReport(error=error.strerror or str(error), path=str(error.filename or ""))
-    except tarfile.TarError as error:
-        report = _TarProcessReport(error=str(error))
-    sys.stderr.write(f"\n{json.dumps(msgspec.structs.asdict(report))}\n")
-    sys.stderr.flush()
-    if report.error:
-        os._exit(1)  # An ordinary exit would flush standard output, and report another error if nobody reads it.
+def _pack(root: Path, skipped: Collection[str], still: Still | None = None) -> None:
+    """For disks, `still` provides a copy that does not change.
+
+    The user may have moved the volumes, or one of them, and left a link. Links within a volume are saved as links.
+    """
+    includes = partial(_holds_volumes, root, skipped, are_disks=bool(still))
+    first_names: dict[tuple[object, ...], str] = {}
+    with open(sys.stdout.fileno(), "wb", buffering=sparse_tar.PIECE_BYTES, closefd=False) as output:
+        for entry in walk_tree(root, linked_levels=_DISK_LEVELS if still else 1, includes=includes):
+            # The driver's temporary files begin with a dot.
+            if still and ("/".join(entry.parts[:2]) in skipped or any(part.startswith(".") for part in entry.parts)):
+                continue
+            try:
+                member = tar_header(entry, first_names)
+                if member and still and member.isreg():
+                    with still(root.joinpath(*entry.parts)) as copy:
+                        sparse_tar.write_member(output, member, copy)
+                elif member:
+                    sparse_tar.write_member(output, member, entry.handle)
+            except FileNotFoundError:
+                pass  # The disk was deleted.
+            except OSError as error:
+                raise VolumesError(error.strerror or str(error), root.joinpath(*entry.parts)) from error
+        output.write(sparse_tar.END_OF_ARCHIVE)
 
 
-def _holds_volumes(root: Path, name: str, *, are_disks: bool) -> bool:
+def _holds_volumes(root: Path, skipped: Collection[str], name: str, *, are_disks: bool) -> bool:
     """Whether an entry of `root` is saved. `root` may be a partition, or a disk with other files of the user."""
     if are_disks:
         return name in ("volumes", "snapshots")
+    if name in skipped:
+        return False
     # A PersistentVolume of the user can refer to any other entry, so these are saved if they can be read.
     return name.startswith("pvc-") or (name != "lost+found" and os.access(root / name, os.R_OK))
 
 
-def _start_tar_process(function: str, root: Path, **options: Any) -> "subprocess.Popen[bytes]":
-    command = [*PYTHON, "-c", _PROGRAM.format(function), str(root)]
-    needs_namespace = os.getuid() != 0 and not probe_user_namespaces.unavailable_reason()
-    return run_as_namespace_root.start(command, **options) if needs_namespace else subprocess.Popen(command, **options)
-
-
-def _read_report(stderr: bytes, exit_code: int, root: Path) -> _TarProcessReport:
-    """Return the report of a process that has succeeded. Raises VolumesError."""
-    _, _, last_line = stderr.decode(errors="replace").strip().rpartition("\n")
-    try:
-        report = _TarProcessReport(**json.loads(last_line))
-    except (ValueError, TypeError):  # The process ended without a report.
-        report = _TarProcessReport(error=last_line)
-    if not exit_code:
-        return report
-    reason = report.error or f"exit code {exit_code}"
-    if report.path:
-        raise VolumesError(f"{report.path[:_PATH_CHARS_IN_ERROR]!r}: {reason}", Path(report.path))
-    raise VolumesError(f"the volumes in {root}: {reason}")
-
-
-def _tar_header(entry: TreeEntry, first_names: dict[tuple[object, ...], str]) -> sparse_tar.SparseFile | None:
+def tar_header(entry: TreeEntry, first_names: dict[tuple[object, ...], str]) -> sparse_tar.SparseFile | None:
     """Return the header of an entry; None for a socket. `first_names` collects the files that have hard links."""
     status = entry.status
     member = sparse_tar.SparseFile("/".join(entry.parts))
@@ -224,17 +157,6 @@ def _tar_header(entry: TreeEntry, first_names: dict[tuple[object, ...], str]) ->
             member.type = tarfile.LNKTYPE
             member.linkname = first_name
     return member
-
-
-def _add_member(archive: tarfile.TarFile, member: sparse_tar.SparseFile, content: AbstractContextManager[Path]) -> None:
-    if member.isreg():
-        with content as source, source.open("rb") as file:
-            member.size = os.fstat(file.fileno()).st_size  # A disk may have grown meanwhile.
-            sparse_tar.add_sparse_file(archive, member, file)
-    else:
-        archive.addfile(member)
-    # tarfile would keep the header of every file in memory.
-    archive.members.clear()  # type: ignore[attr-defined]
 
 
 def _safe_archive_members(archive: tarfile.TarFile, root: Path) -> Iterator[tarfile.TarInfo]:

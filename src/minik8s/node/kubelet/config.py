@@ -63,5 +63,7 @@ class Config(msgspec.Struct, frozen=True):
     is_in_copy: bool = False  # with a fake runtime: the node has whatever pods require of their machine, and no Lease
     # Takes another node of this machine and the UID of a pod. Returns NAMESPACE/NAME if the pod runs there, or else "".
     find_running_pod: Callable[[str, str], str] | None = None
+    # Whether a backup has paused containers of this machine at any moment of the last so many seconds.
+    was_paused_within: Callable[[float], bool] = lambda duration_s: False
     # The names of this machine's Nodes in the API, by those in their directories, if the two differ.
     registered_names: Mapping[str, str] = {}

@@ -101,7 +101,7 @@ class Kubelet:
 
         self._metrics = KubeletMetrics(self.registry, name, clock)
         self._cri = CriClient(config.runtime_endpoint, self._metrics.record_runtime_call, connection)
-        self._handlers = HandlerRunner(self._cri)
+        self._handlers = HandlerRunner(self._cri, config.was_paused_within)
         self._csi_node_writer = CsiNodeWriter(client, name, rng)
         # As upstream, events about a node have its name in place of its uid.
         self._event_subject = PartialObject(StoredMeta(name=name, uid=name, resourceVersion=""), "v1", "Node")

@@ -39,6 +39,7 @@ from minik8s.node.runtime.engines import ENGINES
 from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.errors import CriCallError, unimplemented
 from minik8s.node.runtime.journal import RuntimeJournal
+from minik8s.node.runtime.pause_file import resume_abandoned_pauses
 from minik8s.node.runtime.service import RuntimeService
 from minik8s.node.runtime.shutdown_files import GRACE_S_MAX, ShutdownFiles
 from minik8s.node.runtime.state import RuntimeStateStore
@@ -136,6 +137,8 @@ class RuntimeServer:
             engine, state, self._streams, clock=self._clock, rng=self._rng, node_files=config.node_files
         )
         await service.restore_state(group.create_task)
+        if config.engine != "fake":
+            group.create_task(resume_abandoned_pauses(config.root))
 
         services = {"RuntimeService": service, "ImageService": engine.image_service}
         methods = LazyMapping(_METHODS_BY_PATH, partial(self._grpc_method, services))

@@ -137,3 +137,17 @@ def test_tcp_probe_succeeds_if_its_host_accepts_a_connection(port, listens, resu
         target = HandlerTargetContainer(msgspec.convert({"name": "c", "ports": ports}, Container), "c0", "127.78.1.9")
         probe = msgspec.convert({"tcpSocket": {"host": "127.0.0.1", "port": port}, "timeoutSeconds": 60}, Probe)
         assert asyncio.run(HandlerRunner(Commands()).run_probe(probe, target)).result == result
+
+
+def test_probe_that_fails_during_a_backup_is_repeated_after_its_pause():
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
+
+        def resume(duration_s: float) -> bool:
+            server.listen()
+            return True
+
+        probe = msgspec.convert({"tcpSocket": {"port": server.getsockname()[1]}}, Probe)
+        runner = HandlerRunner(CriClient("unix:///nonesuch"), resume)
+        result = asyncio.run(runner.run_probe(probe, HandlerTargetContainer(Container("c"), "c0", "127.0.0.1")))
+    assert result.result == "success"

@@ -1,7 +1,7 @@
 """Runs the handlers of probes and lifecycle hooks: exec, httpGet, tcpSocket, grpc and sleep."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Literal
 
 import msgspec
@@ -25,6 +25,7 @@ from minik8s.wire.grpc.health_pb2 import HealthCheckRequest, HealthCheckResponse
 log = get_logger(__name__)
 
 OUTPUT_CHARS_MAX = 1024
+_AFTER_PAUSE_S = 1.0
 TRIES = 3  # of a probe whose result is unknown
 
 
@@ -61,8 +62,9 @@ def hook_failure_message(hook: LifecycleHandler, container: str, pod: str, error
 class HandlerRunner:
     """Runs the handlers of probes and hooks. `close` closes their connections."""
 
-    def __init__(self, cri: CriClient) -> None:
+    def __init__(self, cri: CriClient, was_paused_within: Callable[[float], bool] = lambda duration_s: False) -> None:
         self._cri = cri
+        self._was_paused_within = was_paused_within
         self._http = HttpGetter()
 
     async def close(self) -> None:
@@ -96,7 +98,17 @@ class HandlerRunner:
             raise HookError(describe_error(error)) from error
 
     async def run_probe(self, probe: Probe, target: HandlerTargetContainer) -> HandlerResult:
-        """Runs a probe once, and tries again if it cannot be run."""
+        """Runs a probe once. A failure during a backup's pause does not count, so the probe is repeated."""
+        loop_time = asyncio.get_running_loop().time
+        while True:
+            begin_s = loop_time()
+            result = await self._try_probe(probe, target)
+            if result.result in ("success", "warning") or not self._was_paused_within(loop_time() - begin_s):
+                return result
+            await asyncio.sleep(_AFTER_PAUSE_S)
+
+    async def _try_probe(self, probe: Probe, target: HandlerTargetContainer) -> HandlerResult:
+        """Runs a probe, and tries again if it cannot be run."""
         result = HandlerResult("success")
         for _ in range(TRIES):
             result = await self._run_probe_once(probe, target, probe.timeoutSeconds or 1)

@@ -74,6 +74,7 @@ class ExecSession:
     ) -> None:
         request = self._request
         size = await resizer.initial_size() if resizer else b""
+        await self._container.wait_while_paused()
         try:
             command = self._container.start_exec(
                 request.cmd, has_stdin=request.stdin, has_terminal=request.tty, size=size

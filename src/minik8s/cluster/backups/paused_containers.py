@@ -1,0 +1,177 @@
+"""Pauses the containers that can write to volumes, so that a backup has all volumes from one instant.
+
+The result is what a power cut would leave, which databases are built to recover from. Processes are stopped by SIGSTOP,
+because a cluster without root has no cgroups to freeze. node/runtime/pause_file.py tells the runtimes and kubelets.
+"""
+
+import os
+import signal
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path, PurePosixPath
+from typing import NamedTuple
+
+from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.kit.linux.proc_files import ProcessStat, read_process_stat
+from minik8s.kit.time.clock import SystemClock
+from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
+from minik8s.node.runtime.pause_file import PauseFile
+from minik8s.node.runtime.state import RuntimeStateStore
+from minik8s.wire.cri.api_pb2 import ContainerConfig
+
+# A process stops only after its system call, and never while it waits for a stopped one, as after vfork. So all of them
+# are resumed after each of these times, and stopped again.
+_ATTEMPTS_S = (0.5, 1, 2, 4, 8, 16, 32)
+_POLL_S = 0.005
+_STOPPED_STATES = ("T", "t", "Z", "X")
+# What a kubelet creates in the directory of a pod, and deletes with it.
+_FILES_OF_POD = (
+    "etc-hosts",
+    "containers",
+    *(f"volumes/kubernetes.io~{kind}" for kind in ("empty-dir", "configmap", "secret", "downward-api", "projected")),
+)
+
+
+class _Container(NamedTuple):
+    """A container that can write to a volume."""
+
+    pod: str  # NAMESPACE/NAME
+    home: Path
+    pause_file: PauseFile
+
+
+@contextmanager
+def paused_containers(directory: Path) -> Iterator[None]:
+    """Pause the writers of a cluster's volumes within the context. Raises ClusterError, OSError."""
+    with ExitStack() as stack:
+        containers: list[_Container] = []
+        for root in sorted(directory.glob("runtime-node*")):  # In this order, two backups cannot block each other.
+            pause_file = stack.enter_context(closing(PauseFile(root)))
+            pause_file.begin_pause()
+            stack.callback(pause_file.resume_processes)
+            containers += _find_writers(root, pause_file)
+        _stop_all(containers)
+        yield
+
+
+def can_write_to_volumes(config: ContainerConfig) -> bool:
+    """Whether a container has a device, or can write to anything but the files that end with its pod."""
+    pod_directory = f"/pods/{config.labels.get('io.kubernetes.pod.uid', '')}/"
+    paths = [
+        PurePosixPath(mount.host_path.partition(pod_directory)[2]) for mount in config.mounts if not mount.readonly
+    ]
+    return bool(config.devices) or not all(any(map(path.is_relative_to, _FILES_OF_POD)) for path in paths)
+
+
+def _find_writers(root: Path, pause_file: PauseFile) -> Iterator[_Container]:
+    state = RuntimeStateStore(root)
+    for home in root.glob("containers/*"):
+        record = state.read_container(home.name)
+        if record and record.state != "exited":
+            config = ContainerConfig.FromString(record.config)
+            if can_write_to_volumes(config):
+                pod = "/".join(config.labels.get(f"io.kubernetes.pod.{part}", "") for part in ("namespace", "name"))
+                yield _Container(pod, home, pause_file)
+
+
+def _stop_all(containers: Sequence[_Container]) -> None:
+    clock = SystemClock()
+    running: list[str] = []
+    for timeout_s in _ATTEMPTS_S:
+        stopped: set[ProcessIdentity] = set()
+        deadline_s = clock.monotonic_s() + timeout_s
+        # A process can have a new child until it has stopped, so only a second look at stopped processes is complete.
+        while (running := _signal_running(containers, stopped) or _signal_running(containers, stopped)) and (
+            clock.monotonic_s() < deadline_s
+        ):
+            time.sleep(_POLL_S)
+        if not running:
+            return
+        for process in filter(ProcessIdentity.is_alive, stopped):
+            with suppress(ProcessLookupError):
+                os.kill(process.pid, signal.SIGCONT)
+        time.sleep(_POLL_S)
+    raise ClusterError(
+        f"cannot pause the pod {running[0]}, so its volumes could be saved in a state that never existed. A process of "
+        "it hangs, for example at a network file system: stop the pod, or try again later"
+    )
+
+
+def _signal_running(containers: Sequence[_Container], stopped: set[ProcessIdentity]) -> list[str]:
+    """Send SIGSTOP to the processes that still run, and return their pods. What others have stopped stays theirs."""
+    table = _ProcessTable() if containers else None
+    pods = []
+    for container in containers:
+        assert table
+        running = [process for process in table.processes_of(container.home) if not _has_stopped(process.pid)]
+        container.pause_file.add_processes(set(running) - stopped)
+        stopped.update(running)
+        for process in running:
+            pods.append(container.pod)
+            try:
+                os.kill(process.pid, signal.SIGSTOP)
+            except ProcessLookupError:
+                continue
+            except PermissionError as error:
+                raise ClusterError(f"cannot pause the pod {container.pod}: {error.strerror}") from error
+    return pods
+
+
+class _ProcessTable:
+    """The processes of the machine at one moment."""
+
+    def __init__(self) -> None:
+        self._stats: dict[int, ProcessStat] = {}
+        self._children: dict[int, list[int]] = defaultdict(list)
+        self._namespaces: dict[int, str] = {}  # for mounts; missing for the processes of other users
+        for pid in (int(entry.name) for entry in os.scandir("/proc") if entry.name.isdigit()):
+            with suppress(OSError, IndexError):
+                stat = read_process_stat(pid)
+                self._children[stat.parent_pid].append(pid)
+                self._stats[pid] = stat
+                self._namespaces[pid] = str(Path(f"/proc/{pid}/ns/mnt").readlink())
+
+    def processes_of(self, home: Path) -> list[ProcessIdentity]:
+        """Return the processes of a container, with those of `kubectl exec`."""
+        first = read_process_identity(home / "pid")
+        if not first or first.pid not in self._stats or self._stats[first.pid].start_ticks != first.start_ticks:
+            return []
+        pids = self._with_descendants([first.pid])
+        pids += [pid for pid, stat in self._stats.items() if stat.session_id == first.pid]
+        if own := self._own_namespace(home, first.pid, pids):
+            pids += [pid for pid, namespace in self._namespaces.items() if namespace == own]
+        return [ProcessIdentity(pid, self._stats[pid].start_ticks or 0) for pid in self._with_descendants(pids)]
+
+    def _own_namespace(self, home: Path, first_pid: int, pids: Sequence[int]) -> str | None:
+        """Return the mount namespace of a container's program, unless it is still in that of its shim or launcher."""
+        try:
+            program_pid = int((home / "init").read_bytes().split()[0])
+        except (OSError, ValueError, IndexError):
+            return None
+        shared = {self._namespaces.get(pid) for pid in (self._stats[first_pid].parent_pid, os.getpid())}
+        own = self._namespaces.get(program_pid)
+        return own if program_pid in pids and own not in shared else None
+
+    def _with_descendants(self, pids: Sequence[int]) -> list[int]:
+        found = dict.fromkeys(pids)
+        pending = list(found)
+        while pending:
+            children = [child for child in self._children.get(pending.pop(), ()) if child not in found]
+            found.update(dict.fromkeys(children))
+            pending += children
+        return list(found)
+
+
+def _has_stopped(pid: int) -> bool:
+    """Whether no thread of a process runs any more."""
+    try:
+        threads = [entry.name for entry in os.scandir(f"/proc/{pid}/task")]
+    except OSError:
+        return True
+    for thread in threads:
+        with suppress(OSError):
+            if read_process_stat(f"{pid}/task/{thread}").state not in _STOPPED_STATES:
+                return False
+    return True

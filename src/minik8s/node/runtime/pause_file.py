@@ -1,0 +1,108 @@
+"""The file by which a backup tells a runtime and its kubelet that it has paused containers.
+
+    ROOT/paused    locked exclusively while containers are paused, and shared while a program is being started
+
+During a pause, the file lists the stopped processes. Afterwards it is empty, and its time is that of the end. If it has
+a list but no lock, the backup was killed, and the runtime resumes the processes.
+"""
+
+import asyncio
+import contextlib
+import fcntl
+import os
+import signal
+from collections.abc import AsyncIterator, Iterable
+from pathlib import Path
+from typing import BinaryIO
+
+from minik8s.kit.process.log import get_logger
+from minik8s.node.runtime.engines.process_records import ProcessIdentity, boot_id
+
+log = get_logger(__name__)
+
+NAME = "paused"
+CHECK_S = 1.0  # between two checks for a backup that was killed
+_POLL_S = 0.05  # File locks have no notification.
+_FILE_CLOCK_LAG_S = 0.1  # The times of files come from a coarse clock.
+
+
+class PauseFile:
+    """The open pause file of a runtime. Closing it releases its lock. Methods raise OSError."""
+
+    def __init__(self, root: Path, *, may_create: bool = True) -> None:
+        flags = os.O_RDWR | os.O_APPEND | (os.O_CREAT if may_create else 0)
+        self._file: BinaryIO = os.fdopen(os.open(root / NAME, flags, 0o600), "r+b", buffering=0)
+
+    def close(self) -> None:
+        self._file.close()
+
+    def begin_pause(self) -> None:
+        """Waits for other pauses and for programs that are starting, and keeps new ones from starting."""
+        fcntl.flock(self._file, fcntl.LOCK_EX)
+        self.resume_processes()
+        self._file.write(f"{boot_id()}\n".encode())
+
+    def add_processes(self, processes: Iterable[ProcessIdentity]) -> None:
+        """Records processes. Call it before they are stopped."""
+        lines = "".join(f"{process.pid} {process.start_ticks}\n" for process in processes).encode()
+        while lines:
+            lines = lines[self._file.write(lines) :]
+
+    def resume_processes(self) -> bool:
+        """Resumes the recorded processes, and empties the file. Returns whether there was a pause."""
+        self._file.seek(0)
+        text = self._file.read().decode(errors="replace")
+        if not text:
+            return False
+        boot, *lines = text.split("\n")
+        for line in lines[:-1] if boot == boot_id() else ():  # The last line is empty, or was cut short.
+            process = ProcessIdentity(*map(int, line.split()))
+            if process.is_alive():
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(process.pid, signal.SIGCONT)
+        self._file.truncate(0)
+        return True
+
+    def try_shared_lock(self) -> bool:
+        """Keeps a pause from beginning. Returns False during one."""
+        try:
+            fcntl.flock(self._file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+        return True
+
+
+@contextlib.asynccontextmanager
+async def between_pauses(root: Path) -> AsyncIterator[None]:
+    """Waits for the end of a pause, and delays the next one until the context ends."""
+    try:
+        file = PauseFile(root, may_create=False)
+    except OSError:  # A runtime that only simulates containers has no such file.
+        yield
+        return
+    with contextlib.closing(file):
+        while not file.try_shared_lock():  # noqa: ASYNC110 (no event)
+            await asyncio.sleep(_POLL_S)
+        yield
+
+
+async def resume_abandoned_pauses(root: Path) -> None:
+    """Creates the file, and resumes the processes of backups that were killed, until it is cancelled."""
+    with contextlib.suppress(OSError):
+        PauseFile(root).close()
+    while True:
+        with contextlib.suppress(OSError):
+            if (root / NAME).stat().st_size:
+                with contextlib.closing(PauseFile(root)) as file:
+                    if file.try_shared_lock() and file.resume_processes():
+                        log.warning("resumed containers that a killed backup had left paused")
+        await asyncio.sleep(CHECK_S)
+
+
+def was_paused_between(root: Path, since_s: float, now_s: float) -> bool:
+    """Returns whether containers are paused, or were at any moment since a time of the machine's clock."""
+    try:
+        status = (root / NAME).stat()
+    except OSError:
+        return False
+    return status.st_size > 0 or since_s - _FILE_CLOCK_LAG_S <= status.st_mtime <= now_s + _FILE_CLOCK_LAG_S
