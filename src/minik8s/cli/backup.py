@@ -2,6 +2,7 @@
 
 import functools
 import re
+import shlex
 import signal
 import sys
 from collections.abc import Callable, Iterator
@@ -14,7 +15,7 @@ import click
 from minik8s.cli.options.cluster_selection import cluster_flags, require_name_among_several, select_cluster_directory
 from minik8s.cli.options.option_types import DURATION, FILE, exit_with_message_on_error
 from minik8s.cli.options.progress_line import progress_line
-from minik8s.cluster.backups import backup, bound_claims
+from minik8s.cluster.backups import backup
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.backup_folder import BackupFolder
 from minik8s.cluster.backups.progress import BackupProgress
@@ -173,6 +174,7 @@ def command(
         with exit_with_message_on_error(*BACKUP_ERRORS), progress_line(progress.__str__):
             summary = backup.verify_backup(file, restore_member_data.check_backup, secret, progress)
         click.echo(summary)
+        _report_mounts(summary)
         return
     if (every_s is not None or keep) and not file.is_dir():
         raise click.UsageError(f"--every and --keep need a directory, but {file} is not one")
@@ -304,9 +306,13 @@ class _BackupJob:
         click.echo(f"{target}: {summary}; {protection}, readable by its owner only")
         if not self._scope.has_volumes and (volumes := list_volumes(directory)):
             click.echo(f"the data of {len(volumes)} volumes is not included", err=True)
-        if summary.mounted_claims:
-            claims = bound_claims.join_claim_names(summary.mounted_claims)
-            click.echo(f"the data of these claims is in your own directories, and was not copied: {claims}", err=True)
+        _report_mounts(summary)
+
+
+def _report_mounts(summary: backup.BackupSummary) -> None:
+    if summary.mounts:
+        paths = shlex.join(sorted(summary.mounts))
+        click.echo(f"nodes mount these directories of yours, which the backup has not copied: {paths}", err=True)
 
 
 def _warn(message: str) -> None:

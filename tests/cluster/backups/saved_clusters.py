@@ -14,6 +14,7 @@ from minik8s.cluster.backups.tar_process import VolumesError
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
+from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.store.backups import restore_member_data
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.cluster.factories import wanted
@@ -30,7 +31,14 @@ def volume(name: str, provisioner: str, phase: str = "Bound", node: str = "node-
     return {"metadata": metadata, "spec": spec, "status": {"phase": phase}}
 
 
-def saved(directory: Path, *files: Path, kept: int = 0, volumes: Sequence[Document] = (), **options) -> list[str]:
+def saved(
+    directory: Path,
+    *files: Path,
+    kept: int = 0,
+    volumes: Sequence[Document] = (),
+    mounts: Sequence[NodeMount] = (),
+    **options,
+) -> list[str]:
     """Save a cluster whose store has `kept` keys in each of the files; what was said."""
     cluster = resolve_settings(directory / "a", wanted(stores=1, engine="fake"))
     certificates = ClusterCertificates(cluster, directory / "a/pki")
@@ -45,7 +53,9 @@ def saved(directory: Path, *files: Path, kept: int = 0, volumes: Sequence[Docume
                 key = f"/registry/persistentvolumes/{each['metadata']['name']}".encode()
                 await store.put(rpc.PutRequest(key=key, value=json.dumps(each).encode()).SerializeToString())
             ports = cluster.ports | {"store-0/client": int(address.rpartition(":")[2])}
-            here = msgspec.structs.replace(cluster, ports=ports, engine="process" if volumes else "fake")
+            here = msgspec.structs.replace(
+                cluster, ports=ports, engine="process" if volumes else "fake", mounts=list(mounts)
+            )
             for file in files:
                 try:
                     done = await asyncio.to_thread(
@@ -57,7 +67,7 @@ def saved(directory: Path, *files: Path, kept: int = 0, volumes: Sequence[Docume
                         has_volumes=bool(volumes),
                         **options,
                     )
-                    reported.append(" ".join([str(done), *done.mounted_claims]))
+                    reported.append(" ".join([str(done), *done.mounts]))
                 except (ClusterError, VolumesError) as error:
                     ERRORS.append(error)
                     reported.append(str(error))

@@ -8,12 +8,14 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from minik8s.api.volumes.host_path_ties import TIED_NODE
 from minik8s.api.volumes.volume_matching import LOCAL_DIRECTORY, LOCAL_DISKS
 from minik8s.cluster.backups import backup
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster, restored_cluster_record
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.certificates import AUTHORITIES
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, RemoteStoreMember, load_cluster
+from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.kit.process.file_locks import hold_shared_lock
 from minik8s.node.kubelet.volumes.host_path_records import HostPathRecords
 from minik8s.store.backups import restore_member_data
@@ -237,3 +239,20 @@ def test_host_paths_of_a_node_are_saved_restored_and_deleted_as_volumes(tmp_path
     assert (tmp_path / "b" / rows).exists()
     assert HostPathRecords(tmp_path / "b/kubelet-node-1").are_incomplete()
     assert deletion.delete(tmp_path / "b") == [f"deleted {description}"]
+
+
+def test_mounted_directory_is_recorded_and_named_but_not_copied(tmp_path):
+    mount = NodeMount(node_path="/data", machine_path=str(tmp_path / "mine"))
+    mounted = volume("files", "")
+    mounted["spec"]["hostPath"] = {"path": "/data/shop"}
+    (summary,) = saved(tmp_path, tmp_path / "a.backup", volumes=[mounted], mounts=[mount])
+    assert "(none found)" in summary and summary.endswith(f" MB {tmp_path}/mine")
+    write_members = restore_member_data.create_from_backup
+    assert restore_cluster(tmp_path / "a.backup", tmp_path / "b", RestoreOptions(), write_members).mounts == [mount]
+
+
+def test_host_path_that_is_tied_to_another_machine_fails_the_backup(tmp_path):
+    tied = volume("files", "")
+    tied["spec"] |= {"hostPath": {"path": "/data"}, "nodeAffinity": None}
+    tied["metadata"]["annotations"][TIED_NODE] = "other-node-0"
+    assert saved(tmp_path, tmp_path / "a.backup", volumes=[tied])[0].endswith("--skip-claim shop/files")

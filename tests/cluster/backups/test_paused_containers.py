@@ -18,6 +18,7 @@ from minik8s.node.runtime import pause_file
 from minik8s.node.runtime.engines.process_records import write_process_identity
 from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore
 from minik8s.wire.cri.api_pb2 import ContainerConfig, Device, Mount
+from tests.helpers.waiting import until
 
 POD = "/c/kubelet-node-0/pods/u"
 
@@ -120,6 +121,5 @@ async def kill_backup_and_wait_for(writer: list[int], tmp_path: Path) -> None:
         assert all(are_stopped(writer)) and not starting.done()
         backup.kill()
         await backup.wait()
-        while any(are_stopped(writer)):
-            await asyncio.sleep(0.01)
+        await until(lambda: not any(are_stopped(writer)))
         watcher.cancel()

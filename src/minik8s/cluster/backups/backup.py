@@ -56,7 +56,7 @@ class BackupSummary(msgspec.Struct, frozen=True, kw_only=True):
     size_bytes: int
     volume_paths: frozenset[PurePosixPath] = frozenset()  # of the saved volumes, below the cluster's folder
     images: tuple[str, ...] = ()
-    mounted_claims: frozenset[str] = frozenset()  # whose data is in the user's directories; only known when saving
+    mounts: frozenset[str] = frozenset()  # the user's directories, which nodes have, and which are not copied
 
     def __str__(self) -> str:
         volumes_note = ", volumes" if self.has_volumes else ""
@@ -185,6 +185,7 @@ def _verify_open_backup(source: BinaryIO, check: Check, passphrase: str) -> Back
             subject = "store" if name == contents.STORE else "volumes"
             raise ArchiveError(f"the {subject} in the backup cannot be read: {error}") from error
     size_bytes = os.fstat(source.fileno()).st_size
+    mounts = [mount for node in backup.cluster.node_names for mount in backup.cluster.mounts_of(node)]
     if contents.STORE not in part_names:
         raise ArchiveError("the backup has no store")
     return BackupSummary(
@@ -196,6 +197,7 @@ def _verify_open_backup(source: BinaryIO, check: Check, passphrase: str) -> Back
         size_bytes=size_bytes,
         volume_paths=frozenset(volume_paths),
         images=backup.about.images,
+        mounts=frozenset(mount.machine_path for mount in mounts),
     )
 
 
@@ -230,7 +232,7 @@ def _refuse_foreign_claims(claims: set[BoundClaim], directory: Path) -> None:
 
 
 def _compare_with_claims(summary: BackupSummary, claims: set[BoundClaim]) -> BackupSummary:
-    """Return the summary with the claims in the user's directories. Raises ClusterError if it lacks another one."""
+    """Return the summary with the user's directories that claims use. Raises ClusterError if it lacks a claim."""
     missing = {claim.name: claim.data for claim in claims if claim.data and claim.data not in summary.volume_paths}
     if missing:
         raise ClusterError(
@@ -238,9 +240,8 @@ def _compare_with_claims(summary: BackupSummary, claims: set[BoundClaim]) -> Bac
             f"should be at {missing[min(missing)]} in the cluster's folder. Bring the data back, or pass "
             f"{_skip_flags(missing)}"
         )
-    return msgspec.structs.replace(
-        summary, mounted_claims=frozenset(claim.name for claim in claims if claim.is_mounted)
-    )
+    machine_paths = {claim.machine_path for claim in claims if claim.machine_path}
+    return msgspec.structs.replace(summary, mounts=summary.mounts | machine_paths)
 
 
 def _skip_flags(claims: Iterable[str]) -> str:

@@ -12,12 +12,13 @@ from minik8s.api.core_v1 import PERSISTENTVOLUMES
 from minik8s.api.documents import Document, phase_of
 from minik8s.api.encoding import store_values
 from minik8s.api.volumes import volume_matching
+from minik8s.api.volumes.host_path_ties import TIED_NODE
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.clients.api import API_FAILURES, admin_api
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS
-from minik8s.kit.linux.node_mounts import normalized_path
+from minik8s.kit.linux.node_mounts import is_always_on_machine, normalized_path
 from minik8s.wire.etcd import rpc_pb2
 
 NAMED_MAX = 20  # how many claims a message lists
@@ -33,7 +34,7 @@ class BoundClaim(msgspec.Struct, frozen=True):
     volume: str
     data: PurePosixPath | None  # below the cluster's folder; None if it is elsewhere, or if no pod has used it yet
     is_foreign: bool = False  # another machine or another provisioner has its data
-    is_mounted: bool = False  # its data is in a directory of the user
+    machine_path: str = ""  # of its data, if that is not the cluster's, although the record has no mount for it
 
     @property
     def is_own_data(self) -> bool:
@@ -66,16 +67,29 @@ def read_bound_claims(cluster: Cluster, directory: Path, urls: Sequence[str]) ->
     folders = list(directory.glob(f"volumes/{HOST_PATHS}*"))
     by_name = {volume["metadata"]["name"]: volume for volume in volumes}
     claims = bound_claims(volumes, cluster.registered_names, has_disks=not cluster.machine)
-    return {claim if claim.data else _locate(claim, by_name[claim.volume], folders, cluster) for claim in claims}
+    return {
+        claim if claim.data else _locate(claim, by_name[claim.volume], folders, cluster, directory) for claim in claims
+    }
 
 
-def _locate(claim: BoundClaim, volume: Document, folders: Sequence[Path], cluster: Cluster) -> BoundClaim:
+def _locate(
+    claim: BoundClaim, volume: Document, folders: Sequence[Path], cluster: Cluster, directory: Path
+) -> BoundClaim:
     """Return a claim whose volume the cluster has not provisioned here, with the place of its data."""
     path = (volume["spec"].get("hostPath") or volume["spec"].get("local") or {}).get("path")
     if not path or _is_on_other_machine(volume, cluster.registered_names):
         return msgspec.structs.replace(claim, is_foreign=True)
-    folder = _node_folder(volume, folders, cluster)
-    return msgspec.structs.replace(claim, data=folder, is_mounted=not folder and os.path.lexists(path))
+    place = normalized_path(path)
+    if place.is_relative_to(directory / "volumes") and place != directory / "volumes":
+        return claim  # It is saved with the other entries of that folder.
+    if folder := _node_folder(volume, folders, cluster):
+        return msgspec.structs.replace(claim, data=folder)
+    if cluster.machine_paths.mount_around(place):
+        return claim
+    if not place.is_relative_to(directory) and (is_always_on_machine(place) or cluster.needs_own_files):
+        return msgspec.structs.replace(claim, machine_path=path if os.path.lexists(path) else "")
+    # No pod has used the volume on this machine, but one may have on another.
+    return msgspec.structs.replace(claim, is_foreign=bool(cluster.advertise_address) or place.is_relative_to(directory))
 
 
 def _read_volumes(cluster: Cluster, directory: Path, urls: Sequence[str]) -> list[Document]:
@@ -134,6 +148,9 @@ def _is_on_other_machine(volume: Document, nodes: Collection[str]) -> bool:
         for expression in term.get("matchExpressions") or ():
             if expression["key"] == "kubernetes.io/hostname":
                 hosts.update(expression.get("values") or ())
+    tied_node = (volume["metadata"].get("annotations") or {}).get(TIED_NODE)
+    if tied_node and not required:
+        hosts.update(tied_node.split(","))
     return bool(hosts) and hosts.isdisjoint(nodes)
 
 
