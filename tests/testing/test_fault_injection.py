@@ -32,26 +32,26 @@ from minik8s.api.request import Request
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.cluster.processes.component_locks import api_faults_directory
 from minik8s.testing.fault_injection import FaultInjection
+from tests.api.fault_injection.hits import faults_that_hit
 
-@pytest.mark.parametrize("resource", ["pods", "secrets"])
-def test_it(tmp_path, resource):
+@pytest.mark.parametrize("resource, may_miss", [("pods", False), ("secrets", False), ("secrets", True)])
+def test_it(tmp_path, resource, may_miss):
     cluster = FaultInjection()
     record = resolve_settings(tmp_path / "a", RequestedSettings(name="a", has_fault_injection=True))
     cluster.attach(record, tmp_path / "a", "")
     folder = api_faults_directory(tmp_path / "a")
     folder.parent.mkdir(exist_ok=True)
-    with cluster.api_fault("error", resources=resource):
+    with cluster.api_fault("error", resources=resource, may_miss=may_miss):
         faults_that_hit(ActiveFaultsDirectory(folder), Request("list", "", "v1", "pods"), "ann")
 """
 
 
 @pytest.mark.long
-def test_pytest_names_a_fault_that_hit_nothing_and_the_test_still_passes(tmp_path: Path) -> None:
+def test_fault_that_hit_nothing_fails_its_test_unless_it_may_miss(tmp_path: Path) -> None:
     (tmp_path / "test_user.py").write_text(USER_TESTS)
-    command = [sys.executable, "-m", "pytest", "-q", "-Werror", "--junitxml=junit.xml", f"--basetemp={tmp_path / 't'}"]
+    command = [sys.executable, "-m", "pytest", "-q", "-Werror", f"--basetemp={tmp_path / 't'}"]
     command += ["-p", "no:asyncio"]  # Without settings, that plugin has a warning of its own.
+    command += ["-o", f"pythonpath={Path(__file__).parents[2]}"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120)
-    assert done.returncode == 0, done.stdout
-    named = [line for line in done.stdout.splitlines() if "api_fault" in line]
-    assert named == ['test_user.py::test_it[secrets]: api_fault("error", resources="secrets")']
-    assert (tmp_path / "junit.xml").read_text().count("minik8s_fault_without_hits") == 1
+    assert "1 failed, 2 passed" in done.stdout and "FAILED test_user.py::test_it[secrets-False]" in done.stdout
+    assert 'api_fault("error", resources="secrets") has hit no request' in done.stdout

@@ -88,8 +88,8 @@ _AUDIT_DELAY_S = 0.1  # The audit log has a request shortly after the store has 
 @click.option(
     "--show-secrets",
     is_flag=True,
-    help="Also print values of Secrets that were copied into the object.  [default: hide them; only --at and --output "
-    "of the Secret itself print its values]",
+    help="In the table, also print values of Secrets that were copied into the object. --at and --output always print "
+    "whole objects.  [default: hide them]",
 )
 @click.option(
     "--kubeconfig",
@@ -157,7 +157,7 @@ def command(
                 return
             records = _object_timeline_sources(all_records, root)
             if at or output:
-                _print_objects(records, redactor, at=at, output=output or "yaml", show_secrets=show_secrets)
+                _print_objects(records, at=at, output=output or "yaml")
             else:
                 newest = all_records.versions[-1].revision if follow else 0
                 _print_table(cluster, directory, records, redactor, follow_after=newest, show_secrets=show_secrets)
@@ -187,21 +187,13 @@ def _print_table(
         click.echo(align_columns(_redacted_row(version, redactor), remembered=widths))
 
 
-def _print_objects(
-    records: TimelineSources, redactor: Redactor, *, at: str | None, output: str, show_secrets: bool
-) -> None:
-    """Print the object as it was at one moment, or each of its versions."""
+def _print_objects(records: TimelineSources, *, at: str | None, output: str) -> None:
+    """Print the object as it was at one moment, or each of its versions. As with `kubectl get`, nothing is hidden."""
     if at:
         versions = [_find_version_at(records, at)]
     else:
         versions = [version for version in versions_of(records) if version.after]
-
-    printed = versions
-    if not show_secrets and not any(version.identity.kind == "Secret" for version in versions):
-        printed = [_redact_object_version(version, redactor) for version in versions]
-    click.echo(_format_versions(printed, output), nl=False)
-    if printed != versions:
-        click.echo("Warning: values of Secrets are hidden; --show-secrets prints them", err=True)
+    click.echo(_format_versions(versions, output), nl=False)
 
 
 def _redacted_row(version: VersionWithPredecessor, redactor: Redactor) -> str:

@@ -22,9 +22,6 @@ if TYPE_CHECKING:
 
 _REPAIR_WAIT_S = 120.0
 
-faults_without_hits: list[str] = []
-"""The API faults of this process that have ended without a hit. The pytest plugin takes them after each test."""
-
 
 class FaultInjection(ClusterHandle):
     """A running cluster in which tests can inject faults, move the clock, take snapshots and read API requests.
@@ -138,6 +135,7 @@ class FaultInjection(ClusterHandle):
         user_agent: str = "",
     ) -> "list[LoggedRequest]":
         """Return the API requests so far, oldest first. Without a filter: all requests except those of kubectl.
+        Raises AssertionError at the end of the block if no request has failed, unless the fault `may_miss`.
 
         writes = [request for request in cluster.requests(namespace=namespace, user_agent="kopf*") if request.is_write]
         assert all(write.has_changed for write in writes)
@@ -164,6 +162,7 @@ class FaultInjection(ClusterHandle):
         seed: int = 0,
         delay_s: float = 1.0,
         events: int = 0,
+        may_miss: bool = False,
     ) -> "Iterator[ApiFault]":
         """Make the API fail for matching requests during the block; `hits` lists the requests that failed.
 
@@ -172,6 +171,7 @@ class FaultInjection(ClusterHandle):
         assert [hit.verb for hit in fault.hits] == ["patch", "patch"]
 
         `minik8s fault api --help` lists the kinds. Without a filter, all requests match except those of kubectl.
+        Raises AssertionError at the end of the block if no request has failed, unless the fault `may_miss`.
         """
         from minik8s.api.fault_injection.faults import Fault
         from minik8s.cluster.faults.api_faults import inject_api_fault
@@ -188,11 +188,12 @@ class FaultInjection(ClusterHandle):
             events=events,
         )
         with inject_api_fault(self.record, self.directory, fault) as injected:
-            try:
-                yield injected
-            finally:
-                if not injected.hits:
-                    faults_without_hits.append(_describe_fault(kind, request_filter))
+            yield injected
+            if not injected.hits and not may_miss:
+                raise AssertionError(
+                    f"{_describe_fault(kind, request_filter)} has hit no request, so the block has not tested it. "
+                    "Correct its filter, wait for the request within the block, or pass may_miss=True"
+                )
 
     def later(self, by: str, *, step: str = "") -> None:
         """Move the cluster's time forward, and wait until everything due has started: `cluster.later("1h")`.

@@ -12,11 +12,21 @@ _NAME_CHARACTERS_MAX = 150
 
 
 def write_report(
-    file: Path, cluster: Cluster, directory: Path, *, title: str, summary: str = "", since_s: float = 0.0
+    file: Path,
+    cluster: Cluster,
+    directory: Path,
+    *,
+    title: str,
+    summary: str = "",
+    since_s: float = 0.0,
+    shows_copied: bool = False,
 ) -> None:
     """Write the page of a cluster that runs in `directory`: what happened since a time of this machine. Raises OSError,
     ClusterError."""
-    write_page(file, collect_timeline(cluster, directory, title=title, summary=summary, since_ms=since_s * 1000))
+    timeline = collect_timeline(
+        cluster, directory, title=title, summary=summary, since_ms=since_s * 1000, shows_copied=shows_copied
+    )
+    write_page(file, timeline)
 
 
 def write_page(file: Path, timeline: Timeline) -> None:

@@ -54,10 +54,8 @@ _REMOVED_VARIABLES = "minik8s_removed_variables"
 """The key under which they receive the variables that they have not inherited, which their guards need."""
 _WORKER_NOTICES = "minik8s_notices"
 """The key under which they send their notices back, when they end."""
-_WITHOUT_HITS = "minik8s_fault_without_hits"
-"""The property of a test, also in JUnit files, that names an API fault which hit nothing."""
 _IGNORED_ANNOTATION = "minik8s_ignored_annotation"
-_SUMMARIES = {_WITHOUT_HITS: "faults that hit nothing", _IGNORED_ANNOTATION: "annotations without effect"}
+_SUMMARIES = {_IGNORED_ANNOTATION: "annotations without effect"}
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -137,7 +135,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--minik8s-show-secrets",
         action="store_true",
-        help="Do not hide the values of the cluster's Secrets in the traceback and captured output of a failed test.",
+        help="Do not hide the values of the cluster's Secrets in the traceback and captured output of a failed test, "
+        "nor the variables, arguments and ConfigMaps of a copied cluster in its page.",
     )
     group.addoption("--minik8s-share", action="store_true", help="Start one cluster for all workers of pytest-xdist.")
 
@@ -381,12 +380,9 @@ def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None
 
 
 def _record_ineffective_requests(item: pytest.Item, phase: str, cluster: "FaultInjection | None") -> None:
-    """Record the annotations that simulated nodes have ignored, and the faults that hit nothing, for the summary."""
+    """Record the annotations that simulated nodes have ignored, for the summary."""
     if phase == "call" and cluster:
         item.user_properties += [(_IGNORED_ANNOTATION, line) for line in _new_annotation_warnings(item.config, cluster)]
-    if phase == "teardown" and (injection := sys.modules.get("minik8s.testing.fault_injection")):
-        item.user_properties += [(_WITHOUT_HITS, fault) for fault in injection.faults_without_hits]
-        injection.faults_without_hits.clear()
 
 
 def _has_our_option(config: pytest.Config, options: "Namespace") -> bool:
@@ -567,7 +563,9 @@ def _write_page(directory: str, item: pytest.Item, error: str, cluster: "FaultIn
 
         file = Path(directory) / file_name(item.nodeid)
         page = (str(file.absolute()), item.nodeid, error, item.config.stash[_STARTED_S])
-        request_process.call("write_page", cluster, digest_salt.hex(), *page)
+        request_process.call(
+            "write_page", cluster, digest_salt.hex(), *page, item.config.getoption("--minik8s-show-secrets")
+        )
     except Exception as failure:
         return f"no page: {failure}"
     return str(file)

@@ -45,12 +45,12 @@ def _describe(cluster: Cluster, directory: Path, salt: str, namespace: str) -> s
 
 
 def _write_page(
-    cluster: Cluster, directory: Path, salt: str, file: str, title: str, error: str, since_s: float
+    cluster: Cluster, directory: Path, salt: str, file: str, title: str, error: str, since_s: float, shows_copied: bool
 ) -> None:
     from minik8s.testing.html_report import write_report
 
     _use_salt(salt)
-    write_report(Path(file), cluster, directory, title=title, summary=error, since_s=since_s)
+    write_report(Path(file), cluster, directory, title=title, summary=error, since_s=since_s, shows_copied=shows_copied)
 
 
 def _use_salt(salt: str) -> None:

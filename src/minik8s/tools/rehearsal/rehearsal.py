@@ -310,7 +310,7 @@ class _RehearsalRuns:
             event.perform(cluster)
             problems, remarks = self._judge(cluster)
             has_page = problems and self._settings.has_pages and cluster.recording.steps
-            timeline = record_timeline(fork, is_copy=bool(self._settings.copy)) if has_page else b""
+            timeline = record_timeline(fork) if has_page else b""
         return EventOutcome(name, event.condition, run, problems, frozenset(remarks), timeline, cluster.shares)
 
     def _judge(self, cluster: RehearsedCluster) -> tuple[list[Problem], set[Remark]]:

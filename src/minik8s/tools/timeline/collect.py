@@ -16,11 +16,12 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.faults import clock_skip, fault_log
 from minik8s.cluster.quorum import check_quorum
-from minik8s.tools.timeline import archive
+from minik8s.tools.timeline import archive, secret_collection
 from minik8s.tools.timeline.build import TimelineSources, build_timeline, timed_versions
 from minik8s.tools.timeline.component_logs import ComponentHistory, LogLine, component_history, parse_log_lines
-from minik8s.tools.timeline.document import Timeline, TimelineMarker
+from minik8s.tools.timeline.document import Timeline, TimelineMarker, encode
 from minik8s.tools.timeline.faults import cluster_time_ms, fault_marks, in_cluster_time, with_fault_states
+from minik8s.tools.timeline.private_values import hide_private_values
 from minik8s.tools.timeline.secret_collection import new_redactor, read_secrets
 from minik8s.tools.timeline.secret_redaction import redact_timeline
 from minik8s.tools.timeline.store_member_states import member_state
@@ -31,12 +32,19 @@ _MEMBER_TIMEOUT_S = 1.0
 
 
 def collect_timeline(
-    cluster: Cluster, directory: Path, *, title: str = "", summary: str = "", since_ms: float = 0.0
+    cluster: Cluster,
+    directory: Path,
+    *,
+    title: str = "",
+    summary: str = "",
+    since_ms: float = 0.0,
+    shows_copied: bool = False,
 ) -> Timeline:
     """Return the timeline of a running cluster from a time of this machine on, or as far as it goes back.
 
-    The values of Secrets and their copies are hidden, also in `title` and `summary`. If the store does not respond, the
-    timeline shows no objects. Raises ClusterError.
+    The values of Secrets and their copies are hidden, also in `title` and `summary`. So are the private values of a
+    copied cluster, unless it `shows_copied`. If the store does not respond, the timeline shows no objects.
+    Raises ClusterError.
     """
     if since_ms:
         since_ms = cluster_time_ms(since_ms, fault_log.read_faults(directory))
@@ -52,7 +60,11 @@ def collect_timeline(
     redactor = new_redactor()
     redactor.remember_secret_values(read_secrets(cluster, directory, records.versions))
     timeline = build_timeline(records, redactor.redact_secret, title=title, summary=summary, since_ms=since_ms)
-    return redact_timeline(timeline, redactor)
+    timeline = redact_timeline(timeline, redactor)
+    if cluster.is_copy and not shows_copied:
+        document = hide_private_values(msgspec.json.decode(encode(timeline)), secret_collection.digest_salt)
+        return msgspec.convert(document, Timeline)
+    return timeline
 
 
 def read_timeline_sources(cluster: Cluster, directory: Path, since_ms: float = 0.0) -> TimelineSources:

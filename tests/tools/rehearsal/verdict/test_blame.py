@@ -9,10 +9,10 @@ from minik8s.tools.cluster_copy.sources.contents import SourceContents, SourceKi
 from minik8s.tools.cluster_copy.sources.json_documents import parse_json_documents
 from minik8s.tools.cluster_copy.sources.limits import SourceLimits
 from minik8s.tools.rehearsal.observation.recording import StepKind
-from minik8s.tools.rehearsal.reports.environment_redaction import hide_environment
 from minik8s.tools.rehearsal.verdict import copy_limits
 from minik8s.tools.rehearsal.verdict.findings import EventName, EventOutcome, RehearsalResult
 from minik8s.tools.rehearsal.verdict.judgement import judge
+from minik8s.tools.timeline.private_values import hide_private_values
 from tests.tools.rehearsal.objects import RecordingBuilder, document, nodes, pod, web
 
 
@@ -70,7 +70,10 @@ def test_only_the_large_object_of_a_long_list_is_not_parsed() -> None:
 
 def test_a_page_only_shows_harmless_annotations() -> None:
     annotations = {"kapp.k14s.io/original": "H4sI", "deployment.kubernetes.io/revision": "2"}
-    assert [*hide_environment({"annotations": annotations})["annotations"].values()] == ["(hidden)", "2"]
+    assert [*hide_private_values(salt=b"", document={"annotations": annotations})["annotations"].values()] == [
+        "(hidden)",
+        "2",
+    ]
 
 
 def test_workloads_that_wait_for_one_claim_give_one_finding() -> None:

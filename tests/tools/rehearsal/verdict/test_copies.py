@@ -8,13 +8,14 @@ from minik8s.cli.verdict_command import INCOMPLETE, exit_code
 from minik8s.tools.rehearsal.observation.cluster_state import Document, ObjectName
 from minik8s.tools.rehearsal.observation.recording import FailedAction, StepKind
 from minik8s.tools.rehearsal.observation.workloads import workloads_of
-from minik8s.tools.rehearsal.reports.environment_redaction import hide_environment, hide_environment_in_problem
+from minik8s.tools.rehearsal.reports.environment_redaction import hide_environment_in_problem
 from minik8s.tools.rehearsal.reports.json_document import result_as_json
 from minik8s.tools.rehearsal.reports.text import format_report
 from minik8s.tools.rehearsal.verdict.findings import CopiedSource, EventName, EventOutcome, RehearsalResult
 from minik8s.tools.rehearsal.verdict.judgement import judge
 from minik8s.tools.rehearsal.verdict.problems import Explanation, Problem, ProblemKind, Remark, RemarkKind
 from minik8s.tools.rehearsal.verdict.why_answers import explain
+from minik8s.tools.timeline.private_values import hide_private_values
 from tests.tools.rehearsal.objects import RecordingBuilder, budget, document, nodes, owned_by, pod, state, web
 
 FULL = "0/3 nodes are available: 2 Insufficient cpu."
@@ -119,7 +120,7 @@ def test_the_values_of_environment_variables_are_hidden_wherever_they_stand() ->
         "spec": {"containers": [{"env": [{"name": "TOKEN", "value": "marked"}, reference]}]},
         "custom": {"extraEnv": {"TOKEN": "marked"}, "envVars": ["TOKEN=marked"]},
     }
-    hidden = hide_environment([changed])[0]
+    hidden = hide_private_values(salt=b"", document=[changed])[0]
     assert "marked" not in str(hidden)
     assert hidden["spec"]["containers"][0]["env"] == [{"name": "TOKEN", "value": "(hidden)"}, reference]
     assert hidden["metadata"]["annotations"]["team"] == "(hidden)"
@@ -218,6 +219,8 @@ def test_a_cause_does_not_quote_the_variables_of_a_refused_template() -> None:
 
 def test_pages_hide_the_data_of_config_maps_also_in_the_annotation_of_kubectl() -> None:
     annotations = {"kubectl.kubernetes.io/last-applied-configuration": '{"data":{"TOKEN":"marked"}}'}
-    hidden = hide_environment({"metadata": {"annotations": annotations}, "data": {"TOKEN": "marked", "OLD": None}})
+    hidden = hide_private_values(
+        salt=b"", document={"metadata": {"annotations": annotations}, "data": {"TOKEN": "marked", "OLD": None}}
+    )
     assert "marked" not in str(hidden)
     assert hidden["data"] == {"TOKEN": "(hidden)", "OLD": None}

@@ -11,7 +11,6 @@ import msgspec
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.testing.cluster_handle import ClusterHandle
 from minik8s.tools.harness.pages import numbered_page, write_finding_page
-from minik8s.tools.rehearsal.reports.environment_redaction import hide_environment
 from minik8s.tools.rehearsal.reports.text import RepeatCommand, format_finding, format_report, summary_lines
 from minik8s.tools.rehearsal.verdict.findings import RehearsalResult
 from minik8s.tools.rehearsal.verdict.problems import Problem
@@ -30,13 +29,12 @@ _OVERVIEW = """<!doctype html>
 """
 
 
-def record_timeline(fork: ClusterHandle, *, is_copy: bool = False) -> bytes:
+def record_timeline(fork: ClusterHandle) -> bytes:
     """Return what has happened in a fork; nothing if that cannot be read, as no finding depends on its page."""
     try:
-        timeline = encode(collect_timeline(fork.record, fork.directory))
+        return encode(collect_timeline(fork.record, fork.directory))
     except (ClusterError, OSError):
         return b""
-    return msgspec.json.encode(hide_environment(msgspec.json.decode(timeline))) if is_copy else timeline
 
 
 def write_pages(file: Path, result: RehearsalResult, command: RepeatCommand, hide: Callable[[str], str]) -> list[Path]:
