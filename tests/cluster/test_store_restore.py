@@ -60,6 +60,16 @@ def test_foreign_or_incomplete_backup_changes_nothing(tmp_path: Path) -> None:
     assert contents(directory) == before
 
 
+def test_backup_of_a_sibling_replaces_no_cluster_that_was_not_named(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    saved(tmp_path, tmp_path / "a.backup")
+    directory = (tmp_path / "a").rename(tmp_path / "default")
+    monkeypatch.setattr(launch, "start_cluster", lambda *arguments, **options: pytest.fail("it was restored"))
+    done = CliRunner().invoke(command, [str(tmp_path / "a.backup"), "--store-only", f"--data-dir={tmp_path}"])
+    assert "add --name default" in done.output
+    assert load_cluster(directory).store_restores == 0
+
+
 def restore_snapshot(directory: Path, values: dict[bytes, bytes], monkeypatch) -> Result:
     """Runs the command for a snapshot with these keys, but does not start the cluster."""
     file = write_snapshot(directory.parent / "etcd.db", values)

@@ -95,6 +95,11 @@ def test_config_errors_contain_no_secret_values(tmp_path, flag, content, why):
     assert "hunter2" not in found
 
 
+def test_requests_wait_for_the_audit_log_by_default(tmp_path):
+    (tmp_path / "policy.yaml").write_text(POLICY)
+    assert parsed("--audit-policy-file", tmp_path / "policy.yaml", "--audit-log-path", "-")["audit"].is_blocking
+
+
 def test_invalid_audit_policy_file_is_a_usage_error(tmp_path):
     (tmp_path / "file").write_text("rules: []")
     found = parsed("--audit-policy-file", tmp_path / "file", "--audit-log-path", "-")

@@ -261,6 +261,16 @@ def test_object_history_is_kept_only_with_fault_injection_or_a_history_size(
     assert resolve_settings(tmp_path / "a", wanted()).history_limit == limit, "a cluster keeps its limit"
 
 
+@pytest.mark.parametrize(("extra_config", "may_lose"), [({}, True), ({"apiserver.audit-log-path": "/audit"}, False)])
+def test_only_the_request_log_of_the_cluster_may_lose_events(
+    tmp_path: Path, extra_config: dict[str, str], may_lose: bool
+) -> None:
+    made = resolve_settings(tmp_path / "a", wanted(has_fault_injection=True, extra_config=extra_config))
+    plan = components.build_cluster_plan(made, tmp_path / "a", ClusterCertificates(made, tmp_path / "a/pki"))
+    (apiserver,) = (task for task in plan.tasks if task.name == "apiserver-0")
+    assert [flag in apiserver.args for flag in ("--audit-log-mode", "--audit-log-maxbackup")] == [may_lose, may_lose]
+
+
 def test_components_in_a_shared_process_have_the_flags_and_credentials_of_separate_ones(tmp_path) -> None:
     made = resolve_settings(tmp_path / "a", wanted())
     separate = plan_of(made, tmp_path / "a")
