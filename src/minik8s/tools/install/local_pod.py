@@ -290,10 +290,13 @@ class LocalPodEnvironment:
     ) -> AbstractContextManager[ProgramSandbox]:
         # The image's files are read-only, as a write would change the user's repository.
         image_mounts = pod_files.image_mounts(self._image, mounts, Path.cwd(), command)
+        volumes = mounts | image_mounts
+        covered = [path.resolve() for path in volumes]
+        uncovered = [file for file in self._hidden_kubeconfigs if not any(map(file.is_relative_to, covered))]
         declared_ports = {*ports, *(port.containerPort for port in self._container.ports or ())}
         return open_sandbox(
             self._directory / "root",
-            dict.fromkeys(self._hidden_kubeconfigs, self._write_kubeconfig()) | mounts | image_mounts,
+            volumes | dict.fromkeys(uncovered, self._write_kubeconfig()),
             hostname=self.name,
             ports=ports,
             api=self._api_address(),
