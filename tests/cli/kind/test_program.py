@@ -12,7 +12,7 @@ import yaml
 from minik8s.api.documents import Document
 from minik8s.cli.kind.program import main
 from minik8s.cli.options.cluster_selection import select_cluster_directory
-from minik8s.cluster.directory.cluster import RECORD, default_data_directory
+from minik8s.cluster.directory.cluster import RECORD, ClusterError, default_data_directory
 from minik8s.cluster.directory.ownership import DELETED_RECORD
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.kubectl.connection import kubeconfig
@@ -191,12 +191,13 @@ def test_interrupted_deletion_is_finished(kind: Kind) -> None:
     assert not directory.exists()
 
 
-def test_commands_of_minik8s_follow_the_context(kind: Kind, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commands_of_minik8s_name_the_cluster_of_the_context(kind: Kind, monkeypatch: pytest.MonkeyPatch) -> None:
     directory = stopped_cluster()
     stopped_cluster("other", kind_name="")
     monkeypatch.setenv("KIND_CLUSTER_NAME", "ci")
     kind("export kubeconfig")
-    assert select_cluster_directory(None, None) == directory
+    with pytest.raises(ClusterError, match=f"kubectl uses {directory.name}"):
+        select_cluster_directory(None, None)
 
 
 @pytest.mark.parametrize(
