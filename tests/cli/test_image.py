@@ -4,14 +4,12 @@ import asyncio
 import errno
 import re
 import shlex
-import tempfile
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.main import main
-from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.node.runtime.images.store import ImageStore
 from tests.helpers.programs import missing_programs
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
@@ -24,14 +22,14 @@ def test_documented_commands_work_with_the_root_of_a_runtime(tmp_path, monkeypat
     monkeypatch.chdir(tmp_path)
     (tmp_path / "html").mkdir()
     printed = ""
-    for line in re.findall(r"^minik8s (image .*)", PAGE, re.MULTILINE):
+    for line in re.findall(r"^minik8s (image (?!.*(?:--from|--dockerfile)).*)", PAGE, re.MULTILINE):
         words = shlex.split(line, comments=True)
-        done = CliRunner().invoke(main, words if "build" in words else [*words, "--root", "runtime"])
+        done = CliRunner().invoke(main, [*words, "--root", "runtime"])
         printed += done.output
         assert done.exit_code == 0, done.output
     for expected in ("loaded docker.io/library/busybox:1", "docker.io/library/site:1 ", "removed busybox:1"):
         assert expected in printed
-    assert len(list((tmp_path / "runtime/images/layers").iterdir())) == 1
+    assert len(list((tmp_path / "runtime/images/layers").iterdir())) == 3
 
 
 @pytest.mark.parametrize(
@@ -51,6 +49,11 @@ def test_documented_commands_work_with_the_root_of_a_runtime(tmp_path, monkeypat
         ("load web:1 --root r", 'there is no file "web:1", and neither docker nor podman is installed'),
         ("build a:1 ./nothing --output a.tar", 'there is no "./nothing" on this machine'),
         ("build a:1 . --command ' --output a.tar", "No closing quotation"),
+        (f"build a@sha256:{'a' * 64} . --output a.tar", "must not contain a digest"),
+        ("build a:1 . --env A --output a.tar", "must have the form NAME=VALUE"),
+        ("build a:1 . --workdir app --output a.tar", "must be an absolute path"),
+        ("build a:1 . --from 127.0.0.1:1/a --output a.tar", "for --output, --from takes an archive or"),
+        ("build a:1 --dockerfile a.txt --load --root r", "needs Docker, Podman or Buildah, and none of them is"),
     ],
 )
 def test_failure_is_printed_in_one_line(tmp_path, monkeypatch, line, reason):
@@ -73,14 +76,6 @@ def test_full_disk_is_named_with_a_remedy(tmp_path, monkeypatch):
     assert "No space left on device: free some space on the disk of the cluster's --data-dir" in done.output
 
 
-def test_load_says_that_the_engine_process_may_not_run_the_image(tmp_path):
-    load = ["image", "load", str(oci_archive(tmp_path / "a.tar", *image([tar(entry("a", b"data"))])))]
-    with tempfile.TemporaryDirectory(prefix="m8s-") as data:
-        resolve_settings(Path(data, "a"), RequestedSettings(name="a"))
-        assert "--engine oci" in CliRunner().invoke(main, [*load, "--name=a", f"--data-dir={data}"]).stderr
-    assert "--engine oci" not in CliRunner().invoke(main, [*load, f"--root={tmp_path}"]).output
-
-
 def test_load_advises_prune_which_removes_only_replaced_images_without_a_user(tmp_path):
     store = ImageStore(tmp_path / "images")
     ids = []
@@ -97,18 +92,27 @@ def test_load_advises_prune_which_removes_only_replaced_images_without_a_user(tm
     assert {path.name for path in tmp_path.glob("images/layers/*/*")} == {"a", "e"}
 
 
-@pytest.mark.parametrize(
-    ("file", "item", "warns"),
-    [
-        ("Dockerfile", ".", True),
-        (".dockerignore", "./app:/app", True),
-        ("app/Containerfile", "./app", True),
-        ("a", ".", False),
-    ],
-)
-def test_build_warns_of_the_files_that_it_does_not_read(tmp_path, monkeypatch, file, item, warns):
-    (tmp_path / "project/app").mkdir(parents=True)
-    monkeypatch.chdir(tmp_path / "project")
-    Path(file).touch()
-    done = CliRunner().invoke(main, ["image", "build", "shop:dev", item, "--output", "../shop.tar"])
-    assert (done.exit_code, "neither a Dockerfile nor .dockerignore" in done.output) == (0, warns)
+BUILDER = """#!/bin/sh
+echo "$*" >>calls
+case $1 in
+    info) [ "${0##*/}" != docker ] ;;
+    save) /bin/cp built.tar "$3" ;;
+esac
+"""
+
+
+def test_dockerfile_is_built_by_the_first_builder_that_works_and_only_on_request(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    for name in ("docker", "podman", "Dockerfile"):
+        Path(name).write_text(BUILDER)
+        Path(name).chmod(0o755)
+    name = "docker.io/library/shop:dev"
+    oci_archive(tmp_path / "built.tar", *image([tar(entry("a"))]), name=name)
+    assert CliRunner().invoke(main, ["image", "build", "other:1", ".", "--output=a.tar"]).exit_code == 0
+    assert not Path("calls").exists()
+
+    done = CliRunner().invoke(main, ["image", "build", "shop:dev", "--dockerfile=Dockerfile", "--load", "--root=r"])
+    assert done.exit_code == 0, done.output
+    assert Path("calls").read_text().splitlines()[2] == f"build --file {tmp_path}/Dockerfile --tag {name} {tmp_path}"
+    assert ImageStore(tmp_path / "r/images").find("shop:dev")

@@ -173,5 +173,5 @@ def test_an_image_of_a_release_opens_whole(release: Release, tmp_path: Path) -> 
     old("image", "load", archive, "--root", tmp_path / "runtime")
     store = ImageStore(tmp_path / "runtime/images")
     asyncio.run(store.collect_garbage())
-    assert (store.find("a:1").layers[0] / "page").read_text() == "kept"
+    assert (store.find("a:1").layers[-1] / "page").read_text() == "kept"
     assert asyncio.run(store.load(archive)) == store.list()

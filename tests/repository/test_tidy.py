@@ -151,7 +151,8 @@ ORDER = {
     "node/kubelet/volumes": "* iscsi csi",
     "node/proxy": "* proxy",
     "node/runtime": """
-        errors pod_addresses state id_prefixes isolation_warning images cdi engines * streaming service server
+        errors pod_addresses state id_prefixes isolation_warning images cdi engines image_builder
+        * streaming service server
     """,
     "node/runtime/engines": """
         * fake oci rootless_images confined process

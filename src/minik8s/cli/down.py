@@ -11,6 +11,7 @@ from minik8s.cli.options.cluster_selection import (
     select_cluster_directory,
 )
 from minik8s.cli.options.option_types import exit_with_message_on_error
+from minik8s.cli.options.progress_line import progress_line
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.access_errors import why_unreadable
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
@@ -58,7 +59,9 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
             creates_files=False,
             while_waiting=lambda: is_running(directory) and stop_cluster(directory),
         ):
-            outcome = _stop(directory, progress, delete=delete)
+            work = f"{'deleting' if delete else 'stopping'} cluster {directory.name}"
+            with progress_line(lambda: f"{work} ({progress.elapsed_s:.0f} s)"):
+                outcome = _stop(directory, progress, delete=delete)
     progress.print_line(f"{outcome} ({progress.elapsed_s:.2f} s)")
 
 

@@ -12,6 +12,7 @@ from minik8s.api.authentication_v1 import SELFSUBJECTREVIEWS
 from minik8s.api.documents import is_terminating
 from minik8s.cli.options.table import format_table
 from minik8s.cli.why_faults import describe_lasting_faults, find_lasting_faults, with_lasting_faults
+from minik8s.cli.why_images import with_older_image, with_older_images
 from minik8s.cluster.directory.cluster import ClusterError, list_cluster_names, load_cluster
 from minik8s.kit.data.terminal_text import to_printable_line
 from minik8s.kit.process.advice import find_default_data_directory
@@ -177,6 +178,8 @@ def command(
             diagnosis = diagnose_url(kubectl, words[0], may_connect=connect, published=_published_ports(kubectl))
         else:
             diagnosis = _diagnose_named(kubectl, *_parse_kind_and_name(words), may_connect=connect)
+        if isinstance(diagnosis, Survey):
+            diagnosis = with_older_images(diagnosis, kubectl)
     except CommandError as error:
         click.echo(to_printable_line(error.message()), err=True)
         if faults:
@@ -201,7 +204,7 @@ def _diagnose_named(kubectl: CommandContext, kind: str, name: str, *, may_connec
     resource = kubectl.discovery.find_resource(kind)
     if resource.full_name == "namespaces" and not is_terminating(kubectl.rest.get(resource.url_path(name=name))):
         return survey_cluster(kubectl, name, may_connect=may_connect)
-    return diagnose_object(kubectl, kind, name, may_connect=may_connect)
+    return with_older_image(diagnose_object(kubectl, kind, name, may_connect=may_connect), kubectl, kind, name)
 
 
 def _published_ports(kubectl: CommandContext) -> PublishedAddresses:

@@ -3,8 +3,9 @@
 import http.client
 import json
 import re
+import shlex
 import subprocess
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from threading import Thread
@@ -186,9 +187,30 @@ class ClusterHandle:
 
         `tag`: the name that pods use for it, instead of the names in the archive.
         """
-        arguments = ["image", "load", str(source), "--name", self.record.name, "--data-dir", str(self.directory.parent)]
-        if tag:
-            arguments += ["--tag", tag]
+        self._run_image_command("load", str(source), *(["--tag", tag] if tag else []))
+
+    def build_image(
+        self,
+        name: str,
+        *paths: str | Path,
+        base: str | Path = "",
+        command: Sequence[str] = (),
+        env: Mapping[str, str] | None = None,
+        workdir: str = "",
+        dockerfile: str | Path = "",
+        restart: bool = False,
+    ) -> None:
+        """Build an image onto the nodes, as `minik8s image build --load` does. Each path is `PATH[:TARGET]`.
+
+        cluster.build_image("shop:dev", "app:/app", base="python:3-slim", command=["python", "/app/main.py"])
+        """
+        values = {"from": base, "command": shlex.join(command), "workdir": workdir, "dockerfile": dockerfile}
+        flags = [f"--{flag}={value}" for flag, value in values.items() if value]
+        flags += [f"--env={variable}={value}" for variable, value in (env or {}).items()]
+        self._run_image_command("build", name, *map(str, paths), *flags, "--restart" if restart else "--load")
+
+    def _run_image_command(self, *words: str) -> None:
+        arguments = ["image", *words, "--name", self.record.name, "--data-dir", str(self.directory.parent)]
         process = subprocess.run([*_PROGRAM, *arguments], capture_output=True, text=True, check=False)
         process.args = ["minik8s", *arguments]  # for the error message
         _checked_output(process)

@@ -20,7 +20,8 @@ from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.client.events import EventRecorder
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.images.image_gc import ImageGarbageCollector, ImageGcPolicy
-from minik8s.node.runtime.images.build import build_image, parse_host_path_argument
+from minik8s.node.runtime.image_builder.builder import build_archive
+from minik8s.node.runtime.image_builder.recipe import ImageRecipe, parse_host_path_argument
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.logins import RegistryCredentials
 from minik8s.node.runtime.images.store import ImageStore
@@ -141,7 +142,7 @@ def test_unpacked_image_layers_equal_the_files_unpacked_by_containerd():
 def test_built_image_survives_import_and_export_by_containerd_and_is_removed_by_the_kubelet():
     async def scenario(home: Path, containerd: Containerd) -> None:
         name = "test.local/built:1"
-        build_image(home / "built.tar", name, [parse_host_path_argument("busybox")])
+        await build_archive(home / "built.tar", ImageRecipe(name=name, items=[parse_host_path_argument("busybox")]))
         await ctr(containerd, "images", "import", "--snapshotter", "native", str(home / "built.tar"))
 
         async def has_image() -> bool:
@@ -223,7 +224,8 @@ def test_image_pushed_by_containerd_can_be_pulled():
 @needs_registry
 def test_private_image_is_pulled_only_with_image_pull_secrets():
     async def scenario(home: Path, containerd: Containerd) -> None:
-        build_image(home / "built.tar", "test.local/built:1", [parse_host_path_argument("busybox")])
+        recipe = ImageRecipe(name="test.local/built:1", items=[parse_host_path_argument("busybox")])
+        await build_archive(home / "built.tar", recipe)
         await ctr(containerd, "images", "import", "--snapshotter", "native", str(home / "built.tar"))
         async with docker_registry(home) as host, local_api() as api:
             await push(containerd, "test.local/built:1", f"{host}/a:1")

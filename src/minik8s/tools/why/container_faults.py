@@ -41,7 +41,7 @@ class ContainerFault(Enum):
     )
     NO_COMMAND = Wording(
         _NOT_STARTED + ": {message}; neither the container nor its image has a command",
-        advice="Give the container a command. `minik8s image build` reads no Dockerfile: use Docker or Podman for one.",
+        advice="Give the container a command. `minik8s image build` reads a Dockerfile only with --dockerfile.",
     )
     UNSPLIT_COMMAND = Wording(_NO_PROGRAM + ": the command is not split into words")
     NO_PROGRAM_IN_REVISION = Wording(_NO_PROGRAM, advice=UNDO_ADVICE)

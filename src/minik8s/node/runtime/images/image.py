@@ -9,6 +9,13 @@ COPY_ONLY = ".wh..wh.copy"
 """A file in a layer that must not be mounted, because overlayfs does not know the form of its whiteouts."""
 
 
+ACCOUNTS = {
+    "etc/passwd": b"root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/nonexistent:/bin/false\n",
+    "etc/group": b"root:x:0:\nnogroup:x:65534:\n",
+}
+"""The users and groups of the images that minik8s makes, by the paths of their files."""
+
+
 class ImageConfig(msgspec.Struct, frozen=True):
     """The `config` section of an OCI image configuration, with empty values for missing fields."""
 

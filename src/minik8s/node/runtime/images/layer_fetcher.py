@@ -6,6 +6,7 @@ it waits for a lower one, but not the reverse.
 """
 
 import asyncio
+import shutil
 import tempfile
 import threading
 from collections.abc import Callable, Sequence
@@ -25,14 +26,18 @@ from minik8s.node.runtime.images.progress import PullProgress
 UNPACKERS_MAX = 2  # threads, each of which can use a whole core
 
 
-class LayerSource(Protocol):
+class BlobSource(Protocol):
+    """The interface of what provides packed layers."""
+
+    async def open_blob(self, descriptor: Descriptor) -> BinaryIO:
+        """Returns a file with the blob, at its start. The caller closes it."""
+
+
+class LayerSource(BlobSource, Protocol):
     """The interface of image sources: a repository in a registry, or an archive."""
 
     async def fetch_manifest(self, digest: str) -> bytes:
         """Returns the manifest, index or configuration with this digest."""
-
-    async def open_blob(self, descriptor: Descriptor) -> BinaryIO:
-        """Returns a file with the blob, at its start. The caller closes it."""
 
     def select_manifest(self, index: Index, machine: str) -> Descriptor:
         """Returns the entry of an index that this machine runs."""
@@ -41,7 +46,7 @@ class LayerSource(Protocol):
 class _Pull(msgspec.Struct, frozen=True, kw_only=True):
     """What the layers of one image have in common while they are fetched."""
 
-    source: LayerSource
+    source: BlobSource
     scratch: Path
     progress: PullProgress
     unpack: Callable[..., None]
@@ -59,7 +64,9 @@ class _Layer(msgspec.Struct, frozen=True, kw_only=True):
 class LayerFetcher:
     """Adds missing and damaged layers of images to the image content (content_store.py)."""
 
-    def __init__(self, content: ContentStore, limits: ImageLimits) -> None:
+    def __init__(self, content: ContentStore, limits: ImageLimits, blob_copies: Path | None = None) -> None:
+        """`blob_copies` is a directory that gets a copy of each packed layer, named like the unpacked one."""
+        self._blob_copies = blob_copies
         self._content = content
         self._limits = limits
         self._downloads = asyncio.Semaphore(limits.downloads)
@@ -67,13 +74,14 @@ class LayerFetcher:
 
     async def fetch_layers(
         self,
-        source: LayerSource,
+        source: BlobSource,
         blobs: Sequence[Descriptor],
         diff_ids: Sequence[str],
         scratch: Path,
         progress: PullProgress,
+        below: Sequence[str] = (),
     ) -> list[str]:
-        """Adds all layers of an image. Returns their names, lowest first. Raises CriCallError and OSError.
+        """Adds layers above those named `below`. Returns their names, lowest first. Raises CriCallError and OSError.
 
         A name is the layer's chain ID. If its owners are subordinate IDs, the chain begins with their mapping, so that
         the layer is not mistaken for one that was unpacked without them.
@@ -85,15 +93,18 @@ class LayerFetcher:
             unpack = namespace_unpacking.unpack
         elif self._content.predates_subordinate_ids():
             chain = _chain_ids_with_seed(Path("/proc/self/uid_map").read_bytes(), diff_ids)
+        if below:
+            chain = chain_ids([below[-1], *diff_ids])[1:]
 
         layers = [
-            _Layer(blob=blob, diff_id=diff_id, name=chain[index], lower_names=chain[:index])
+            _Layer(blob=blob, diff_id=diff_id, name=chain[index], lower_names=[*below, *chain[:index]])
             for index, (blob, diff_id) in enumerate(zip(blobs, diff_ids, strict=True))
         ]
         missing = [layer for layer in layers if not await self._has_layer(layer.name)]
         if any(layer.blob.size > self._limits.layer_bytes for layer in missing):
             raise self._limits.too_large_error()
         progress.total_bytes = progress.got_bytes + sum(layer.blob.size for layer in missing)
+        progress.total_layers = progress.unpacked_layers + len(missing)
 
         pull = _Pull(source=source, scratch=scratch, progress=progress, unpack=unpack)
         lower_task: asyncio.Task[None] | None = None
@@ -122,10 +133,15 @@ class LayerFetcher:
                 lower_layers = [self._content.layer_path(name) for name in highest_first]
 
                 def unpack_and_add(cancelled: threading.Event) -> None:
+                    if self._blob_copies:
+                        with (self._blob_copies / path.name).open("wb") as copy:
+                            shutil.copyfileobj(packed, copy)
+                        packed.seek(0)
                     pull.unpack(packed, tree, lower_layers, layer.diff_id, cancelled, limits=self._limits)
                     self._content.add_layer(path, tree)
 
                 await self._unpack_in_thread(unpack_and_add)
+        pull.progress.unpacked_layers += 1
 
     async def _has_layer(self, name: str) -> bool:
         return await asyncio.to_thread(self._content.has_verified_layer, self._content.layer_path(name))

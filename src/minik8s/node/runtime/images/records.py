@@ -5,6 +5,7 @@ Several processes can use it.
     ROOT/images/HEX.json      an image by its ID: its configuration and layers
     ROOT/names/HASH.json      an image name, and the ID of its image
     ROOT/holds/CONTAINER      the layers that a container needs, even if its image is removed
+    ROOT/built/HASH           the digest of a layer that was built last, if its files are unchanged (layer_packing.py)
     ROOT/shared               a link to the content if stores share it; otherwise the content is in ROOT, too
     ROOT/format               the format version, from 2 on; the content has its own such file
 """

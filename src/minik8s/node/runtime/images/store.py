@@ -20,7 +20,7 @@ from minik8s.node.runtime.errors import CriCallError, invalid_argument, not_foun
 from minik8s.node.runtime.id_prefixes import expand_prefix
 from minik8s.node.runtime.images.archive import open_archive
 from minik8s.node.runtime.images.image import Image
-from minik8s.node.runtime.images.layer_fetcher import LayerFetcher, LayerSource
+from minik8s.node.runtime.images.layer_fetcher import BlobSource, LayerFetcher, LayerSource
 from minik8s.node.runtime.images.limits import LIMITS, ImageLimits
 from minik8s.node.runtime.images.logins import ANONYMOUS, DockerCredentialStore, RegistryCredentials
 from minik8s.node.runtime.images.manifest import (
@@ -56,15 +56,17 @@ class ImageStore:
         registries: RegistriesConfig = NO_SETTINGS,
         pool: Path | None = None,
         limits: ImageLimits = LIMITS,
+        *,
+        blob_copies: Path | None = None,
     ) -> None:
-        """`pool` is the directory in which stores share their content. Opens no files."""
+        """`pool` is the directory in which stores share their content. For `blob_copies`, see LayerFetcher."""
         self.root = root
         self.registries = registries
         self.limits = limits
         self._records = ImageRecords(root, pool)
         self._content = self._records.content
         self._machine = os.uname().machine
-        self._layers = LayerFetcher(self._content, limits)
+        self._layers = LayerFetcher(self._content, limits, blob_copies)
         self._cleaner = ThreadPoolExecutor(1, "collect")  # runs one collection at a time
 
     def clone_for_other_event_loop(self) -> "ImageStore":
@@ -85,7 +87,7 @@ class ImageStore:
         settings = self.registries
         servers = hosts_for_domain(reference.domain, settings.mirrors.get(reference.domain, ()), settings.directories)
         try:
-            async with self._scratch_directory() as scratch:
+            async with self.scratch_directory() as scratch:
                 logins = DockerCredentialStore(settings.logins)
                 async with open_repository(
                     reference, servers, credentials, logins, scratch, progress, settings.proxies
@@ -99,21 +101,65 @@ class ImageStore:
             message = f'failed to pull and unpack image "{reference}": {error.message}'
             raise CriCallError(error.code, message) from error
 
-    async def load(self, source: Path | BinaryIO, name: str = "", saved_as: str = "") -> builtins.list[Image]:
+    async def load(
+        self, source: Path | BinaryIO, name: str = "", saved_as: str = "", progress: PullProgress | None = None
+    ) -> builtins.list[Image]:
         """Loads all images of an archive. `name` is for an archive with one image without a name.
 
         `saved_as` is what Docker or Podman was asked for. Podman completes a short name in another way than pods do, so
         the image gets that name, too. For a name without a tag, Docker saves all tags, which keep their images.
         """
         images = []
-        async with self._scratch_directory() as scratch, open_archive(source, scratch) as archive:
+        async with self.scratch_directory() as scratch, open_archive(source, scratch) as archive:
             new_images = _references_to_assign(archive.images, name)
             for digest, references in new_images:
-                image_id = await self._add_image(archive, digest, scratch, PullProgress())
+                image_id = await self._add_image(archive, digest, scratch, progress or PullProgress())
                 if not name and len(new_images) == 1 and _is_tag(saved_as, image_id):
                     references.append(str(parse_reference(saved_as)))
                 images.append(self._assign_names(image_id, references))
         return images
+
+    async def load_only_image(self, source: Path, progress: PullProgress) -> Image:
+        """Loads the image of an archive that has only one, without giving it a name."""
+        async with self.scratch_directory() as scratch, open_archive(source, scratch) as archive:
+            if len(archive.images) != 1:
+                raise invalid_argument(f"{source} has {len(archive.images)} images instead of one")
+            digest, _ = archive.images[0]
+            return self._assign_names(await self._add_image(archive, digest, scratch, progress), [])
+
+    def read_configuration(self, image: Image) -> bytes:
+        """Returns the complete configuration of an image."""
+        document = self._content.read_document(image.id)
+        if document is None:
+            raise operation_failed(f"the configuration of image {image.id} is missing: load or pull the image again")
+        return document
+
+    async def add_built_image(
+        self,
+        name: str,
+        document: bytes,
+        base: Image | None,
+        source: BlobSource,
+        blobs: Sequence[Descriptor],
+        scratch: Path,
+    ) -> Image:
+        """Adds the image with the configuration `document`, within `scratch_directory`.
+
+        `blobs` are its uncompressed layers above `base`. Each must depend only on `base`, and is stored as if it lay
+        directly on that. So a layer is not stored again when one below it changes.
+        """
+        config, _ = read_config(document)
+        base_layers = [f"sha256:{layer.name}" for layer in base.layers] if base else []
+        layers = list(base_layers)
+        for blob in blobs:
+            layers += await self._layers.fetch_layers(
+                source, [blob], [blob.digest], scratch, PullProgress(), base_layers
+            )
+        image_id = digest_of(document)
+        size_bytes = len(document) + sum(blob.size for blob in blobs) + (base.size_bytes if base else 0)
+        self._content.save_document(document)
+        self._records.save(image_id, size_bytes=size_bytes, layers=layers, config=config, documents=[image_id])
+        return self._assign_names(image_id, [str(parse_reference(name))])
 
     def find(self, name: str) -> Image | None:
         """Finds an image by reference ("busybox:1", with Docker's defaults) or by ID ("sha256:…", or its first hex
@@ -202,8 +248,8 @@ class ImageStore:
         return await asyncio.to_thread(_measure_disk_usage, self._records.needed_layers())
 
     @contextlib.asynccontextmanager
-    async def _scratch_directory(self) -> AsyncIterator[Path]:
-        """Yields a directory for unfinished work. Deletes it afterwards, and collects garbage."""
+    async def scratch_directory(self) -> AsyncIterator[Path]:
+        """Yields a directory for unfinished work. No content is deleted meanwhile; afterwards, garbage is."""
         try:
             with self._records.prevent_garbage_collection():
                 scratch = self._content.make_scratch_directory()

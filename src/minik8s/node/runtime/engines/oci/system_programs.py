@@ -16,8 +16,7 @@ from minik8s.kit.linux import kernel
 from minik8s.kit.linux.search_paths import path_with_system_programs, unusual_system_directories
 from minik8s.kit.rootless.shadowed_files import is_link_on_machine
 from minik8s.node.runtime.engines.oci.python_environment import PythonEnvironment, find_python_environment
-from minik8s.node.runtime.images.build import ACCOUNTS
-from minik8s.node.runtime.images.image import Image, ImageConfig
+from minik8s.node.runtime.images.image import ACCOUNTS, Image, ImageConfig
 from minik8s.node.runtime.images.system_image import SYSTEM_IMAGE_ID
 from minik8s.wire.cri.api_pb2 import Mount
 

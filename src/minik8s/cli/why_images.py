@@ -1,0 +1,92 @@
+"""Adds pods that run an older image to the answers of `minik8s why`. The API does not show which image has a name."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from urllib.parse import urlsplit
+
+import msgspec
+
+from minik8s.api.apps_v1 import REPLICASETS
+from minik8s.api.core_v1 import PODS
+from minik8s.api.documents import Document, controller_of, labels_of, name_of, namespace_of, spec_of
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, list_cluster_names, load_cluster
+from minik8s.cluster.outdated_workloads import OutdatedWorkload, find_outdated_workloads
+from minik8s.kit.process.advice import find_default_data_directory
+from minik8s.kit.process.format_versions import DataFormatTooNewError
+from minik8s.kubectl.connection.errors import CommandError
+from minik8s.kubectl.connection.session import CommandContext
+from minik8s.node.runtime.images.image import Image
+from minik8s.node.runtime.images.records import ImageRecords
+from minik8s.tools.why.cluster_objects import display_name
+from minik8s.tools.why.diagnosis import Diagnosis, ShellCommand
+from minik8s.tools.why.survey import AffectedObject, Survey, SurveyEntry
+
+
+def with_older_image(diagnosis: Diagnosis, kubectl: CommandContext, kind: str, name: str) -> Diagnosis:
+    """Returns that the pods of an object run an older image, unless the answer has another problem."""
+    if diagnosis.is_current_problem:
+        return diagnosis
+    resource = kubectl.discovery.find_resource(kind)
+    if not resource.is_namespaced:
+        return diagnosis
+    for workload, pods in _read_outdated_workloads(kubectl, kubectl.namespace):
+        subject = kubectl.rest.get(resource.url_path(kubectl.namespace, name))
+        is_named = (workload.kind, workload.name) == (subject["kind"], name)
+        if is_named or any(_belongs_to(pod, subject) for pod in pods):
+            return _diagnose_older_image(workload).with_details(*diagnosis.details)
+    return diagnosis
+
+
+def with_older_images(survey: Survey, kubectl: CommandContext) -> Survey:
+    """Returns the survey with a problem for each workload that runs an older image."""
+    problems = list(survey.problems)
+    for workload, _ in _read_outdated_workloads(kubectl, survey.namespace):
+        name = display_name(
+            {"kind": workload.kind, "metadata": {"name": workload.name, "namespace": workload.namespace}}
+        )
+        problems.append(SurveyEntry((AffectedObject(name, ""),), (_diagnose_older_image(workload),)))
+    return msgspec.structs.replace(survey, problems=tuple(problems))
+
+
+def _diagnose_older_image(workload: OutdatedWorkload) -> Diagnosis:
+    """Returns the answer for a workload with an older image."""
+    cause = f"{workload.subject} runs an older image {workload.image} than the one that has this name on its node"
+    if workload.is_restartable:
+        return Diagnosis(cause, ShellCommand((workload.restart_arguments,)))
+    return Diagnosis(cause, advice=workload.remedy)
+
+
+def _read_outdated_workloads(
+    kubectl: CommandContext, namespace: str
+) -> Iterator[tuple[OutdatedWorkload, list[Document]]]:
+    """Yields the outdated workloads with their pods; none unless the cluster is one of the data directory."""
+    for cluster, images in _local_images(kubectl.rest.url.netloc):
+        try:
+            pods, replica_sets = (
+                kubectl.rest.get(kind.path(namespace=namespace))["items"] for kind in (PODS, REPLICASETS)
+            )
+        except CommandError:  # The user may only be allowed to read the object.
+            return
+        pods_by_name = {(namespace_of(pod), name_of(pod)): pod for pod in pods}
+        for workload in find_outdated_workloads(pods, replica_sets, images, cluster.node_names):
+            yield workload, [pods_by_name[workload.namespace, name] for name in workload.pods]
+
+
+def _local_images(api_address: str) -> Iterator[tuple[Cluster, list[Image]]]:
+    data_directory = find_default_data_directory()
+    for name in list_cluster_names(data_directory) if data_directory else ():
+        assert data_directory
+        images = []
+        with suppress(ClusterError, OSError, DataFormatTooNewError):  # It need not be the cluster in question.
+            cluster = load_cluster(data_directory / name)
+            if cluster and urlsplit(cluster.api_url).netloc == api_address:
+                images = ImageRecords(data_directory / name / "images").images()
+        if images and cluster:
+            yield cluster, images
+
+
+def _belongs_to(pod: Document, subject: Document) -> bool:
+    if subject["kind"] == "Service":
+        selector = spec_of(subject).get("selector") or {}
+        return bool(selector) and selector.items() <= labels_of(pod).items()
+    return subject["metadata"]["uid"] in (pod["metadata"]["uid"], (controller_of(pod) or {}).get("uid"))

@@ -1,0 +1,102 @@
+"""Reads which workloads of a running cluster have an older image, and rolls them out."""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from minik8s.api.apps_v1 import DAEMONSETS, DEPLOYMENTS, REPLICASETS, STATEFULSETS
+from minik8s.api.core_v1 import PODS
+from minik8s.api.documents import Document, annotations_of, name_of, spec_of, status_of
+from minik8s.cluster.clients.api import API_FAILURES, ApiClient, admin_api
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.outdated_workloads import OutdatedWorkload, find_outdated_workloads
+from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.kit.time.clock import MachineClock, micro_timestamp
+from minik8s.kit.time.polling import poll_until
+from minik8s.kubectl.connection.errors import CommandError
+from minik8s.kubectl.rollouts import rollout_status
+from minik8s.node.runtime.images.image import Image
+
+_KINDS = {"Deployment": DEPLOYMENTS, "StatefulSet": STATEFULSETS, "DaemonSet": DAEMONSETS}
+_RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
+_ROLLOUT_TIMEOUT_S = 600.0  # the default progress deadline of a Deployment
+_POLL_S = 0.1
+_LIST_TIMEOUT_S = 10.0
+_CRASHES_MAX = 2  # A program may fail at first because another one restarts, too.
+_FINAL_REASONS = ("ImagePullBackOff", "ErrImageNeverPull", "CreateContainerConfigError")
+
+
+def read_outdated_workloads(directory: Path, images: Sequence[Image]) -> list[OutdatedWorkload]:
+    """Return the workloads with an older version of these images; none if no cluster runs. Raises ClusterError."""
+    cluster = load_cluster(directory)
+    if cluster is None or not is_running(directory):
+        return []
+    api = admin_api(cluster, directory)
+    try:
+        pods = api.get(PODS.path(), _LIST_TIMEOUT_S)["items"]
+        if not find_outdated_workloads(pods, (), images, cluster.node_names):
+            return []
+        replica_sets = api.get(REPLICASETS.path(), _LIST_TIMEOUT_S)["items"]
+    except API_FAILURES as error:
+        raise ClusterError(f"cannot find out which images pods run: {error}") from error
+    return find_outdated_workloads(pods, replica_sets, images, cluster.node_names)
+
+
+class WorkloadRestart:
+    """Restarts workloads as `kubectl rollout restart` does, and waits for them. Methods raise ClusterError."""
+
+    def __init__(self, directory: Path) -> None:
+        cluster = load_cluster(directory)
+        assert cluster, "it has workloads"
+        self._api: ApiClient = admin_api(cluster, directory, keep_alive=True)
+        self._stamp = micro_timestamp(MachineClock())  # Two builds within a second need two rollouts.
+        self.status = "restarting"
+        """What the current rollout waits for."""
+
+    def close(self) -> None:
+        self._api.close()
+
+    def begin(self, workload: OutdatedWorkload) -> None:
+        """Start the rollout."""
+        try:
+            if spec_of(self._api.get(_path_of(workload))).get("paused"):
+                raise ClusterError(f"{workload.subject} is paused, so it keeps the older image")
+            metadata = {"annotations": {_RESTARTED_AT: self._stamp}}
+            self._api.patch(_path_of(workload), {"spec": {"template": {"metadata": metadata}}})
+        except API_FAILURES as error:
+            raise ClusterError(f"cannot restart {workload.subject}: {error}") from error
+
+    def wait(self, workload: OutdatedWorkload) -> None:
+        """Wait for the end of the rollout, or until a new pod fails."""
+        try:
+            if not poll_until(lambda: self._is_done(workload), timeout_s=_ROLLOUT_TIMEOUT_S, interval_s=_POLL_S):
+                raise ClusterError(f"{workload.subject} is not ready after {_ROLLOUT_TIMEOUT_S:.0f} s")
+        except (CommandError, *API_FAILURES) as error:
+            raise ClusterError(f"cannot wait for {workload.subject}: {error}") from error
+
+    def _is_done(self, workload: OutdatedWorkload) -> bool:
+        document = self._api.get(_path_of(workload))
+        self.status, is_done = rollout_status(document)
+        if is_done:
+            return True
+        labels = spec_of(document)["template"]["metadata"].get("labels") or {}
+        selector = ",".join(f"{key}={value}" for key, value in labels.items())
+        for pod in self._api.get(PODS.path(namespace=workload.namespace, query={"labelSelector": selector}))["items"]:
+            if annotations_of(pod).get(_RESTARTED_AT) == self._stamp and (reason := _failure_of(pod)):
+                raise ClusterError(f"the new pod {name_of(pod)} of {workload.subject} is in {reason}")
+        return False
+
+
+def _path_of(workload: OutdatedWorkload) -> str:
+    return _KINDS[workload.kind].path(workload.name, namespace=workload.namespace)
+
+
+def _failure_of(pod: Document) -> str:
+    """Return why a pod will not become ready by itself; "" if it may."""
+    for field in ("initContainerStatuses", "containerStatuses"):
+        for status in status_of(pod).get(field) or ():
+            reason: str = (status["state"].get("waiting") or {}).get("reason", "")
+            if reason in _FINAL_REASONS:
+                return reason
+            if status.get("restartCount", 0) >= _CRASHES_MAX and not status.get("ready"):
+                return "CrashLoopBackOff"
+    return ""

@@ -1,0 +1,50 @@
+import pytest
+
+from minik8s.api.documents import Document
+from minik8s.cluster.outdated_workloads import find_outdated_workloads
+from minik8s.node.runtime.images.image import Image, ImageConfig
+from tests.helpers.factories import pod_document
+
+NEW = Image("sha256:new", ("docker.io/library/shop:dev",), ("docker.io/library/shop@sha256:1",), 1, ImageConfig(), ())
+
+
+def owned_by(kind: str, name: str) -> Document:
+    return {"ownerReferences": [{"kind": kind, "name": name, "uid": name, "controller": True}]}
+
+
+def running(name: str, image_id: str, *, image: str = "shop:dev", node: str = "n", phase: str = "Running", **metadata):
+    pod = pod_document(name)
+    pod["metadata"] |= {"namespace": "default", **metadata}
+    pod["spec"] = {"nodeName": node, "containers": [{"name": "c", "image": image}]}
+    return pod | {"status": {"phase": phase, "containerStatuses": [{"name": "c", "imageID": image_id}]}}
+
+
+def test_pods_with_an_older_image_are_named_by_their_highest_controller():
+    replica_set = {"metadata": {"uid": "web-1", **owned_by("Deployment", "web")}}
+    pods = [running(name, "sha256:old", **owned_by("ReplicaSet", "web-1")) for name in "ab"]
+    pods += [running("alone", "sha256:old"), running("db-0", "sha256:old", **owned_by("StatefulSet", "db"))]
+    pods[-1]["spec"]["containers"][0]["imagePullPolicy"] = "Always"
+    workloads = find_outdated_workloads(pods, [replica_set], [NEW], ["n"])
+    assert [(workload.subject, workload.pods, workload.is_restartable) for workload in workloads] == [
+        ("deployment/web", ("a", "b"), True),
+        ("pod/alone", ("alone",), False),
+        ("statefulset/db", ("db-0",), False),
+    ]
+
+
+@pytest.mark.parametrize(
+    "pod",
+    [
+        running("current", "sha256:new"),
+        running("pulled", "docker.io/library/shop@sha256:1"),
+        running("not-started", ""),
+        running("other-tag", "sha256:old", image="shop:1"),
+        running("invalid", "sha256:old", image="Shop"),
+        running("other-machine", "sha256:old", node="joined"),
+        running("ended", "sha256:old", phase="Succeeded"),
+        running("terminating", "sha256:old", deletionTimestamp="2030-01-01T00:00:00Z"),
+    ],
+    ids=lambda pod: pod["metadata"]["name"],
+)
+def test_other_pods_are_not_outdated(pod):
+    assert find_outdated_workloads([pod], [], [NEW], ["n"]) == []
