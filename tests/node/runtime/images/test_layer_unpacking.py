@@ -265,3 +265,19 @@ def test_layer_may_end_in_the_padding_of_its_last_file(tmp_path, padding):
 def test_layer_may_not_end_within_its_last_file(tmp_path):
     with pytest.raises(CriCallError, match="damaged"):
         unpack_layer(tar(entry("a", b"whole"))[: 512 + 4], tmp_path / "layer")
+
+
+@pytest.mark.parametrize("replacement", ["link", "hard link", "link above"])
+def test_directory_that_was_written_to_and_then_replaced_by_a_link_leads_nowhere_outside(tmp_path, replacement):
+    outside = tmp_path / "outside"
+    (outside / "b").mkdir(parents=True)
+    replacing = {
+        "link": [link("a/b", str(outside / "b"))],
+        "hard link": [link("soft", str(outside / "b")), hard_link("a/b", "soft")],
+        "link above": [link("a", str(outside))],
+    }[replacement]
+    entries = [directory("a/b", 0o700), entry("a/b/first"), *replacing, entry("a/b/second", b"x")]
+    mode = (outside / "b").stat().st_mode
+    root = unpack_layer(tar(*entries), tmp_path / "layer")
+    assert (list((outside / "b").iterdir()), (outside / "b").stat().st_mode) == ([], mode)
+    assert (root / outside.relative_to("/") / "b/second").read_bytes() == b"x"

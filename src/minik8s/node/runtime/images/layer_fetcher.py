@@ -88,9 +88,10 @@ class LayerFetcher:
         """
         chain = chain_ids(diff_ids)
         unpack: Callable[..., None] = layer_unpacking.unpack
+        in_namespace = namespace_unpacking.NamespaceUnpacker()
         if mappings := await asyncio.to_thread(namespace_unpacking.usable_id_mappings):
             chain = _chain_ids_with_seed(msgspec.json.encode(mappings), diff_ids)
-            unpack = namespace_unpacking.unpack
+            unpack = in_namespace.unpack
         elif self._content.predates_subordinate_ids():
             chain = _chain_ids_with_seed(Path("/proc/self/uid_map").read_bytes(), diff_ids)
         if below:
@@ -114,6 +115,8 @@ class LayerFetcher:
                     lower_task = group.create_task(self._fetch_layer(pull, layer, lower_task))
         except BaseExceptionGroup as errors:
             raise errors.exceptions[0] from None
+        finally:
+            await await_shielded(asyncio.ensure_future(asyncio.to_thread(in_namespace.close)))
         return chain
 
     async def _fetch_layer(self, pull: _Pull, layer: _Layer, lower_task: asyncio.Task[None] | None) -> None:

@@ -28,11 +28,13 @@ def take(layer: Path) -> LayerInventory:
     """Lists a layer. Without root, that leaves out the private directories of the image's other users."""
     sizes = {}
     root = bytes(layer)
-    for directory, subdirectories, files in os.walk(root):
-        for name in subdirectories + files:
-            path = directory + b"/" + name
-            with suppress(PermissionError):
-                sizes[path.removeprefix(root)] = _size_bytes(path)
+    directories = [root]
+    while directories:
+        with suppress(PermissionError), os.scandir(directories.pop()) as entries:
+            for entry in entries:
+                sizes[entry.path.removeprefix(root)] = _size_bytes(entry.path)
+                if entry.is_dir(follow_symlinks=False):
+                    directories.append(entry.path)
     return LayerInventory(sizes)
 
 

@@ -87,12 +87,15 @@ class _LayerWriter:
         _chmod(root, 0o755)
         # The modes and times of directories are set at the end, after their files are written.
         self._directories: dict[Path, tarfile.TarInfo] = {}
+        # The real directories to which names have led. Only a removal or a new link can change that.
+        self._resolved_parents: dict[tuple[str, ...], Path] = {}
+        self._has_removed = False
 
     def add_entry(self, entry: tarfile.TarInfo, tar: tarfile.TarFile) -> None:
         parts = _path_parts(entry.name)
         if not parts:
             return  # As with containerd, the root directory always has the mode 0755 and belongs to root.
-        parent = self._parent_directory(parts[:-1])
+        parent = self._known_parent_directory(tuple(parts[:-1]))
         name = parts[-1]
         if name == _OPAQUE:
             self._hide_lower_layers(parent)
@@ -100,13 +103,15 @@ class _LayerWriter:
             return  # metadata of aufs
         elif name.startswith(_WHITEOUT):
             self._apply_whiteout(parent, name.removeprefix(_WHITEOUT))
-        else:
+        elif not self._write_new_small_file(entry, f"{parent}/{name}", tar):
             self._write_entry(entry, parent / name, tar)
 
     def finish(self) -> None:
         for path, entry in reversed(self._directories.items()):
             # A later entry may have replaced the directory or one of its parents by a link.
-            if path.is_dir() and self._resolve_path(path.relative_to(self._root).parts) == path:
+            if not self._has_removed or (
+                path.is_dir() and self._resolve_path(path.relative_to(self._root).parts) == path
+            ):
                 self._set_attributes(path, entry)
 
     def _apply_whiteout(self, parent: Path, name: str) -> None:
@@ -136,8 +141,31 @@ class _LayerWriter:
                 with contextlib.suppress(FileExistsError):
                     path.touch(exist_ok=False)  # This follows no link.
 
+    def _write_new_small_file(self, entry: tarfile.TarInfo, path: str, tar: tarfile.TarFile) -> bool:
+        """Does what `_write_entry` does for the usual entry, but faster. Returns False for any other one."""
+        is_plain = entry.type == tarfile.REGTYPE and entry.sparse is None and entry.size <= CHUNK_BYTES
+        if not is_plain or any(key.startswith(_XATTR_PREFIX) for key in entry.pax_headers):
+            return False
+        try:
+            file = open(path, "xb", buffering=0)  # noqa: PTH123, SIM115 (closed below; this follows no link)
+        except FileExistsError:
+            return False
+        with file:
+            content = tar.fileobj.read(entry.size)
+            if len(content) < entry.size:
+                raise EOFError("unexpected end of data")
+            while content:
+                content = content[file.write(content) :]
+            if owner := self._owners(entry.uid & _ID_MAX, entry.gid & _ID_MAX):
+                _chown(path, *owner)
+            os.fchmod(file.fileno(), stat.S_IMODE(entry.mode))
+            os.utime(file.fileno(), _times_s(entry))
+        return True
+
     def _write_entry(self, entry: tarfile.TarInfo, path: Path, tar: tarfile.TarFile) -> None:
         replaces_whiteout = self._remove_existing(path, entry)
+        if entry.issym() or entry.islnk():  # A hard link may be one to a symbolic link.
+            self._resolved_parents.clear()
         if entry.isdir():
             if not path.is_dir():
                 path.mkdir()
@@ -169,8 +197,7 @@ class _LayerWriter:
         _set_xattrs(path, entry)
         if not entry.issym():
             _chmod(path, entry.mode)
-        time_s = entry.mtime if 0 <= entry.mtime <= _TIME_S_MAX else 0
-        os.utime(path, (time_s, time_s), follow_symlinks=False)
+        os.utime(path, _times_s(entry), follow_symlinks=False)
 
     def _remove_existing(self, path: Path, entry: tarfile.TarInfo) -> bool:
         """Removes an existing file for `entry`. Returns whether it was a whiteout."""
@@ -178,11 +205,14 @@ class _LayerWriter:
             old = path.lstat()
         except FileNotFoundError:
             return False
-        if stat.S_ISDIR(old.st_mode):
-            if not entry.isdir():
-                delete_tree_or_raise(path)
+        if stat.S_ISDIR(old.st_mode) and entry.isdir():
             return False
-        path.unlink()
+        self._resolved_parents.clear()
+        self._has_removed = True
+        if stat.S_ISDIR(old.st_mode):
+            delete_tree_or_raise(path)
+        else:
+            path.unlink()
         return _is_whiteout(old)
 
     def _hard_link_target(self, entry: tarfile.TarInfo) -> Path:
@@ -195,12 +225,19 @@ class _LayerWriter:
             )
         return target
 
-    def _parent_directory(self, parts: Sequence[str]) -> Path:
+    def _known_parent_directory(self, parts: tuple[str, ...]) -> Path:
+        """Does what `_parent_directory` does, but looks at each directory only once."""
+        if parts not in self._resolved_parents:
+            self._resolved_parents[parts] = self._parent_directory(parts)
+        return self._resolved_parents[parts]
+
+    def _parent_directory(self, parts: tuple[str, ...]) -> Path:
         """Returns the parent directory of an entry.
 
         Creates missing directories, with the attributes of those in lower layers.
         """
-        parent = self._resolve_path(parts)
+        above = self._resolved_parents.get(parts[:-1])
+        parent = self._resolve_path(parts[-1:], above) if above else self._resolve_path(parts)
         path = parent
         missing = []
         while not path.is_dir():
@@ -234,9 +271,9 @@ class _LayerWriter:
                     _chmod(directory, status.st_mode)
                 return
 
-    def _resolve_path(self, parts: Sequence[str]) -> Path:
+    def _resolve_path(self, parts: Sequence[str], start: Path | None = None) -> Path:
         """Resolves a path within the layer. Links cannot leave the layer's root. The last part may be missing."""
-        path = self._root
+        path = start or self._root
         remaining_parts = list(reversed(parts))
         link_count = 0
         while remaining_parts:
@@ -269,6 +306,11 @@ def _path_parts(name: str) -> list[str]:
         elif part not in ("", "."):
             parts.append(part)
     return parts
+
+
+def _times_s(entry: tarfile.TarInfo) -> tuple[float, float]:
+    time_s = entry.mtime if 0 <= entry.mtime <= _TIME_S_MAX else 0
+    return time_s, time_s
 
 
 def _is_within(path: Path, layer: Path) -> bool:
@@ -323,7 +365,7 @@ def _chmod(path: Path, mode: int) -> None:
     path.chmod(stat.S_IMODE(mode) | (0o700 if needs_owner_access else 0))
 
 
-def _chown(path: Path, uid: int, gid: int) -> None:
+def _chown(path: Path | str, uid: int, gid: int) -> None:
     try:
         # For the kernel, the largest ID means "no change", which is -1 in Python.
         os.chown(path, -1 if uid == _ID_MAX else uid, -1 if gid == _ID_MAX else gid, follow_symlinks=False)
