@@ -6,7 +6,6 @@ import json
 import socket
 import ssl
 import subprocess
-import sys
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -64,7 +63,7 @@ spec:
   containers:
   - name: web
     image: any
-    command: {json.dumps([sys.executable, "-c", BACKEND])}
+    command: {json.dumps(["python3", "-c", BACKEND])}
     env: [{{name: POD_IP, valueFrom: {{fieldRef: {{fieldPath: status.podIP}}}}}}]
     readinessProbe: {{tcpSocket: {{port: 8080}}, periodSeconds: 1, failureThreshold: 100}}
 ---

@@ -128,9 +128,6 @@ def machine_of(cluster: Cluster) -> Iterator[type[Run]]:
             (node,) = self.items("nodes")
             yield from request(node["status"]["addresses"][0]["address"], int(port))
 
-        def do_load_tool(self, name: str) -> None:
-            load(cluster, name, box(name="bin/own-tool"))
-
         def do_get_further_users(self) -> None:
             assert isinstance(cluster, Account)
             cluster.down()

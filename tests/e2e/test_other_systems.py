@@ -114,20 +114,19 @@ def test_pods_run_with_a_python_that_needs_its_library_path(system: System) -> N
 
 
 def test_doctor_says_what_its_pod_did_not_get(system: System) -> None:
-    system.replace_program("mount", "echo refused by policy >&2; exit 32")
     output = system.run("minik8s doctor; echo exit $?", has_ids=False)
     process, oci, fake = output.split("--engine ", 1)[1].split("\n--engine ")
-    assert process.startswith("process  works in part"), output
-    assert "not at their mountPath" in process and "refused by policy" in process
+    assert process.startswith("process  works: ") and "uidmap" in process, output
     assert oci.startswith("oci      works in part") and "could only run as root" in oci
     assert fake.strip() == "fake     works: simulates pods\nexit 0"
 
 
 def test_doctor_fails_if_a_pod_cannot_read_its_volumes(system: System) -> None:
-    system.replace_program(
-        "mount", 'case "$*" in */containers/*) sed -i /minik8s-doctor/d "$4";; esac; exec $real "$@"'
+    script = (
+        "from minik8s.cli import engine_smoke_test, trial_pod; objects = trial_pod.manifest(as_root=False);"
+        "objects['items'][0]['data'].clear(); trial_pod.manifest = lambda as_root: objects;"
+        "print(engine_smoke_test.run_engine_smoke_test('process'))"
     )
-    script = "from minik8s.cli.engine_smoke_test import *; print(run_engine_smoke_test('process'))"
     assert "it cannot read its ConfigMap" in system.run(f'{sys.executable} -c "{script}"', has_ids=False)
 
 

@@ -7,7 +7,6 @@ import shlex
 import shutil
 import sqlite3
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -50,7 +49,7 @@ def write_row(shop: Cluster, day: str, claim: str) -> None:
     pod = pod_document(day) | {"apiVersion": "v1", "kind": "Pod"}
     pod["spec"]["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]
     pod["spec"]["containers"][0] |= {
-        "command": [sys.executable, "-c", _DATABASE],
+        "command": ["python3", "-c", _DATABASE],
         "env": [{"name": "DATA", "value": "/mnt/data"}, {"name": "DAY", "value": day}],
         "volumeMounts": [{"name": "data", "mountPath": "/mnt/data"}],
     }

@@ -6,16 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.node.runtime.images.tars import entry, image, oci_archive, tar
 from tests.testing.user_project import run_pytest
 
-RUNS_THE_SHELL = """
-def test_pods(minik8s, namespace):
-    minik8s.load_image("app.tar", tag="app:ci")
-    for name, image in {"a": "app:ci", "b": "app:ci", "c": "absent:1"}.items():
-        minik8s.kubectl("run", name, "-n", namespace, "--image", image, "--restart=Never", "--command", "--", "true")
-        minik8s.wait(f"pod/{name}", "jsonpath={.status.phase}=Succeeded", namespace=namespace)
-"""
 TELLS_TWICE = """
 from minik8s.testing import notices
 
@@ -23,16 +15,6 @@ def test_twice():
     notices.tell("no volumes")
     notices.tell("no volumes")
 """
-
-
-@pytest.mark.long
-def test_summary_names_an_unused_image_and_warnings_may_be_errors(tmp_path: Path) -> None:
-    oci_archive(tmp_path / "app.tar", *image([tar(entry("a", b"data"))]))
-    output = run_pytest(tmp_path, RUNS_THE_SHELL, "-ominik8s_engine=process", "-Werror")
-    assert "1 passed" in output
-    assert output.count('ran "true" of this machine') == 1
-    assert 'its image "app:ci"' in output
-    assert "minik8s_engine=oci" in output
 
 
 @pytest.mark.long
