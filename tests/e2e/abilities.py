@@ -202,14 +202,25 @@ def _volumes(cluster: Cluster) -> str:
 
 def _limits(cluster: Cluster) -> str:
     """A pod that wants more memory than it may have ends, where limits are enforced."""
-    eats = "dd if=/dev/zero of=/dev/null bs=50M count=1 2>&1"
-    container = {"name": "c", "image": IMAGE, "command": [_DO, eats]}
-    container["resources"] = {"limits": {"memory": "16Mi"}}
-    _apply(cluster, "Pod", "eats", spec={"restartPolicy": "Never", "containers": [container]})
-    wait_until(lambda: cluster.get("pod/eats")["status"]["phase"] in ("Succeeded", "Failed"), "its end")
-    if "1+0 records out" not in cluster.kubectl("logs", "eats"):
+    if _record(cluster)["engine"] == "process":  # It measures memory from time to time, and may miss a short peak.
+        is_killed = _exceeds_its_memory(cluster, "hoard", blocks=10**6) == "OOMKilled"
+        return "only those of memory" if is_killed else "no"
+    if _exceeds_its_memory(cluster, "peak", blocks=1) != "Completed":
         return "yes"
     return IF_DELEGATED if "NoCgroups" in cluster.kubectl("get", "events", "-A") else "no"
+
+
+def _exceeds_its_memory(cluster: Cluster, name: str, *, blocks: int) -> str:
+    """Returns the reason why a pod ends that needs three times its limit while it copies blocks."""
+    container = {
+        "name": "c",
+        "image": IMAGE,
+        "command": [_DO, f"exec dd if=/dev/zero of=/dev/null bs=50M count={blocks}"],
+    }
+    container["resources"] = {"limits": {"memory": "16Mi"}}
+    _apply(cluster, "Pod", name, spec={"restartPolicy": "Never", "containers": [container]})
+    wait_until(lambda: cluster.get("pod", name)["status"]["phase"] in ("Succeeded", "Failed"), "its end")
+    return cluster.get("pod", name)["status"]["containerStatuses"][0]["state"]["terminated"]["reason"]
 
 
 ABILITIES: dict[str, Callable[[Cluster], str]] = {

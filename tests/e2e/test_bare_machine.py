@@ -35,12 +35,13 @@ def machine(request: pytest.FixtureRequest) -> Iterator[BareMachine]:
         machine = BareMachine(Path(name), user)
         try:
             flag = "--engine auto" if engine == "oci" else ""
+            assert "--kubeconfig FILE" in machine.run("! minik8s up")
+            machine.environment["KUBECONFIG"] = f"{machine.environment['HOME']}/own.kubeconfig"
             output = machine.run(f"minik8s up {flag} --apiservers 1 --nodes 1 --wait 240")
             print(output)
             assert ("auto chooses oci" in output) == (engine == "oci")
             assert "apt-get" not in output
             assert (machine.home / ".kube/config").read_text() == KUBECONFIG
-            machine.environment["KUBECONFIG"] = re.findall(r"export KUBECONFIG=(\S+)", output)[0]
             yield machine
         finally:
             machine.run("minik8s down --delete", check=False)
@@ -100,7 +101,7 @@ def test_volume_is_apart_from_the_machine_and_returns_with_a_restore(machine: Ba
     start_pod(machine, "db", container, claim, volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}])
     machine.run(
         f"kubectl exec db -- sh -c 'echo saved >{data}/rows'\n"
-        "minik8s backup all.backup --volumes; minik8s down --delete; env -u KUBECONFIG minik8s restore all.backup"
+        "minik8s backup all.backup --volumes; minik8s down --delete; minik8s restore all.backup"
     )
     wait_until(lambda: machine.run(f"kubectl exec db -- cat {data}/rows", check=False) == "saved\n", "the saved rows")
     assert (machine.home / "data/rows").read_text() == "machine\n"

@@ -379,10 +379,9 @@ def check_reach_of_pods(reader: Reader, database: int) -> None:
         running("busybox", f"httpd -f -h html -p 127.0.0.1:{private}", reader.work),
     ):
         check("deployment/web", *everything)
-        if not cluster.has_networks:
-            check(start("program-of-machine"), *everything)
-            return
         check(start("on-node", nodeName="node-0", hostNetwork=True, dnsPolicy="ClusterFirstWithHostNet"), *everything)
+        if not cluster.has_networks:
+            return
         ports = [{"containerPort": port, "hostPort": port} for port in (web, 8080)]
         container = {"name": "c", "image": "web:1", "command": ["sleep", "999"], "ports": ports}
         check(start("second", nodeName="node-1", containers=[container]), *everything)

@@ -1,8 +1,7 @@
 """The environment variables of a container. Pure; launcher.py reads the objects that they refer to.
 
-Later sources override earlier ones: services, `POD_IP`, envFrom, env. `POD_IP` is specific to minik8s: with the engine
-`process` a program that listens on all addresses would conflict with other pods, so every container gets its own
-address.
+Later sources override earlier ones: services, `POD_IP`, envFrom, env. `POD_IP` is specific to minik8s: on a node
+without user namespaces, a program that listens on all addresses would conflict with other pods.
 """
 
 import re
