@@ -125,7 +125,7 @@ def test_file_is_read_as_people_save_it(content):
         (RUN.split("\n", 1)[1], 'must have the type "run"'),
         ('{"type": "watch", "id": 1, "at_s": 1, "key": "a"}\n' + RUN, 'must have the type "run"'),
         (RUN.replace('"format": 1', '"format": "one"'), "format must be a number"),
-        (RUN.replace('"format": 1', '"format": "3"'), "it has format 3"),
+        (RUN.replace('"format": 1', '"format": "4"'), "it has format 4"),
         (RUN.replace('"outcome"', '"earlier": ' + '[{"type": "txn", "success": ' * 30_000 + '"outcome"'), "too deeply"),
     ],
     ids=["no first line", "first line later", "no number", "newer format", "deep transactions"],

@@ -63,3 +63,11 @@ def test_transaction_raises_the_floor_if_any_of_its_writes_was_new():
     run.call(Txn(success=(Put("a", "new"), Put("b", "1"))), answer=CallResponse(succeeded=True))
     read(run, "a", "old")
     assert run.mistakes() == ["program: stale read"]
+
+
+@pytest.mark.parametrize("layer", ["client", "stub"])
+def test_revision_of_a_write_that_the_store_has_lost_is_no_floor_for_the_write_that_gets_it(layer):
+    run = Run()
+    run.call(Put("a", "lost"), attempts=0, answer=CallResponse(2), layer=layer)
+    run.call(Put("a", "kept"), layer=layer)
+    assert run.mistakes(only_writer=True) == ["store: acknowledged write missing"]

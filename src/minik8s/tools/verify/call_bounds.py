@@ -100,8 +100,10 @@ class CallBounds:
         return call.answer.revision > 0 and (self._proves_revision(call) or not reports_change(call))
 
     def _proves_revision(self, call: ProgramCall) -> bool:
-        """Whether the revision in an answer is the store's word: passed on directly, or that of the call's change."""
-        return call.layer != "program" or bool(keys_written(self._account, call.request, call.answer.revision))
+        """Whether the revision in an answer is that of the call's change, or else the store's word about a read."""
+        if call.layer != "program" and not reports_change(call):
+            return True
+        return bool(keys_written(self._account, call.request, call.answer.revision))
 
     def _own_revision(self, placed: PlacedCall) -> int:
         """Return a revision that cannot have existed when a call began, because the call has written it; or else 0."""
