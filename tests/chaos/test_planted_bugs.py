@@ -59,9 +59,9 @@ class StaleReads(KvWatchLeaseService):
     _old: dict[bytes, bytes]
     _count = 0
 
-    async def range(self, request: bytes) -> bytes:
+    async def range_in_pieces(self, request: bytes, caller) -> bytes:
         self._old = getattr(self, "_old", {})
-        answer = await super().range(request)
+        answer = bytes(await super().range_in_pieces(request, caller))
         self._count += 1
         old = self._old.setdefault(request, answer)
         if self._count % _OFTEN:
@@ -75,10 +75,10 @@ class LostWrites(KvWatchLeaseService):
 
     _count = 0
 
-    async def put(self, request: bytes) -> bytes:
+    async def put_in_pieces(self, request: bytes, caller) -> bytes:
         self._count += 1
         if self._count % _OFTEN:
-            return await super().put(request)
+            return await super().put_in_pieces(request, caller)
         return self._encode_header(self.mvcc.revision + 1)
 
 

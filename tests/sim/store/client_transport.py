@@ -73,6 +73,7 @@ class SimulatedTransport:
     down_until_s: float = 0.0
     denies_next_write: bool = False  # as a proxy does, without the store
     has_stranger: bool = False
+    shares_streams: bool = True
     callers: dict[str, Caller] = field(default_factory=dict)  # by token
     _tasks: list[asyncio.Task[Any]] = field(default_factory=list)
     _numbers: Any = field(default_factory=itertools.count)

@@ -69,6 +69,7 @@ _SERVICE = {
 }
 _CONSTANTS = {
     "client.connection._ASK_AGAIN_S": (0.5,),
+    "client.watch_streams._QUEUED_BYTES_MAX": (2000,),
     "member._LOG_ENTRY_SLACK_BYTES": (100,),
     "raft.config._FRAME_SLACK_BYTES": (200,),
     "backups.backup._PIECE_BYTES": (1000, None),

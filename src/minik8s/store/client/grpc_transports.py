@@ -51,6 +51,7 @@ class BlockingTransport:
     """A ClientTransport whose methods block the calling thread."""
 
     owner = staticmethod(os.getpid)
+    shares_streams = True
 
     def __init__(self, tls: TlsFiles | None) -> None:
         self._tls = tls
@@ -168,6 +169,7 @@ class AsyncioTransport:
     """A ClientTransport whose methods suspend the calling task."""
 
     owner = staticmethod(asyncio.get_running_loop)
+    shares_streams = False
 
     def __init__(self, tls: TlsFiles | None) -> None:
         self._tls = tls

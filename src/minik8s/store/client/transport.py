@@ -63,6 +63,9 @@ class WakeupSignal(Protocol):
 class ClientTransport(Protocol):
     """The means to connect, to wait, and to work in the background."""
 
+    shares_streams: bool
+    """Whether a stream costs so much that watches should share one."""
+
     def connect(self, address: str, ping_timeout_s: float) -> MemberChannel: ...
 
     def owner(self) -> object:
