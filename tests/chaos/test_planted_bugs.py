@@ -114,7 +114,7 @@ class Tampering(WatchStream):
 
 
 def _has_events(message: bytes) -> bool:
-    return bool(rpc_pb2.WatchResponse.FromString(message).events)
+    return bool(rpc_pb2.WatchResponse.FromString(bytes(message)).events)
 
 
 def tampering(how: str):

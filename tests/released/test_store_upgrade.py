@@ -48,6 +48,10 @@ async def test_rolling_upgrade_loses_and_doubles_no_write_and_can_be_undone(tmp_
         count = len(revisions)
         await until(lambda: len(revisions) > count + 20)
 
+    async def has_applied(name: str, revision: int) -> bool:
+        status = await store.status(name)
+        return bool(status) and status.header.revision >= revision
+
     identity = store.client_identity
     files = {"cacert": identity.ca_file, "cert": identity.cert_file, "key": identity.key_file}
     async with store, AsyncStoreClient(list(store.address.values()), **files, timeout_s=90) as client:
@@ -63,7 +67,7 @@ async def test_rolling_upgrade_loses_and_doubles_no_write_and_can_be_undone(tmp_
                     await outrun_kept_log(client)
                 store.environment = environment
                 await store.start(name)
-                await until(partial(store.call, name, "KV/Range", rpc.RangeRequest(key=b"k"), rpc.RangeResponse))
+                await until(partial(has_applied, name, max(revisions.values())))
             await wait_for_writes()
             is_upgraded = True
         stored = await client.range(prefix="key/")

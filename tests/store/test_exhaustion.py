@@ -14,15 +14,17 @@ import pytest
 
 from minik8s.kit.crypto import tls
 from minik8s.kit.rpc import frames
+from minik8s.kit.time.clock import SystemClock
 from minik8s.store.client import AsyncStoreClient, OutcomeUnknown, StoreError
 from minik8s.store.client.operations import Get, Put
 from minik8s.store.errors import EtcdError
+from minik8s.store.services import read_budget
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.conformance.etcd.processes import open_channel
 from tests.helpers.factories import scenario
 from tests.helpers.waiting import until
 from tests.kit.rpc.peer import Peer
-from tests.store import sessions
+from tests.store import costly_requests, sessions
 from tests.store.serving import serving
 from tests.store.state import operations
 
@@ -51,8 +53,8 @@ async def test_too_large_a_response_is_refused_over_json():
 
 @scenario
 async def test_transaction_that_scans_the_same_keys_too_often_is_refused_before_the_log():
-    service = sessions.service(repeated_visits_max=20)
-    for number in range(10):
+    service = sessions.service(repeated_visits_max=200)
+    for number in range(100):
         await service.put(rpc.PutRequest(key=b"k%d" % number).SerializeToString())
     compare = rpc.Compare(key=b"k", range_end=b"l", result="GREATER")
     page = operations.get("k", range_end=b"l", count_only=True)
@@ -133,3 +135,51 @@ async def test_silent_connections_leave_descriptors_for_the_member(has_tls, tmp_
             assert not is_closed(clients[0])
             for _ in range(100):
                 stack.enter_context(socket.socket())
+
+
+@scenario
+async def test_streams_that_wait_to_send_a_large_event_share_it():
+    service = sessions.service()
+    for value in (b"x", b"y", b"z"):
+        await service.put(rpc.PutRequest(key=b"a", value=value * 1_400_000).SerializeToString())
+    responses = []
+    tracemalloc.start()
+    try:
+        for number in range(20):
+            stream = service.open_watch_stream()
+            stream.create_watcher(rpc.WatchCreateRequest(key=b"a", start_revision=3 + number % 2, prev_kv=True))
+            responses += stream.take_responses()
+        assert tracemalloc.get_traced_memory()[1] < 1_000_000
+    finally:
+        tracemalloc.stop()
+    [event] = rpc.WatchResponse.FromString(bytes(responses[-1])).events
+    assert (event.prev_kv.value, event.kv.value) == (b"y" * 1_400_000, b"z" * 1_400_000)
+
+
+@scenario
+async def test_long_read_is_refused_while_unsent_responses_hold_too_many_keys(monkeypatch):
+    monkeypatch.setattr(read_budget, "_WAIT_S", 0)
+    service = sessions.service(read_keys_max=500)
+    for number in range(300):
+        await service.put(rpc.PutRequest(key=b"k%d" % number, value=bytes(20)).SerializeToString())
+    request = rpc.RangeRequest(key=b"k", range_end=b"l").SerializeToString()
+    unsent = await service.range_in_pieces(request, "")
+    with pytest.raises(EtcdError, match="too many requests"):
+        await service.range(request)
+    assert await service.range(rpc.RangeRequest(key=b"k", range_end=b"l", limit=10).SerializeToString())
+    del unsent
+    assert rpc.RangeResponse.FromString(await service.range(request)).count == 300
+
+
+def test_copied_response_is_refused_until_an_unsent_one_is_freed():
+    budget = read_budget.ReadBudget(keys_max=500, clock=SystemClock())
+    unsent = budget.admit_copy(bytes(10_000))
+    with pytest.raises(EtcdError, match="too many requests"):
+        budget.admit_copy(bytes(10_000))
+    del unsent
+    assert bytes(budget.admit_copy(bytes(10_000))) == bytes(10_000)
+
+
+@pytest.mark.long
+def test_member_with_little_memory_survives_bursts_of_costly_requests(tmp_path):
+    asyncio.run(costly_requests.run(tmp_path, request_count=7 * 60, seed=1, burst=60))

@@ -84,7 +84,7 @@ class LocalWatch:
         return self
 
     async def __anext__(self) -> rpc_pb2.WatchResponse:
-        return rpc_pb2.WatchResponse.FromString(await anext(self._stream))
+        return rpc_pb2.WatchResponse.FromString(bytes(await anext(self._stream)))
 
     async def request_progress(self) -> None:
         """Request an empty response (watch_id -1), sent after all events up to the revision in its header."""

@@ -130,7 +130,7 @@ class Call:
 
     async def _deliver(self, *messages: bytes) -> None:
         for data in messages:
-            await self._receive(data)
+            await self._receive(bytes(data))
 
     async def _receive(self, data: bytes) -> None:
         self._world.fingerprint = zlib.crc32(data, self._world.fingerprint)
@@ -143,7 +143,7 @@ class Call:
         method = resolve(self)
         try:
             if isinstance(method, UnaryMethod):
-                await self.write(bytes(await method.call(self._requests.get_nowait(), self)))
+                await self.write(await method.call(self._requests.get_nowait(), self))
             else:
                 await method.call(self)
         except RpcError as error:

@@ -24,7 +24,7 @@ async def test_largest_puts_reach_a_watcher_within_the_default_limit_of_grpc():
         await store.put(rpc.PutRequest(key=key, value=bytes(size_bytes)).SerializeToString())
     stream = store.open_watch_stream()
     stream.create_watcher(rpc.WatchCreateRequest(key=b"a", range_end=b"c", start_revision=3, prev_kv=True))
-    responses = stream.take_responses() + stream.take_responses()
+    responses = list(map(bytes, stream.take_responses() + stream.take_responses()))
     assert max(map(len, responses)) <= 4 << 20
     assert [event.kv.key for data in responses for event in rpc.WatchResponse.FromString(data).events] == [b"b", b"a"]
 

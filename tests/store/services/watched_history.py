@@ -38,7 +38,7 @@ class WatchedHistory:
         (stream or self.stream).create_watcher(request)
 
     def take(self, stream: WatchStream | None = None) -> list[rpc.WatchResponse]:
-        return [rpc.WatchResponse.FromString(response) for response in (stream or self.stream).take_responses()]
+        return [rpc.WatchResponse.FromString(bytes(response)) for response in (stream or self.stream).take_responses()]
 
 
 def events(responses) -> list[tuple[str, str, int]]:

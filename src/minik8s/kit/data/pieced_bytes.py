@@ -1,10 +1,12 @@
 """Long byte strings that consist of pieces which exist anyway, and so take little memory until they are read."""
 
+from collections.abc import Iterable
+
 
 class PiecedBytes:
     """A byte string that refers to its pieces. `bytes` joins them all, and a `PieceReader` only those that it needs."""
 
-    __slots__ = ("pieces", "size_bytes")
+    __slots__ = ("__weakref__", "pieces", "size_bytes")
 
     def __init__(self, pieces: list[bytes], size_bytes: int) -> None:
         self.pieces = pieces
@@ -22,6 +24,7 @@ class PieceReader:
 
     def __init__(self, data: bytes | PiecedBytes) -> None:
         self.remaining_bytes = len(data)
+        self._data = data  # Its owner may count it until it is freed.
         self._pieces = iter((data,) if isinstance(data, bytes) else data.pieces)
         self._rest: bytes | memoryview = b""  # of the piece in which the last read has ended
 
@@ -39,3 +42,16 @@ class PieceReader:
         parts.append(last[:room_bytes])
         self._rest = last[room_bytes:]
         return b"".join(parts)
+
+
+def concatenate(parts: Iterable[bytes | PiecedBytes]) -> PiecedBytes:
+    """Return the parts as one byte string, without a copy of their bytes."""
+    pieces: list[bytes] = []
+    size_bytes = 0
+    for part in parts:
+        size_bytes += len(part)
+        if isinstance(part, PiecedBytes):
+            pieces += part.pieces
+        else:
+            pieces.append(part)
+    return PiecedBytes(pieces, size_bytes)

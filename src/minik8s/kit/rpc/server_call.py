@@ -6,7 +6,7 @@ call only for the metadata, address and certificate of the client.
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
 from typing import Any, Protocol
 
 from minik8s.kit.data.pieced_bytes import PiecedBytes, PieceReader
@@ -124,7 +124,7 @@ class ServerCall:
         """Sends the response headers, so that the client knows that the call was accepted before the first message."""
         self.send_pending()
 
-    async def write(self, message: bytes, *following: bytes) -> None:
+    async def write(self, message: bytes | PiecedBytes, *following: bytes) -> None:
         """Sends a message, or several small ones. Returns when the client and the network accept more data.
 
         Only one task may write at a time.
@@ -143,7 +143,7 @@ class ServerCall:
             self._drained = asyncio.get_running_loop().create_future()
             await self._drained
 
-    def try_write(self, messages: list[bytes], bytes_max: float) -> bool:
+    def try_write(self, messages: Sequence[bytes | PiecedBytes], bytes_max: float) -> bool:
         """Sends further messages if they fit into `bytes_max` and one frame, and nothing has to wait for them.
 
         Otherwise it sends none of them, and returns False.
@@ -152,7 +152,9 @@ class ServerCall:
         if not self._has_sent_headers or self._trailers or size_bytes > bytes_max or not self._take_window(size_bytes):
             return False
         self._statistics.sent_bytes += size_bytes - PREFIX_BYTES * len(messages)
-        frame = frames.encode_frame(frames.DATA, 0, self.stream_id, b"".join(map(with_length_prefix, messages)))
+        frame = frames.encode_frame(
+            frames.DATA, 0, self.stream_id, b"".join([length_prefix(message) + bytes(message) for message in messages])
+        )
         if len(self._connection.calls) == 1 or len(messages) > _FLUSHED_MESSAGES:
             self._write_buffer.send_now(frame)
         else:

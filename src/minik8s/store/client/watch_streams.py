@@ -99,7 +99,8 @@ class SharedWatchStream:
     def remove_watch(self, watch: "_SharingWatch", reason: Exception) -> None:
         with self._lock:
             watch.end(reason)
-            if watch.id is not None and self._open.pop(watch.id, None):
+            if watch.id in self._open:
+                del self._open[watch.id]
                 self._cancel_at_member(watch.id)
             if not self._open and all(other.has_ended for other in self._opening):
                 self.end(CallFailure(*_CANCELLED))

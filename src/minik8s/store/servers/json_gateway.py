@@ -167,7 +167,7 @@ class _JsonMethod:
 
         if not messages and self._request_type is rpc_pb2.SnapshotRequest:
             messages = [b""]  # It has no fields, so clients may send no body.
-        stream = _JsonStream(request, metadata, messages, self._response_type, self._statistics)
+        stream = _JsonStream(request, metadata, messages, self._response_type, self._statistics, self._turns)
         return await self._serve_stream(method, stream)
 
     async def _serve_unary(self, method: UnaryMethod, call: "_JsonCall", message: bytes) -> web.StreamResponse:
@@ -175,8 +175,7 @@ class _JsonMethod:
             response = await method.call(message, cast(ServerCall, call))
         self._statistics.sent_bytes += len(response)
         async with self._turns.take(len(response)):
-            joined = response if isinstance(response, bytes) else await _join(response)
-            return await _respond(call.request, await _json_pieces(self._response_type, joined))
+            return await _respond(call.request, await _json_pieces(self._response_type, await _join(response)))
 
     async def _serve_stream(self, method: StreamingMethod, stream: "_JsonStream") -> web.StreamResponse:
         try:
@@ -213,6 +212,7 @@ class _JsonStream(_JsonCall):
     messages: list[bytes]
     response_type: type[Message]
     statistics: MethodStatistics
+    turns: _ConversionTurns
     response: web.StreamResponse = dataclasses.field(init=False)
 
     def __post_init__(self) -> None:
@@ -230,17 +230,18 @@ class _JsonStream(_JsonCall):
         """Return False, as writing to an HTTP client may have to wait."""
         return False
 
-    async def write(self, *messages: bytes) -> None:
+    async def write(self, *messages: bytes | PiecedBytes) -> None:
         self.statistics.sent_bytes += sum(map(len, messages))
         if self.response_type is rpc_pb2.SnapshotResponse:
-            messages = tuple(_split_backup_responses(messages))
+            messages = tuple(_split_backup_responses(map(bytes, messages)))
         try:
             if not self.response.prepared:
                 await self.response.prepare(self.request)
             for message in messages:
-                pieces = await _json_pieces(self.response_type, message)
-                # As in etcd, a message is one HTTP chunk, because some clients parse each chunk by itself.
-                await _write_pieces(self.response, [b"".join([b'{"result":', *pieces, b"}\n"])])
+                async with self.turns.take(len(message)):
+                    pieces = await _json_pieces(self.response_type, await _join(message))
+                    # As in etcd, a message is one HTTP chunk, because some clients parse each chunk by itself.
+                    await _write_pieces(self.response, [b"".join([b'{"result":', *pieces, b"}\n"])])
         except ConnectionError as error:
             raise RpcError(StatusCode.CANCELLED, "the client has gone") from error
 
@@ -311,8 +312,8 @@ async def _write_pieces(response: web.StreamResponse, pieces: list[bytes]) -> No
         await asyncio.sleep(0)  # Let other tasks run, as a write to a fast client never waits.
 
 
-async def _join(response: PiecedBytes) -> bytes:
-    if is_large(len(response)):
+async def _join(response: bytes | PiecedBytes) -> bytes:
+    if isinstance(response, PiecedBytes) and is_large(len(response)):
         return await asyncio.to_thread(finish, join_steps(response.pieces))
     return bytes(response)
 

@@ -35,6 +35,7 @@ from minik8s.store.services.callers import Caller
 from minik8s.store.services.concurrency import ElectionService, LockService
 from minik8s.store.services.maintenance import MaintenanceService
 from minik8s.store.services.membership import ClusterMembershipService
+from minik8s.store.services.read_budget import ReadBudget
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.sessions import SessionService
 from minik8s.store.state import commands
@@ -57,6 +58,12 @@ _WRITES = {
     "/etcdserverpb.Lease/LeaseRevoke": commands.LEASE_REVOKE,
 }
 """The calls that can carry a write id, with which a retry is applied only once, and their commands."""
+_COPYING_READS = (
+    "/etcdserverpb.Lease/LeaseTimeToLive",
+    "/etcdserverpb.Lease/LeaseLeases",
+    "/v3electionpb.Election/Leader",
+)
+"""The calls without an effect whose responses can be large copies."""
 
 _EncodedHandler = Callable[[bytes, Caller], Awaitable[Body]]
 _TypedCalls = dict[str, tuple[type[Message], Handler]]
@@ -95,6 +102,8 @@ class StoreMethodTable:
         unary_calls = dict(key_calls)
         for path, (request_type, handler) in typed_calls.items():
             unary_calls[path] = _serialized_handler(request_type, handler)
+        for path in _COPYING_READS:
+            unary_calls[path] = _within_budget(unary_calls[path], service.read_budget)
 
         bytes_max = service.config.response_bytes_max
         self._methods = _streaming_and_health_methods(service, guard, maintenance, election)
@@ -264,6 +273,13 @@ def _serialized_handler(request_type: type[Message], handler: Handler) -> _Encod
     async def serve(request: bytes, caller: Caller) -> bytes:
         response = await handler(protobuf_encoding.decode(request_type, request), caller)
         return response.SerializeToString()
+
+    return serve
+
+
+def _within_budget(handler: _EncodedHandler, budget: ReadBudget) -> _EncodedHandler:
+    async def serve(request: bytes, caller: Caller) -> Body:
+        return budget.admit_copy(bytes(await handler(request, caller)))
 
     return serve
 

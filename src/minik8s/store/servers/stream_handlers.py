@@ -18,6 +18,7 @@ from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.watch_permissions import WatchPermissions
 from minik8s.store.services.watch_stream import WatchStream
 from minik8s.store.state.key_versions import FROM_KEY
+from minik8s.store.state.response_body import Body
 from minik8s.wire.etcd import rpc_pb2
 
 HAS_LEADER = ("hasleader", "true")
@@ -47,7 +48,7 @@ class BidiStreamHandlers:
         failure: EtcdError | None = None
         bytes_max = self._service.config.response_bytes_max
 
-        def try_send(responses: list[bytes]) -> bool:
+        def try_send(responses: list[Body]) -> bool:
             return not permissions.is_check_due() and call.try_write(responses, bytes_max)
 
         self._fan_out.add_stream(stream, try_send)

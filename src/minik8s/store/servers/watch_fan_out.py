@@ -9,8 +9,9 @@ from collections.abc import Callable
 from functools import partial
 
 from minik8s.store.services.watch_stream import SharedReads, WatchStream
+from minik8s.store.state.response_body import Body
 
-_TrySend = Callable[[list[bytes]], bool]
+_TrySend = Callable[[list[Body]], bool]
 
 
 class WatchFanOut:

@@ -135,7 +135,7 @@ class LockQueues:
             for key in keys:
                 stream.create_watcher(rpc_pb2.WatchCreateRequest(key=key, filters=[rpc_pb2.WatchCreateRequest.NOPUT]))
             async for encoded in stream:
-                response = rpc_pb2.WatchResponse.FromString(encoded)
+                response = rpc_pb2.WatchResponse.FromString(bytes(encoded))
                 if response.events or response.canceled:
                     return
         finally:
@@ -251,7 +251,7 @@ class ElectionService:
         leader = None
         read_revision = 0  # The leader was last read at this revision, so events up to it tell nothing new.
         async for encoded in stream:
-            response = rpc_pb2.WatchResponse.FromString(encoded)
+            response = rpc_pb2.WatchResponse.FromString(bytes(encoded))
             if response.canceled:
                 stream.create_watcher(watch_request)
             elif response.created:

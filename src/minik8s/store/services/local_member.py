@@ -13,6 +13,7 @@ from minik8s.store.raft import errors as raft
 from minik8s.store.raft.life import CallKind
 from minik8s.store.services.callers import Caller, CallerIdentifier
 from minik8s.store.services.consensus_errors import to_etcd_error
+from minik8s.store.services.read_budget import ReadBudget
 from minik8s.store.services.response_headers import ResponseHeaderEncoder
 from minik8s.store.services.service_config import ServiceConfig
 from minik8s.store.state import snapshot
@@ -47,6 +48,7 @@ class LocalMember:
             accepts_certificates=config.accepts_certificate_users,
         )
         self.step_runner = StepRunner(clock, duty=config.step_duty, activity=self.activity)
+        self.read_budget = ReadBudget(config.read_keys_max, clock)
         self._headers = ResponseHeaderEncoder()
         self._call_count = 0
 

@@ -2,7 +2,8 @@
 
 import asyncio
 import zlib
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing, asynccontextmanager
 
 from minik8s.kit.process.log import get_logger
 from minik8s.store import protobuf_encoding
@@ -16,6 +17,8 @@ from minik8s.store.steps import Steps, in_parts, pause_after, sort_steps
 from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger(__name__)
+
+_KEYS_FOR_BUFFERS = 100_000  # The buffers of a hash or a backup take as much memory as a read of so many keys.
 
 
 class MaintenanceService:
@@ -83,6 +86,20 @@ class MaintenanceService:
         return rpc_pb2.HashResponse(header=key_hash.header, hash=crc)
 
     async def hash_kv(self, request: rpc_pb2.HashKVRequest) -> rpc_pb2.HashKVResponse:
+        async with self._room_for_all_keys():
+            return await self._hash_kv(request)
+
+    @asynccontextmanager
+    async def _room_for_all_keys(self) -> AsyncIterator[None]:
+        budget = self._service.read_budget
+        key_count = self._service.mvcc.key_count + _KEYS_FOR_BUFFERS
+        await budget.take(key_count)
+        try:
+            yield
+        finally:
+            budget.give_back(key_count)
+
+    async def _hash_kv(self, request: rpc_pb2.HashKVRequest) -> rpc_pb2.HashKVResponse:
         mvcc = self._service.mvcc
         response = rpc_pb2.HashKVResponse(
             header=self._service.response_header(mvcc.revision),
@@ -101,6 +118,11 @@ class MaintenanceService:
 
         The remaining size is an estimate, and 0 only in the last piece. So each piece waits until the next one exists.
         """
+        async with self._room_for_all_keys(), aclosing(self._stream_backup()) as responses:
+            async for response in responses:
+                yield response
+
+    async def _stream_backup(self) -> AsyncGenerator[rpc_pb2.SnapshotResponse, None]:
         service = self._service
         unconfirmed = await self._confirm_state()
         if unconfirmed:

@@ -13,7 +13,9 @@ for keys: the server decides who may make them.
 """
 
 import random
+from collections.abc import Awaitable, Callable
 from contextlib import closing
+from functools import partial
 
 from minik8s.kit.time.clock import Clock
 from minik8s.store import protobuf_encoding
@@ -36,6 +38,7 @@ from minik8s.store.services.callers import ANONYMOUS, Caller, IdentifiedWrite
 from minik8s.store.services.consensus_errors import convert_consensus_errors, to_etcd_error
 from minik8s.store.services.lease_timers import LeaseTimers
 from minik8s.store.services.local_member import LocalMember
+from minik8s.store.services.read_budget import FREE_KEYS
 from minik8s.store.services.service_config import ServiceConfig
 from minik8s.store.services.watch import WatchHub
 from minik8s.store.services.watch_stream import WatchStream
@@ -106,6 +109,22 @@ class KvWatchLeaseService(LocalMember):
     async def range_in_pieces(self, request: bytes, caller: Caller) -> Body:
         decoded = protobuf_encoding.decode(rpc_pb2.RangeRequest, request)
         request_validation.check_range(decoded)
+        is_small = not decoded.range_end or self.mvcc.key_count <= FREE_KEYS
+        key_count = 0 if is_small else long_reads.count_visits(self.mvcc, decoded)
+        if key_count <= FREE_KEYS:
+            return await self._range(decoded, caller)
+        return await self._read_within_budget(partial(self._range, decoded, caller), key_count)
+
+    async def _read_within_budget(self, read: Callable[[], Awaitable[Body]], key_count: int) -> Body:
+        await self.read_budget.take(key_count)
+        try:
+            response = await read()
+        finally:
+            self.read_budget.give_back(key_count)
+        self.read_budget.count_until_freed(response)
+        return response
+
+    async def _range(self, decoded: rpc_pb2.RangeRequest, caller: Caller) -> Body:
         if decoded.serializable:
             await self.admit(CallKind.LOCAL_READ)
         else:
@@ -127,7 +146,7 @@ class KvWatchLeaseService(LocalMember):
         await self.run_steps(long_reads.range_steps(self.mvcc, request, body))
         return _finish_read(body)
 
-    async def _read_only_txn(self, request: rpc_pb2.TxnRequest, caller: Caller) -> ApplyResult:
+    async def _read_only_txn(self, request: rpc_pb2.TxnRequest, caller: Caller) -> Body:
         if txn.is_serializable(request):
             await self.admit(CallKind.LOCAL_READ)
         else:
@@ -142,7 +161,7 @@ class KvWatchLeaseService(LocalMember):
 
         revision = self.mvcc.revision
         body = await self._execute_read_only_txn(request)
-        return ApplyResult(revision, body)
+        return self.encode_response(ApplyResult(revision, body))
 
     async def _execute_read_only_txn(self, request: rpc_pb2.TxnRequest) -> Body:
         """Execute a read-only transaction at once. If that takes too long, start it again in steps.
@@ -187,18 +206,24 @@ class KvWatchLeaseService(LocalMember):
     async def txn_in_pieces(self, request: bytes, caller: Caller) -> Body:
         decoded = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
         request_validation.check_txn(decoded, self.config.operations_max)
-        await self._check_visits(decoded, len(request), caller)
+        key_count = txn.count_visits(self.mvcc, decoded)
         if txn.is_read_only(decoded):
-            result = await self._read_only_txn(decoded, caller)
+            execute = partial(self._read_only_txn, decoded, caller)
         else:
-            result = await self._propose_puts(commands.TXN + request, caller, txn.kept_value_keys(decoded))
+            execute = partial(self._writing_txn, decoded, request, caller)
+        if key_count <= FREE_KEYS:
+            return await execute()
+        await self._check_visits(decoded, key_count, caller)
+        return await self._read_within_budget(execute, key_count)
+
+    async def _writing_txn(self, decoded: rpc_pb2.TxnRequest, request: bytes, caller: Caller) -> Body:
+        result = await self._propose_puts(commands.TXN + request, caller, txn.kept_value_keys(decoded))
         return self.encode_response(result)
 
-    async def _check_visits(self, request: rpc_pb2.TxnRequest, size_bytes: int, caller: Caller) -> None:
+    async def _check_visits(self, request: rpc_pb2.TxnRequest, key_count: int, caller: Caller) -> None:
         """Raise EtcdError for a transaction that scans the same keys very often, which all writes would wait for."""
-        key_count = self.mvcc.key_count
-        visits_max = key_count + self.config.repeated_visits_max
-        if size_bytes * key_count <= visits_max or txn.count_visits(self.mvcc, request) <= visits_max:
+        visits_max = self.mvcc.key_count + self.config.repeated_visits_max
+        if key_count <= visits_max:
             return
         await self.read_index()
         if self.auth.is_enabled:  # The error tells how many keys there are.

@@ -27,6 +27,7 @@ class ServiceConfig(msgspec.Struct, frozen=True):
     password_cost: int = passwords.COST
     response_bytes_max: int = response_body.BYTES_MAX
     repeated_visits_max: int = 1_000_000  # A transaction may compare and read so many more keys than the store has.
+    read_keys_max: int = 5_000_000  # of all long reads in progress, and their unsent responses
     index_quota_bytes_min: int = 256 << 20  # The index of the versions may be as large as the quota, or as this.
     watchers_max: int = 1_000_000  # on one member
     leases_max: int = 1_000_000  # Grants that are in flight can exceed it.

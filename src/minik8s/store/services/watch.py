@@ -16,6 +16,7 @@ from minik8s.store.services.range_index import KeyRange, RangeIndex
 from minik8s.store.services.watch_events import WatchEventReader
 from minik8s.store.state.key_versions import KeyVersion, in_range
 from minik8s.store.state.mvcc import Mvcc
+from minik8s.store.state.response_body import Body
 
 
 @dataclass(slots=True, eq=False)
@@ -113,7 +114,7 @@ class WatchHub:
         """Forget a closed stream. Its watchers are removed separately."""
         self._waiting_streams.discard(stream)
 
-    def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> bytes:
+    def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> Body:
         """Return the event of a change, which is encoded once for all streams."""
         return self.events.encoded_event(record, prev_kv=prev_kv)
 

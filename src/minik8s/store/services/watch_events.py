@@ -8,14 +8,18 @@ from array import array
 from bisect import bisect_left
 from collections.abc import Sequence
 from contextlib import nullcontext
-from typing import Protocol
+from typing import Protocol, cast
 
 from minik8s.kit.data.bounded_cache import BoundedCache, SizeLimitedCache
+from minik8s.kit.data.pieced_bytes import concatenate
 from minik8s.store import protobuf_encoding
 from minik8s.store.state.key_versions import FROM_KEY, KeyVersion
 from minik8s.store.state.mvcc import Mvcc
+from minik8s.store.state.response_body import Body
 from minik8s.store.steps import Steps, in_parts
 
+COPIED_BYTES_MAX = 32 << 10
+"""A larger event or response refers to its parts, as thousands of streams may wait to send it."""
 _CACHED_EVENTS_BYTES = 4 << 20
 _CACHE_ENTRY_BYTES = 1024  # for the entry itself, and the version that it keeps in memory
 _SCANNED_CHANGES_MAX = 32  # of one revision; more are searched in the order of their keys
@@ -49,7 +53,7 @@ class WatchEventReader:
         self.changes_read = 0
         """How many changes of large revisions all streams have read since the last commit, or since a stream paused."""
 
-    def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> bytes:
+    def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> Body:
         """Encode the Event of a change as an element of WatchResponse.events."""
         if encoded := self._encoded_events.get((record, prev_kv)):
             return encoded
@@ -76,7 +80,7 @@ class WatchEventReader:
         self.changes_read += last - first
         return order[first:last]
 
-    def encode_steps(self, watcher: EventFilter) -> Steps[list[bytes]]:
+    def encode_steps(self, watcher: EventFilter) -> Steps[list[Body]]:
         """Encode the events of the watcher's next revision in steps. A compaction between the steps changes nothing.
 
         This is for revisions with too many events for the cache. Unless the watcher wants fragments, the events of one
@@ -86,7 +90,7 @@ class WatchEventReader:
         changes = self._mvcc.changes_at(revision)
         has_previous = watcher.prev_kv and revision > self._mvcc.compact_revision
         positions = self.candidate_positions(watcher, revision)
-        encoded: list[bytes] = []
+        encoded: list[Body] = []
         # Any pin keeps the versions that all keys have now. Only previous values need them.
         pinning = self._mvcc.pin_range(b"", b"") if has_previous else nullcontext()
         with pinning as pin:
@@ -101,7 +105,7 @@ class WatchEventReader:
                 if watcher.fragment:
                     encoded += events
                 elif events:
-                    encoded.append(b"".join(events))
+                    encoded.append(_join_small(events))
                 yield
         return encoded
 
@@ -126,7 +130,22 @@ def _positions_by_key(changes: Sequence[KeyVersion]) -> Sequence[int]:
     return array("I", sorted(positions, key=keys.__getitem__))
 
 
-def _event_field(record: KeyVersion, previous: KeyVersion | None) -> bytes:
+def _join_small(events: list[Body]) -> Body:
+    joined = concatenate(events)
+    return bytes(joined) if len(joined.pieces) == len(events) else joined
+
+
+def _large_event_field(record: KeyVersion, previous: KeyVersion | None) -> Body:
+    parts = [protobuf_encoding.integer_field(_EVENT_TYPE_FIELD, not record.version), record.framed]
+    if previous:
+        tag = protobuf_encoding.renumber_field(_EVENT_PREV_KV_FIELD, b"")
+        parts += [tag, cast(bytes, memoryview(previous.framed)[len(tag) :])]
+    return concatenate([protobuf_encoding.field_prefix(_RESPONSE_EVENTS_FIELD, sum(map(len, parts))), *parts])
+
+
+def _event_field(record: KeyVersion, previous: KeyVersion | None) -> Body:
+    if len(record.framed) > COPIED_BYTES_MAX or (previous and len(previous.framed) > COPIED_BYTES_MAX):
+        return _large_event_field(record, previous)
     is_deletion = not record.version
     event = protobuf_encoding.integer_field(_EVENT_TYPE_FIELD, is_deletion) + record.framed
     if previous:
@@ -134,5 +153,5 @@ def _event_field(record: KeyVersion, previous: KeyVersion | None) -> bytes:
     return protobuf_encoding.message_field(_RESPONSE_EVENTS_FIELD, event)
 
 
-def _new_event_cache() -> SizeLimitedCache[tuple[KeyVersion, bool], bytes]:
+def _new_event_cache() -> SizeLimitedCache[tuple[KeyVersion, bool], Body]:
     return SizeLimitedCache(_CACHED_EVENTS_BYTES, lambda _, encoded: len(encoded) + _CACHE_ENTRY_BYTES)

@@ -12,12 +12,16 @@ from asyncio import Event, sleep
 from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterator
 from functools import partial
+from typing import cast
 
+from minik8s.kit.data.pieced_bytes import concatenate
 from minik8s.store import protobuf_encoding
 from minik8s.store.errors import COMPACTED, EtcdError
 from minik8s.store.services.watch import Watcher, WatchHub
+from minik8s.store.services.watch_events import COPIED_BYTES_MAX
 from minik8s.store.state.key_versions import FROM_KEY
-from minik8s.store.steps import Steps, finish, in_parts, join_steps, pause_after
+from minik8s.store.state.response_body import Body
+from minik8s.store.steps import Steps, finish, in_parts, pause_after
 from minik8s.wire.etcd import rpc_pb2
 
 _REPLIES_MAX = 128
@@ -26,7 +30,7 @@ _VISITS_PER_TURN = 10_000  # revisions or changes that are read before others ge
 _EVENTS_AT_ONCE_MAX = 10_000  # of one revision; more are encoded in steps
 _RESPONSE_BYTES = 1 << 20  # No further revision is added to a response beyond this size.
 _TAKE_BYTES = 4 << 20  # `take_responses` serves no further watcher beyond this size.
-_HistoryRead = tuple[list[bytes], int, int]  # the events for one response, their size, and the revision after them
+_HistoryRead = tuple[list[Body], int, int]  # the events for one response, their size, and the revision after them
 
 # Encoded fields of WatchResponse.
 _NO_WATCH_ID = protobuf_encoding.integer_field(2, -1)  # The response is about all watchers, or about none.
@@ -67,11 +71,11 @@ class WatchStream:
         self._next_id = 0
         self._behind: dict[Watcher, None] = {}  # an ordered set of the watchers with unsent events, in order of turn
         # A long read encodes one revision with very many events, in steps. Only one runs, which limits the memory.
-        self._long_read: Iterator[list[bytes] | None] | None = None
+        self._long_read: Iterator[list[Body] | None] | None = None
         self._long_readers: dict[Watcher, None] = {}  # an ordered set of the watchers that wait for it
 
         self._replies: deque[bytes] = deque()
-        self._outgoing: deque[bytes] = deque()
+        self._outgoing: deque[Body] = deque()
         self._is_progress_requested = False
         self._error: EtcdError | None = None
         self._is_closed = False
@@ -174,7 +178,7 @@ class WatchStream:
     def __aiter__(self) -> "WatchStream":
         return self
 
-    async def __anext__(self) -> bytes:
+    async def __anext__(self) -> Body:
         """Return the next response. Raises StopAsyncIteration after `close`, and EtcdError after `fail`."""
         while not self._outgoing:
             if self._behind and self._hub.events.changes_read > _VISITS_PER_TURN:
@@ -202,7 +206,7 @@ class WatchStream:
                 self._is_reader_waiting = False
         return self._outgoing.popleft()
 
-    def send_or_wake(self, try_send: Callable[[list[bytes]], bool], reads: SharedReads) -> None:
+    def send_or_wake(self, try_send: Callable[[list[Body]], bool], reads: SharedReads) -> None:
         """Offer new events to `try_send` if the reader has nothing that precedes them, and wake it for the rest."""
         if self._is_reader_waiting and not self._ready.is_set() and not self._hub.events.changes_read:
             responses = self.take_responses(reads)
@@ -217,12 +221,12 @@ class WatchStream:
         outgoing = self._outgoing
         while outgoing and len(outgoing[0]) <= room_bytes:
             room_bytes -= len(outgoing[0])
-            following.append(outgoing.popleft())
+            following.append(bytes(outgoing.popleft()))
         return following
 
-    def take_responses(self, reads: SharedReads | None = None) -> list[bytes]:
+    def take_responses(self, reads: SharedReads | None = None) -> list[Body]:
         """Return the responses to send now: replies first, then one for each watcher that is behind, then progress."""
-        responses: list[bytes] = []
+        responses: list[Body] = []
         if self._replies:
             responses += self._replies
             self._replies.clear()
@@ -247,7 +251,7 @@ class WatchStream:
             responses += self._take_progress_notification()
         return responses
 
-    def _take_progress_notification(self) -> list[bytes]:
+    def _take_progress_notification(self) -> list[Body]:
         """Return the notification, unless it would set back a watcher that starts at a future revision."""
         next_revision = self._hub.mvcc.revision + 1
         if any(watcher.next_revision > next_revision for watcher in self._watchers.values()):
@@ -264,7 +268,7 @@ class WatchStream:
     def revision_committed(self, revision: int) -> None:
         self._ready.set()
 
-    def _sync_watcher(self, watcher: Watcher, reads: SharedReads) -> list[bytes]:
+    def _sync_watcher(self, watcher: Watcher, reads: SharedReads) -> list[Body]:
         """Read the history for one watcher. It is no longer behind when it has reached the current revision."""
         mvcc = self._hub.mvcc
         if watcher.next_revision < mvcc.compact_revision:
@@ -288,7 +292,7 @@ class WatchStream:
         watcher.is_idle = False
         if watcher.fragment and size_bytes > self._fragment_bytes:
             return finish(self._encode_fragments(watcher, events))
-        return [b"".join([reads.header, watcher.encoded_id, *events])]
+        return [_join([reads.header, watcher.encoded_id, *events], size_bytes)]
 
     def _move_watcher(self, watcher: Watcher, next_revision: int) -> None:
         """End the turn of a watcher. If it is still behind, it goes to the end of the line."""
@@ -302,7 +306,7 @@ class WatchStream:
     def _read_history(self, watcher: Watcher) -> _HistoryRead:
         """Read the events for one response. Stops before a revision that has too many for one step."""
         mvcc = self._hub.mvcc
-        events: list[bytes] = []
+        events: list[Body] = []
         revisions_with_events = 0
         size_bytes = 0
         visited_changes = 0
@@ -334,7 +338,7 @@ class WatchStream:
             revision += 1
         return events, size_bytes, revision
 
-    def _read_large_revision(self, watchers: list[Watcher]) -> Iterator[list[bytes] | None]:
+    def _read_large_revision(self, watchers: list[Watcher]) -> Iterator[list[Body] | None]:
         """Yield the responses of each watcher for its next revision, and None between the steps that make them."""
         events = yield from self._hub.events.encode_steps(watchers[0])
         for watcher in watchers:
@@ -343,8 +347,7 @@ class WatchStream:
                 responses = yield from self._encode_fragments(watcher, events)
             elif events:
                 parts = [self._encode_response(watcher.encoded_id), *events]
-                response = yield from join_steps(parts)
-                responses = [response]
+                responses = [_join(parts, sum(map(len, events)))]
             if watcher in self._long_readers:  # Otherwise it was cancelled meanwhile.
                 if events:
                     watcher.is_idle = False
@@ -357,21 +360,21 @@ class WatchStream:
         if not self._long_readers:
             self._long_read = None
 
-    def _encode_fragments(self, watcher: Watcher, events: list[bytes]) -> Steps[list[bytes]]:
+    def _encode_fragments(self, watcher: Watcher, events: list[Body]) -> Steps[list[Body]]:
         prefix = self._encode_response(watcher.encoded_id)
-        responses: list[bytes] = []
-        fragment: list[bytes] = []
+        responses: list[Body] = []
+        fragment: list[Body] = []
         room_bytes = self._fragment_bytes
         for part in in_parts(events):
             for event in part:
                 if fragment and len(event) > room_bytes:
-                    responses.append(b"".join([prefix, _FRAGMENT, *fragment]))
+                    responses.append(_join([prefix, _FRAGMENT, *fragment], self._fragment_bytes - room_bytes))
                     fragment = []
                     room_bytes = self._fragment_bytes
                 fragment.append(event)
                 room_bytes -= len(event)
             yield from pause_after(part)
-        return [*responses, b"".join([prefix, *fragment])]
+        return [*responses, _join([prefix, *fragment], self._fragment_bytes - room_bytes)]
 
     def _refuse_watch(self, reason: str) -> None:
         cancel_reason = protobuf_encoding.message_field(_CANCEL_REASON_FIELD, reason.encode())
@@ -389,3 +392,8 @@ class WatchStream:
         self._leave_long_read(watcher)
         self._behind.pop(watcher, None)
         self._hub.remove_watcher(watcher)
+
+
+def _join(parts: list[Body], events_bytes: int) -> Body:
+    """Return a response. If its events are small together, none of them is in pieces."""
+    return b"".join(cast("list[bytes]", parts)) if events_bytes <= COPIED_BYTES_MAX else concatenate(parts)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 from operator import attrgetter
 from typing import Any
 
-from minik8s.kit.data.pieced_bytes import PiecedBytes
+from minik8s.kit.data.pieced_bytes import PiecedBytes, concatenate
 from minik8s.store import protobuf_encoding
 from minik8s.store.state.key_versions import KeyVersion
 from minik8s.store.state.mvcc import Mvcc
@@ -35,7 +35,8 @@ def read_one_key(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> Body:
     """
     if not _is_plain_get(request):
         records, ending = select_records(mvcc, request)
-        return b"".join([*encode_each(records, request), ending])
+        body = concatenate([*encode_each(records, request), ending])
+        return bytes(body) if len(body) <= JOINED_BYTES_MAX else body
     record = mvcc.get(request.key, mvcc.resolve_revision(request.revision))
     if record is None:
         return b""
