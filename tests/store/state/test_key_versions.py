@@ -1,17 +1,7 @@
 """What a snapshot of the keys holds while the keys change."""
 
 from minik8s.store.state.key_versions import MvccSnapshot
-from minik8s.store.steps import finish
 from tests.store.state.machines import delete, machine_after, put
-
-
-def test_detached_snapshot_gets_no_later_versions():
-    machine = machine_after(put(b"a"), put(b"b"))
-    mvcc = machine.space.mvcc
-    pin, expected = mvcc.snapshot(), [[mvcc.get(b"a")], [mvcc.get(b"b")]]
-    finish(pin.detach_steps())
-    machine.apply(delete(b"a", b"z"))
-    assert pin.versions == expected
 
 
 def test_older_versions_leave_out_what_is_compacted_but_not_yet_purged():

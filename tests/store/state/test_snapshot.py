@@ -3,6 +3,7 @@
 import contextlib
 import gc
 import random
+import sys
 
 import msgspec
 import pytest
@@ -12,8 +13,9 @@ from hypothesis import strategies as st
 from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.store.services.watch import Watcher, WatchHub
 from minik8s.store.state import commands
-from minik8s.store.state.snapshot import SnapshotUnreadable, encode_state
+from minik8s.store.state.snapshot import SnapshotUnreadable, encode_detached_state
 from minik8s.store.state.state_machine import StoreStateMachine
+from minik8s.store.steps import finish
 from minik8s.wire.etcd import rpc_pb2
 from tests.store.state.machines import (
     ADD_USERS,
@@ -195,16 +197,6 @@ def test_snapshot_holds_the_whole_state(log):
     assert (after.sessions.head, after.sessions.pin()) == (machine.sessions.head, machine.sessions.pin())
 
 
-def test_sessions_can_be_left_out_of_a_snapshot():
-    chunks = encode_state(machine_after(open_session(1), put(b"a")), with_sessions=False)
-    assert list(chunks) == list(machine_after(put(b"a")).snapshot())
-
-
-def test_snapshot_takes_its_keys_from_the_given_pin():
-    machine = machine_after(put(b"a"))
-    assert list(encode_state(StoreStateMachine(), machine.space.mvcc.snapshot())) == list(machine.snapshot())
-
-
 @pytest.mark.parametrize("kind", ["revisions", "old versions", "responses"])
 def test_large_items_are_spread_over_chunks(kind):
     machine, value = StoreStateMachine(), bytes(100_000)
@@ -239,3 +231,18 @@ def test_restore_leaves_the_garbage_collector_as_it_was(is_enabled, request):
     (gc.enable if is_enabled else gc.disable)()
     restored(StoreStateMachine().snapshot())
     assert gc.isenabled() is is_enabled
+
+
+def test_detached_state_has_no_sessions_and_keeps_no_later_version():
+    log = (put(b"a"), put(b"b"), compact(3))
+    machine = machine_after(open_session(1), *log)
+    steps, chunks = encode_detached_state(machine)
+    finish(steps)
+    machine.apply(put(b"a", b"later"))
+    later = machine.space.mvcc.get(b"a")
+    machine.apply(put(b"a"))
+    machine.apply(compact(5))
+    machine.apply(put(b"a"))
+    machine.apply(compact(6))
+    assert sys.getrefcount(later) == 2  # the variable, and the argument
+    assert list(chunks) == list(machine_after(*log).snapshot())

@@ -19,7 +19,7 @@ import msgspec
 
 from minik8s.kit.process import backup_formats, format_versions
 from minik8s.store.state.sessions import SessionTable
-from minik8s.store.state.snapshot import SnapshotUnreadable, encode_state
+from minik8s.store.state.snapshot import SnapshotUnreadable, encode_detached_state
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.store.steps import frame_in_pieces
 
@@ -88,10 +88,9 @@ def encode_backup(machine: StoreStateMachine, unconfirmed: UnconfirmedState | No
 
     Each piece takes a short time, and may be empty.
     """
-    snapshot = machine.space.mvcc.snapshot()
-    chunks = encode_state(machine, snapshot, with_sessions=False)
+    detach_steps, chunks = encode_detached_state(machine)
     # The reader may stall at any piece that has data, so the snapshot is detached from the live state first.
-    for _ in snapshot.detach_steps():
+    for _ in detach_steps:
         yield b""
     digest = hashlib.sha256()
     for data in _encode_chunks_as_frames(chunks, unconfirmed):

@@ -2,20 +2,19 @@
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
+from itertools import repeat
 from typing import NamedTuple
 
 import msgspec
 
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
 from minik8s.store.protobuf_encoding import integer_field, message_field
-from minik8s.store.steps import Steps
 from minik8s.wire.etcd import kv_pb2
 
 FROM_KEY = b"\0"
 """As a range_end: all keys from `key` on."""
 VERSION_OVERHEAD_BYTES = 400
 """The memory for the objects of a version that has a key and a revision to itself."""
-_COPIED_PER_STEP = 20_000
 
 
 class KeyVersion(msgspec.Struct, frozen=True, order=True, array_like=True, forbid_unknown_fields=True, gc=False):
@@ -111,15 +110,8 @@ class MvccSnapshot(NamedTuple):
     revision: int
     compact_revision: int
     first_batch: int  # the revision of `batches[0]`
-    versions: list[list[KeyVersion]]  # of each key; versions after `revision` may have been appended since
+    versions: list[list[KeyVersion]]  # of each key, unless none has an older version; later ones may be appended
     batches: list[tuple[KeyVersion, ...]]  # the changes of each revision
-
-    def detach_steps(self) -> Steps[None]:
-        """Copy the lists of versions. Later versions then stay out of them, and a compaction can free those."""
-        for start in range(0, len(self.versions), _COPIED_PER_STEP):
-            part = slice(start, start + _COPIED_PER_STEP)
-            self.versions[part] = map(list.copy, self.versions[part])
-            yield
 
     def older_versions(self) -> Iterator[KeyVersion]:
         """Yield the versions from before the first batch that are not compacted. A key has at most one."""
@@ -175,6 +167,15 @@ class PinnedRange:
         """Return the version of one of `keys` at `revision`, or None if it did not exist then."""
         versions = self._kept.get(key) or self._versions.get(key)
         return find_version(versions, revision) if versions else None
+
+    def only_values(self, keys: list[bytes], revision: int) -> list[bytes] | None:
+        """Return `encoded_versions` quickly if each key has one version, and that is a value; otherwise None."""
+        if self._kept:
+            return None
+        histories = list(map(self._versions.get, keys, repeat(())))  # A loop in C waits less for the memory.
+        records = [history[0] for history in histories if len(history) == 1]
+        values = [record.framed for record in records if record.version and record.mod_revision <= revision]
+        return values if len(values) == len(keys) else None
 
     def encoded_versions(self, keys: list[bytes], revision: int) -> Iterator[bytes]:
         """Yield the versions of some of `keys` up to `revision`, except those that were compacted at that moment."""

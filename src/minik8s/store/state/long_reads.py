@@ -89,7 +89,8 @@ def hash_steps(mvcc: Mvcc, revision: int) -> Steps[int]:
     crc = 0
     with mvcc.pin_range(b"", FROM_KEY) as pin:
         for keys in in_parts(pin.keys):
-            for encoded in in_parts(pin.encoded_versions(keys, revision)):
+            values = pin.only_values(keys, revision)
+            for encoded in [values] if values else in_parts(pin.encoded_versions(keys, revision)):
                 crc = yield from _crc_steps(encoded, crc)
                 yield from pause_after(encoded)
             yield

@@ -50,6 +50,7 @@ from minik8s.store.state.mvcc_loader import MvccLoader
 from minik8s.store.steps import Steps, finish, in_parts, pause_after
 from minik8s.wire.etcd import kv_pb2
 
+_FIRST_REVISION = 2  # with changes
 _PURGED_AT_ONCE = 2000  # versions; a few milliseconds
 
 
@@ -70,7 +71,7 @@ class Mvcc:
 
         # The index by revision.
         self._batches: list[tuple[KeyVersion, ...]] = []  # the changes of each revision
-        self._first_batch = 2  # the revision of _batches[0]
+        self._first_batch = _FIRST_REVISION  # the revision of _batches[0]
         self._pending: list[KeyVersion] = []  # the changes since the last commit
         self.hides_pending = False  # whether readers see the last revision, without `_pending`
 
@@ -362,7 +363,7 @@ class Mvcc:
             revision=self.revision,
             compact_revision=self.compact_revision,
             first_batch=self._first_batch,
-            versions=list(self._versions.values()),
+            versions=list(self._versions.values()) if self._first_batch > _FIRST_REVISION else [],
             batches=self._batches[:],
         )
 

@@ -1,6 +1,7 @@
 """Rebuilds the indexes of `mvcc` from the versions in a snapshot. Pure, and in steps, as there may be millions."""
 
 from collections.abc import Iterable, Iterator
+from itertools import chain
 
 from sortedcontainers import SortedList
 
@@ -24,6 +25,7 @@ class MvccLoader:
         self.live_keys = SortedList()  # those whose newest version is no tombstone
         self.size_bytes = 0
         self.index_bytes = 0
+        self._tombstones: list[KeyVersion] = []
 
     def load_steps(self, old_versions: Iterable[KeyVersion]) -> Steps[None]:
         """Load the versions that precede the first batch, and then the batches. Raises ValueError on a mismatch."""
@@ -43,13 +45,13 @@ class MvccLoader:
                 if record.mod_revision >= first_batch or record.key in versions:
                     raise ValueError(f"a version of revision {record.mod_revision} among the old ones")
                 versions[record.key] = [record]
-            self._add_sizes(part)
+            self._count(part)
             yield
 
     def _load_batches(self) -> Steps[None]:
         versions = self.versions
         compact_revision = self._snapshot.compact_revision
-        for part in in_parts(_checked_changes(self._snapshot)):
+        for part in in_parts(chain.from_iterable(_checked_batches(self._snapshot))):
             for record in part:
                 key_versions = versions.get(record.key)
                 if key_versions is None:
@@ -59,18 +61,16 @@ class MvccLoader:
                     # The key was put and deleted in one revision, and compaction kept only the deletion.
                     self._subtract_sizes([key_versions.pop()])
                 key_versions.append(record)
-            self._add_sizes(part)
+            self._count(part)
             yield
 
     def _index_keys(self) -> Steps[None]:
         sorted_keys = yield from sort_steps(self.versions)
         self.keys = SortedList(sorted_keys)
 
-        # A tombstone has version 0. They are found in the dictionary's order, because looking up each key in sorted
-        # order would miss the CPU's cache each time.
         deleted_keys: set[bytes] = set()
-        for histories in in_parts(self.versions.values()):
-            deleted_keys.update([history[-1].key for history in histories if not history[-1].version])
+        for tombstones in in_parts(self._tombstones):
+            deleted_keys.update([record.key for record in tombstones if self.versions[record.key][-1] is record])
             yield
 
         live_keys: list[bytes] = []
@@ -80,7 +80,8 @@ class MvccLoader:
         self.live_keys = SortedList(live_keys)
         yield
 
-    def _add_sizes(self, records: list[KeyVersion]) -> None:
+    def _count(self, records: list[KeyVersion]) -> None:
+        self._tombstones += [record for record in records if not record.version]
         self.size_bytes += encoded_size_bytes(records)
         self.index_bytes += index_size_bytes(records)
 
@@ -89,10 +90,10 @@ class MvccLoader:
         self.index_bytes -= index_size_bytes(records)
 
 
-def _checked_changes(snapshot: MvccSnapshot) -> Iterator[KeyVersion]:
-    """Yield the changes of all batches. Raises ValueError for one that is in the batch of another revision."""
+def _checked_batches(snapshot: MvccSnapshot) -> Iterator[tuple[KeyVersion, ...]]:
+    """Yield the batches. Raises ValueError for a change that is in the batch of another revision."""
     for revision, batch in enumerate(snapshot.batches, snapshot.first_batch):
         for record in batch:
             if record.mod_revision != revision:
                 raise ValueError(f"a version of revision {record.mod_revision} in the batch of {revision}")
-            yield record
+        yield batch

@@ -16,7 +16,9 @@ changes nothing else.
 
 import gc
 import struct
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from io import BytesIO
 from itertools import chain, groupby
 from typing import Protocol, TypeVar
 
@@ -29,12 +31,13 @@ from minik8s.store.state.key_versions import KeyVersion, MvccSnapshot
 from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.sessions import SessionTable, SessionTableHead, WriteSession
 from minik8s.store.state.txn import Keyspace
-from minik8s.store.steps import Steps, collect_steps, finish, in_parts, is_large, join_steps
+from minik8s.store.steps import Steps, collect_steps, finish, in_parts, is_large
 from minik8s.wire.etcd import rpc_pb2
 
 _RECORDS_PER_CHUNK = 500
 _CHUNK_BYTES = 256 << 10
 _VERSIONS_PER_STEP = 20_000
+_MANY_KEYS = 100_000
 # The header of a long array in MessagePack: its type, and its length.
 _ARRAY_HEADER = struct.Struct(">BI")
 _ARRAY_32 = 0xDD
@@ -155,12 +158,44 @@ class LoadedSnapshot:
         self.raised_alarms: set[tuple[int, int]] = set()
 
 
-def encode_state(
-    state: SnapshotContents, pin: MvccSnapshot | None = None, *, with_sessions: bool = True
+def encode_state(state: SnapshotContents) -> Iterator[bytes]:
+    """Return the state at the time of the call, in chunks that can be read later."""
+    pin = state.space.mvcc.snapshot()
+    return _encode_state(state, pin, _older_version_parts(pin), with_sessions=True)
+
+
+def encode_detached_state(state: SnapshotContents) -> tuple[Steps[None], Iterator[bytes]]:
+    """Do `encode_state` without the sessions, for a reader that may stall. The steps must run before the chunks.
+
+    After the steps, the chunks refer to no list that grows, so a compaction can free all later versions.
+    """
+    pin = state.space.mvcc.snapshot()
+    parts: deque[list[KeyVersion]] = deque()
+
+    def detach_steps() -> Steps[None]:
+        for part in _older_version_parts(pin):
+            parts.append(part)
+            yield
+        while pin.versions:
+            del pin.versions[-_VERSIONS_PER_STEP:]
+            yield
+
+    def take_parts() -> Iterator[list[KeyVersion]]:
+        while parts:
+            yield parts.popleft()
+
+    return detach_steps(), _encode_state(state, pin, take_parts(), with_sessions=False)
+
+
+def _older_version_parts(pin: MvccSnapshot) -> Iterator[list[KeyVersion]]:
+    for start in range(0, len(pin.versions), _VERSIONS_PER_STEP):
+        yield list(pin._replace(versions=pin.versions[start : start + _VERSIONS_PER_STEP]).older_versions())
+
+
+def _encode_state(
+    state: SnapshotContents, pin: MvccSnapshot, older_parts: Iterable[list[KeyVersion]], *, with_sessions: bool
 ) -> Iterator[bytes]:
-    """Return the state at the time of the call, in chunks that can be read later. `pin` must be of that time too."""
     leases = state.space.leases
-    pin = pin or state.space.mvcc.snapshot()
     additions = []
     if state.auth.was_changed:
         additions.append(_encode_sorted(_AuthChunk(state.auth.records)))
@@ -186,7 +221,7 @@ def encode_state(
         alarms=sorted(state.raised_alarms),
         cluster_id=state.cluster_id,
     )
-    chunks = _encode_chunks(head, chain(additions, session_chunks), pin)
+    chunks = _encode_chunks(head, chain(additions, session_chunks), older_parts, pin)
     return (chunk or _EMPTY_CHUNK for chunk in chunks)
 
 
@@ -196,7 +231,12 @@ def decode_state(stream: Iterable[bytes]) -> LoadedSnapshot:
     was_collecting = gc.isenabled()
     gc.disable()
     try:
-        return finish(decode_steps(stream))
+        loaded = finish(decode_steps(stream))
+        if loaded.space.mvcc.key_count >= _MANY_KEYS:
+            # This moves all objects to the oldest generation. Otherwise the next two collections would visit them.
+            gc.freeze()
+            gc.unfreeze()
+        return loaded
     finally:
         if was_collecting:
             gc.enable()
@@ -210,16 +250,17 @@ def decode_steps(stream: Iterable[bytes]) -> Steps[LoadedSnapshot]:
         raise SnapshotUnreadable(f"the snapshot cannot be read: {error}") from error
 
 
-def _encode_chunks(head: _HeadChunk, additions: Iterable[bytes], pin: MvccSnapshot) -> Iterator[bytes | None]:
+def _encode_chunks(
+    head: _HeadChunk, additions: Iterable[bytes], older_parts: Iterable[list[KeyVersion]], pin: MvccSnapshot
+) -> Iterator[bytes | None]:
     """Yield the chunks, and None for each step that has produced none."""
     yield _encode(head)
     yield from additions
 
-    for start in range(0, len(pin.versions), _VERSIONS_PER_STEP):
-        if start:
+    for number, part in enumerate(older_parts):
+        if number:
             yield None
-        part = pin._replace(versions=pin.versions[start : start + _VERSIONS_PER_STEP])
-        for records in _split_by_size(part.older_versions(), _record_size):
+        for records in _split_by_size(part, _record_size):
             yield _encode(_OldVersionsChunk(records))
 
     for are_large, batches in groupby(pin.batches, lambda batch: len(batch) > _VERSIONS_PER_STEP):
@@ -233,10 +274,21 @@ def _encode_chunks(head: _HeadChunk, additions: Iterable[bytes], pin: MvccSnapsh
 
 
 def _encode_large_revision(batch: tuple[KeyVersion, ...]) -> Steps[bytes]:
-    """Encode `_RevisionsChunk([batch])` in steps, one version at a time."""
+    """Encode `_RevisionsChunk([batch])` in steps."""
     # A chunk with an empty revision ends with one byte for that empty array. The header of the real one replaces it.
     prefix = _encode(_RevisionsChunk([()]))[:-1] + _ARRAY_HEADER.pack(_ARRAY_32, len(batch))
-    return join_steps(chain([prefix], map(_encode, batch)))
+    chunk = BytesIO()
+    chunk.write(prefix)
+    for records in _split_by_size(batch, _record_size):
+        chunk.write(_encode_items(records))
+        yield
+    return chunk.getvalue()
+
+
+def _encode_items(records: list[KeyVersion]) -> bytes:
+    """Encode the items of an array, without its header, whose length is that of an array of as many nulls."""
+    header_bytes = len(_encode([None] * len(records))) - len(records)
+    return _encode(records)[header_bytes:]
 
 
 _T = TypeVar("_T", KeyVersion, tuple[KeyVersion, ...], WriteSession)
