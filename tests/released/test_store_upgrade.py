@@ -30,8 +30,11 @@ async def outrun_kept_log(client: AsyncStoreClient) -> None:
         await client.put("large", bytes(1_000_000))
 
 
-@scenario
-async def test_rolling_upgrade_loses_and_doubles_no_write_and_can_be_undone(tmp_path: Path) -> None:
+def test_rolling_upgrade_loses_and_doubles_no_write_and_can_be_undone(tmp_path: Path) -> None:
+    asyncio.run(asyncio.wait_for(upgrade_and_go_back(tmp_path), 600))
+
+
+async def upgrade_and_go_back(tmp_path: Path) -> None:
     old_release = environment_of("0.10.0", tmp_path)
     store = Replicas(tmp_path)
     store.environment = old_release

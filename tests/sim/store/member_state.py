@@ -33,7 +33,7 @@ def comparisons(machine: StoreStateMachine, history: CommittedHistory, index: in
         yield f"at {revision} the keys", past, _versions(history.revisions.select_range(revision, "\0", "\0"))
         changes = [(record.key, record.mod_revision) for record in mvcc.changes_at(revision)]
         yield f"at {revision} the changes", changes, _versions(e.kv for e in history.revisions.events_at(revision))
-    held = itertools.chain.from_iterable(mvcc.snapshot().versions)
+    held = itertools.chain.from_iterable(mvcc._versions.values())
     yield "for the quota the size", mvcc.size_bytes, sum(len(record.framed) for record in held)
     yield "the alarms", machine.alarms.raised, state.alarms
     leases = [lease for lease in machine.space.leases if lease.ttl_s < _STRAY_TTL_S]
