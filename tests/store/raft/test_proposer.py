@@ -284,3 +284,18 @@ async def test_batch_after_a_large_one_grows_only_while_that_is_in_flight():
     assert len(desk.sent) == 1
     desk.apply(desk.sent[0][1].command, *"done")
     assert (desk.pump(), len(desk.sent), desk.proposer.is_batching) == (None, 2, False)
+
+
+@pytest.mark.parametrize(("leader", "count"), [("a", 3), ("b", 2)])
+@scenario
+async def test_leader_whose_batches_have_stalled_for_a_heartbeat_logs_one_more(leader, count):
+    desk = Desk()
+    for command in (b"1", b"2", b"3"):
+        desk.proposer.queue_command(command)
+        desk.pump(leader=leader)
+    assert len(desk.logged + desk.sent) == 2
+    for command in (b"4", b"5"):
+        desk.clock.at_s += 2 * desk.proposer.config.heartbeat_s
+        desk.proposer.queue_command(command)
+        desk.pump(leader=leader)
+        assert len(desk.logged + desk.sent) == count

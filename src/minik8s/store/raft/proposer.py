@@ -1,7 +1,7 @@
 """Proposes the commands of a member's callers and returns their results; as leader, also logs the followers' commands.
 
 Commands wait in one queue. A batch of them becomes one log entry (group commit), which this member appends if it is the
-leader, and otherwise sends to the leader. At most two batches are in flight, so batches grow under load. When this
+leader, and otherwise sends to the leader. Normally two batches are in flight, so batches grow under load. When this
 member applies the entry, identified by (member, incarnation, sequence), the callers get their results. So a caller can
 read its own writes on this member.
 
@@ -45,6 +45,7 @@ class SentBatch:
     connection: int
     entry: bytes
     proposals: list[Proposal]
+    sent_s: float
 
 
 @dataclass(slots=True)
@@ -104,12 +105,22 @@ class Proposer:
         if leader is None or not (self._queue or self._in_flight):
             return None
         self._resend_batches(term, leader, connection)
-        while self._queue and len(self._in_flight) < self.config.batches_in_flight:
+        while self._queue and (len(self._in_flight) < self.config.batches_in_flight or self._may_add_batch(leader)):
             wait_until_s = self._linger()
             if wait_until_s is not None:
                 return wait_until_s
             self._send_batch(self._take_batch(), term=term, leader=leader, connection=connection)
         return None
+
+    def _may_add_batch(self, leader: str) -> bool:
+        """Whether this member leads, and its batches have stalled for a heartbeat. It then logs one more.
+
+        So a leader that is cut off logs the next write, also if its earlier batches have just reached the others.
+        """
+        if leader != self.config.name or len(self._in_flight) != self.config.batches_in_flight:
+            return False
+        last_sent_s = max(sent.sent_s for sent in self._in_flight.values())
+        return self.clock.monotonic_s() - last_sent_s >= self.config.heartbeat_s
 
     def on_propose(self, peer: str, message: ProposeBatch, *, term: int, is_leader: bool) -> None:
         """Log a peer's batch, if this member leads the batch's term. Otherwise refuse it."""
@@ -215,7 +226,9 @@ class Proposer:
         commands = [proposal.command for proposal in proposals]
         entry = encode_batch(CommandBatch(self.config.name, self.incarnation, self._last_sequence, commands))
         self._last_batch_commands = len(proposals)
-        self._in_flight[self._last_sequence] = SentBatch(term, leader, connection, entry, proposals)
+        self._in_flight[self._last_sequence] = SentBatch(
+            term, leader, connection, entry, proposals, self.clock.monotonic_s()
+        )
         if leader == self.config.name:
             self.append(entry)
         else:
