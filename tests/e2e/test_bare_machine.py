@@ -34,6 +34,8 @@ def machine(request: pytest.FixtureRequest) -> Iterator[BareMachine]:
     with tempfile.TemporaryDirectory(prefix="m8s-") as name:
         machine = BareMachine(Path(name), user)
         try:
+            assert "a mounted file" in machine.run("! minik8s up 2>&1")
+            machine.environment["KUBECONFIG"] = machine.run("echo ~/own.kubeconfig").strip()
             flag = "--engine auto" if engine == "oci" else ""
             assert "--kubeconfig FILE" in machine.run("! minik8s up")
             machine.environment["KUBECONFIG"] = f"{machine.environment['HOME']}/own.kubeconfig"

@@ -32,5 +32,5 @@ def test_start_with_a_read_only_kubeconfig_is_refused_before_anything_is_created
     monkeypatch.chdir(tmp_path)
     done = CliRunner().invoke(main, [*line.split(), "--data-dir", "data"])
     assert done.exit_code == 1
-    assert "config is read-only, so kubectl would stay on its current context" in done.output
+    assert "config is read-only or a mounted file, so kubectl would stay" in done.output
     assert not (tmp_path / "data").exists()

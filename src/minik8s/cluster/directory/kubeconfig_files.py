@@ -18,8 +18,8 @@ def check_context_can_be_selected(requested: str, existing: Cluster | None) -> N
     file = Path(named) if named else user_kubeconfig_path()
     if is_read_only(file) and not file.is_char_device():
         raise ClusterError(
-            f"{file} is read-only, so kubectl would stay on its current context, and nothing was changed. Give "
-            "--kubeconfig FILE, or set KUBECONFIG to a file that can be written"
+            f"{file} is read-only or a mounted file, so kubectl would stay on its current context, and nothing was "
+            "changed. Give --kubeconfig FILE, or set KUBECONFIG to a file that can be written"
         )
 
 
