@@ -59,6 +59,7 @@ def user(name: str, script: str, node: str = "", source: dict | None = None) -> 
     command = ["sh", "-c", script.replace("NAME", name)]
     container = {"image": "any", "command": command, "volumeMounts": [{"name": "v", "mountPath": "/v"}]}
     spec = {"volumes": [{"name": "v", **(source or {"persistentVolumeClaim": {"claimName": name}})}]}
+    container["readinessProbe"] = {"exec": {"command": ["test", "-d", "/v"]}, "timeoutSeconds": 30}
     return pod_document(name, container=container, spec=spec | ({"nodeName": node} if node else {}))
 
 
@@ -110,7 +111,10 @@ def test_pods_with_equal_nested_moved_and_mounted_volumes_read_their_bytes(clust
         output = (cluster.up() if way == "start" else cluster.minik8s("upgrade", "--wait=200")).stdout
     assert f"--mount {of_machine}" in output
     assert "--mount /tmp for the machine's" in output
-    if way == "start":
+    if way == "upgrade":  # Their containers have run unconfined.
+        assert "restart in their pods: default/equal/main, " in output.splitlines()[0]
+        cluster.kubectl("wait", "pod/wide", "--for=condition=Ready=false", "--timeout=120s")
+    if way != "restore":
         assert {name: read_by(cluster, name, restarts_min=1) for name in paths} == before
 
     replace_pods(

@@ -29,8 +29,9 @@ _OTHER_COMMAND_S = 600.0  # how long to wait for another command that holds the 
 def command(name: str | None, data_dir: Path | None, wait_s: float) -> None:
     """Upgrade a running cluster to the installed version, one component after the other.
 
-    The cluster keeps serving, and pods keep running. If the upgrade is interrupted, run it again to complete it.
-    Upgrade the machines of a cluster one after the other.
+    The cluster keeps serving, and pods keep running. Only containers that can change all your files restart, and are
+    named first. If the upgrade is interrupted, run it again to complete it. Upgrade the machines of a cluster one
+    after the other.
 
     \b
     pip install .
