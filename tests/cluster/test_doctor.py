@@ -86,7 +86,7 @@ def test_subordinate_ids_cgroups_and_conntrack_are_optional() -> None:
 def test_controller_that_the_kernel_lacks_is_not_blamed_on_systemd() -> None:
     machine = MachineFacts(user="anna", unlimited=["cpu", "memory"], absent_controllers=["memory"])
     memory, cpu = find_missing_requirements(machine)["oci"]
-    assert memory.what == "limits of memory are not enforced"
+    assert memory.what == "limits of memory miss short peaks"
     assert "cgroup_enable=memory" in memory.remedy
     assert cpu.what == "limits of cpu are not enforced"
 

@@ -16,8 +16,8 @@ def test_oci_is_chosen_even_without_optional_packages(machine: MachineFacts) -> 
 
 
 def test_limits_that_oci_cannot_enforce_are_named() -> None:
-    assert choose_engine(MachineFacts(has_cgroups=False)).notes[1].startswith("resource limits are not enforced")
-    assert choose_engine(MachineFacts(unlimited=["cpu"])).notes[1].startswith("cpu limits are not enforced")
+    assert choose_engine(MachineFacts(has_cgroups=False)).notes[1].startswith("limits of cpu and pids are not enforced")
+    assert choose_engine(MachineFacts(unlimited=["cpu"])).notes[1].startswith("limits of cpu are not enforced")
 
 
 @pytest.mark.parametrize(

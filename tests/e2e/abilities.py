@@ -26,7 +26,6 @@ from tests.node.runtime.images.tars import directory, entry, image, tar
 PAGE = ROOT / "docs/reference/engines.md"
 HEADING = "## What pods can do, by engine and user\n"
 COLUMNS = ("`--engine oci`, as root", "`--engine oci`, without root", "the default engine, without root")
-IF_DELEGATED = "if cgroups are delegated"
 
 IMAGE = "pods:1"
 _SERVE = "sh -c 'mkdir -p /www; hostname >/www/index.html; exec httpd -f -p 8080 -h /www'"
@@ -60,7 +59,7 @@ def hold(cluster: Cluster, column: str, row: str) -> None:
         write(row, column, said)
     cell = table()[row][column]
     # What depends on the system may be to be had here, or not even for root.
-    assert cell == said or {cell, said} == {IF_DELEGATED, "yes"}, f"{PAGE}: {row}, {column}: write «{said}»"
+    assert cell == said, f"{PAGE}: {row}, {column}: write «{said}»"
 
 
 def table() -> dict[str, dict[str, str]]:
@@ -201,13 +200,8 @@ def _volumes(cluster: Cluster) -> str:
 
 
 def _limits(cluster: Cluster) -> str:
-    """A pod that wants more memory than it may have ends, where limits are enforced."""
-    if _record(cluster)["engine"] == "process":  # It measures memory from time to time, and may miss a short peak.
-        is_killed = _exceeds_its_memory(cluster, "hoard", blocks=10**6) == "OOMKilled"
-        return "only those of memory" if is_killed else "no"
-    if _exceeds_its_memory(cluster, "peak", blocks=1) != "Completed":
-        return "yes"
-    return IF_DELEGATED if "NoCgroups" in cluster.kubectl("get", "events", "-A") else "no"
+    """A pod that stays above its limit ends. Without cgroups, a short peak may be missed."""
+    return _yes(_exceeds_its_memory(cluster, "hoard", blocks=10**6) == "OOMKilled")
 
 
 def _exceeds_its_memory(cluster: Cluster, name: str, *, blocks: int) -> str:
@@ -233,7 +227,7 @@ ABILITIES: dict[str, Callable[[Cluster], str]] = {
     "receive and send files by `cp`": _copies,
     "be reached by `port-forward`": _forwarding,
     "keep files in volumes and claims": _volumes,
-    "have their limits enforced": _limits,
+    "have their memory limits enforced": _limits,
 }
 
 

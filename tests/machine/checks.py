@@ -67,12 +67,15 @@ def limits(cluster: GuestCluster, step: Step) -> str:
     enforced = {resource for resource in RESOURCES if is_enforced[resource]}
     seen = f"enforced are {sorted(enforced)} ({cpu_percent:.0f} % of a core, {reason})"
     if cluster.engine == "process":
-        assert not enforced, f"the manual says that this engine has no limits, but {seen}"
+        assert enforced <= {"memory"}, f"the manual says that this engine limits only memory, but {seen}"
         return seen
     report = _doctor_without_trials(cluster, step)
     assert re.search("--engine oci +works", report), report
     unenforced = set(" ".join(re.findall(r"limits of (.+?) are not enforced", report)).split())
-    promised = set() if "pods" in unenforced else RESOURCES - unenforced
+    if "limits of memory miss short peaks" in report:  # The pod's peak may be seen or missed.
+        unenforced.add("memory")
+        enforced.discard("memory")
+    promised = RESOURCES - unenforced
     assert enforced == promised, f"{seen}, but `doctor` says:\n{report}"
     expected = step.limits_of_root if cluster.owner == "root" else step.limits_of_user
     assert enforced == set(expected.split()), f"{seen}, but the machine allows: {expected}\n{report}"
@@ -91,7 +94,7 @@ def service_name(cluster: GuestCluster) -> str:
     home = cluster.run("echo $HOME").strip()
     signal = Path(home, ".local/share/minik8s", cluster.engine, "volumes/host-paths-node-0/signal/replaced")
     script = "echo waiting; until [ -e /data/replaced ]; do sleep 0.3; done"
-    script += "; curl -sSm 20 --retry 3 --retry-all-errors web:8080"  # Root's runtime first restores the mounts.
+    script += "; curl -sSm 20 --retry 3 --retry-all-errors web:8080"
     cluster.create_pod("client", script, volume={"hostPath": {"path": "/signal"}})
     wait_for(lambda: cluster.log("client"), "the start of the pod")
     run("for file in /etc/hosts /run/systemd/resolve/*.conf; do cp -p $file $file.new; mv $file.new $file; done")

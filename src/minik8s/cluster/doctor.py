@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.kit.linux.package_advice import installation_advice
+from minik8s.kit.machine.cgroups import describe_limits_without_cgroups
 from minik8s.kit.machine.facts import BASIC_PACKAGES, PACKAGES, MachineFacts, collect_user_facts
 from minik8s.kit.machine.firewall import BLOCKED_BY_FIREWALL
 from minik8s.kit.machine.namespaces_remedy import namespaces_remedy
@@ -140,10 +141,10 @@ def single_user_warning() -> str:
 
 def _unenforced_limits(machine: MachineFacts) -> list[MissingRequirement]:
     def entry(resources: Sequence[str], remedy: str) -> MissingRequirement:
-        return MissingRequirement(f"limits of {' and '.join(resources)} are not enforced", remedy, is_needed=False)
+        return MissingRequirement(describe_limits_without_cgroups(resources), remedy, is_needed=False)
 
     if not machine.has_cgroups:
-        return [entry(["pods"], _cgroups_remedy(machine))]
+        return [MissingRequirement(describe_limits_without_cgroups(), _cgroups_remedy(machine), is_needed=False)]
     entries = []
     if absent := machine.absent_controllers:
         options = " ".join(f"cgroup_enable={name}" for name in absent)

@@ -3,6 +3,7 @@
 import msgspec
 
 from minik8s.cluster import doctor
+from minik8s.kit.machine.cgroups import describe_limits_without_cgroups
 from minik8s.kit.machine.facts import MachineFacts
 
 AUTO = "auto"
@@ -34,8 +35,12 @@ def choose_engine(machine: MachineFacts, *, has_program: bool = False, has_local
         return _choose_process(f"a trial container did not run ({machine.containers_error})")
     notes = ["--engine auto chooses oci: nodes have networks of their own"]
     if not machine.has_cgroups or machine.unlimited:
-        resources = " and ".join(machine.unlimited) or "resource"
-        notes.append(f"{resources} limits are not enforced: minik8s doctor shows how to enable them")
+        effects = (
+            describe_limits_without_cgroups(machine.unlimited)
+            if machine.has_cgroups
+            else describe_limits_without_cgroups()
+        )
+        notes.append(f"{effects}: minik8s doctor shows what to change")
     return EngineChoice("oci", notes)
 
 

@@ -3,6 +3,7 @@
 The components of a rootless cluster see their delegated cgroup at /sys/fs/cgroup, so the answer is right for them, too.
 """
 
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
@@ -39,3 +40,13 @@ def can_limit_swap(root: Path = ROOT) -> bool:
     """Returns whether the kernel counts the swap of cgroups. The topmost cgroup of version 2 has no file for it."""
     patterns = ("memory/memory.memsw.limit_in_bytes", "memory.swap.max", "*/memory.swap.max")
     return any(any(root.glob(pattern)) for pattern in patterns)
+
+
+def describe_limits_without_cgroups(resources: Sequence[str] = ("cpu", "memory", "pids")) -> str:
+    """Says what becomes of the limits of these resources if they have no controller. Pure."""
+    effects = []
+    if unlimited := [resource for resource in resources if resource != "memory"]:
+        effects.append(f"limits of {' and '.join(unlimited)} are not enforced")
+    if "memory" in resources:
+        effects.append("limits of memory miss short peaks")
+    return ", and ".join(effects)

@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from minik8s.kit.linux import kernel
 from minik8s.kit.linux.search_paths import TOOL_PATH
-from minik8s.kit.machine.cgroups import read_cgroup_facts
+from minik8s.kit.machine.cgroups import describe_limits_without_cgroups, read_cgroup_facts
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
@@ -38,6 +38,7 @@ from minik8s.node.runtime.engines.engine import (
 )
 from minik8s.node.runtime.engines.exec_command import ExecSpec, parent_pid
 from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
+from minik8s.node.runtime.engines.memory_limits import MemoryLimitWatcher
 from minik8s.node.runtime.engines.oci import (
     capabilities,
     cgroup,
@@ -74,7 +75,7 @@ START_TIMEOUT_S = 120.0
 _OOM_SCORE_ADJ_MIN = -1000  # the kernel's limit
 # Texts of the node's warnings.
 COPIES = "containers start more slowly, each with a copy of its image, as overlays cannot be mounted here"
-NO_LIMITS = "are not enforced, as this node has no cgroup controller for them: minik8s doctor shows what to change"
+NO_LIMITS = ", as this node has no cgroup controller for them: minik8s doctor shows what to change"
 NO_REASONS = (
     "containers that run out of memory end with the reason Error, not OOMKilled: use runc, or crun 1.15 or later"
 )
@@ -111,13 +112,14 @@ class OciEngine:
         if reason := overlay.overlay_unsupported_reason(state.root):
             self.warnings["NoOverlays"] = f"{COPIES}: {reason}"
         self._exec_count = 0
+        self._memory_limits = MemoryLimitWatcher(_list_pids, self.kill)
 
     def _cgroup_warnings(self) -> dict[str, str]:
         if not self._has_cgroups:
-            return {"NoCgroups": f"limits of pods {NO_LIMITS}"}
+            return {"NoCgroups": f"{describe_limits_without_cgroups()}{NO_LIMITS}"}
         warnings = {}
         if unlimited := read_cgroup_facts().unlimited:
-            warnings["NoCgroups"] = f"limits of {' and '.join(unlimited)} {NO_LIMITS}"
+            warnings["NoCgroups"] = f"{describe_limits_without_cgroups(unlimited)}{NO_LIMITS}"
         if not self._runc.keeps_cgroups:
             warnings["NoOOMKilled"] = NO_REASONS
         return warnings
@@ -171,6 +173,7 @@ class OciEngine:
         await asyncio.to_thread(sandbox.stop, self._network, self._runc)
 
     def close(self) -> None:
+        self._memory_limits.close()
         cgroup.remove(CGROUP_PARENT)
 
     def open_pod_sockets(self, record: SandboxRecord) -> Iterator[tuple[socket.socket, str]]:
@@ -235,10 +238,13 @@ class OciEngine:
                 await program.wait()
                 program.close()
             raise
+        self._watch_memory(bundle)
         return program
 
     def adopt_program(self, bundle: EngineContainerSpec) -> ShimmedProgram | None:
-        return find_running_program(bundle.home, has_terminal=bundle.config.tty)
+        if program := find_running_program(bundle.home, has_terminal=bundle.config.tty):
+            self._watch_memory(bundle)
+        return program
 
     def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         self._exec_count += 1
@@ -264,7 +270,7 @@ class OciEngine:
                 os.kill(init_pid, signal.SIGKILL)
 
     def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
-        container_exit = read_exit(bundle.home)
+        container_exit = self._memory_limits.finish(bundle, read_exit(bundle.home))
         path = cgroup_path(bundle.home)
         if container_exit and path and cgroup.was_oom_killed(path):
             container_exit = replace(container_exit, reason="OOMKilled")
@@ -280,6 +286,7 @@ class OciEngine:
 
     def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
         self._runtime_for(bundle).update(bundle.id, render_resources(resources, self._host.missing))
+        self._memory_limits.notice_new_limit()
 
     def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         usages = {}
@@ -294,6 +301,10 @@ class OciEngine:
 
     def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         return overlay.writable_layer_usage(bundle.home)
+
+    def _watch_memory(self, bundle: EngineContainerSpec) -> None:
+        if not self._has_cgroups or "memory" in self._host.missing:
+            self._memory_limits.watch(bundle)
 
     def _prepare_image(self, bundle: EngineContainerSpec) -> tuple[Image, list[Mount]]:
         """Returns the container's image, and the mounts that belong to it. Raises CriCallError, OSError."""
@@ -347,6 +358,10 @@ class OciEngine:
             self._oci_sandbox(bundle.sandbox_id, bundle.sandbox).namespace_paths()
         except CriCallError as error:
             raise ProgramStartError(error.message) from error
+
+
+def _list_pids(bundles: Sequence[EngineContainerSpec]) -> Mapping[str, Sequence[int]]:
+    return processes.list_pids({bundle.id: pid for bundle in bundles if (pid := _init_pid(bundle.home))})
 
 
 def _init_pid(home: Path) -> int:
