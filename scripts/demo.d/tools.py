@@ -40,6 +40,8 @@ class Cluster:
         self._kubectl = kubectl_line()
         self._environment = os.environ | {"KUBECACHEDIR": str(data_directory / "kube-cache")}
         self._environment.pop("MINIK8S_ENGINE", None)  # The proofs send requests from this machine to cluster IPs.
+        # This only matters on a machine with neither user namespaces nor Landlock, where `up` says so.
+        self._environment["MINIK8S_ALLOW_UNCONFINED_PODS"] = "true"
 
     def minik8s(self, command: str, *args: str, check: bool = True, capture: bool = True) -> str:
         line = [str(Path(sys.executable).with_name("minik8s")), command, "--name", self.name]

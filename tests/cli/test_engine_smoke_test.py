@@ -36,7 +36,9 @@ def commands(monkeypatch: pytest.MonkeyPatch) -> Commands:
     return commands
 
 
-@pytest.mark.parametrize(("engine", "images"), [("process", []), ("oci", ["build", "load"])])
+@pytest.mark.parametrize(
+    ("engine", "images"), [("fake", []), ("process", ["build", "load"]), ("oci", ["build", "load"])]
+)
 def test_pod_is_run_to_its_end_and_only_containers_need_an_image(commands, engine, images):
     assert not try_engine(engine).failure
     assert commands.names == ["up", *images, "create", "wait", "get", "down --delete"]

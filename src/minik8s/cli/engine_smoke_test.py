@@ -14,6 +14,7 @@ import msgspec
 from minik8s.cli import trial_pod
 from minik8s.cluster.directory.runtime_notes import isolation_warning
 from minik8s.kit.process.python_command import PYTHON
+from minik8s.node.runtime.engines.confined.start import landlock_version
 from minik8s.testing.cluster_directories import guard_temporary_cluster
 
 _TIMEOUT_S = 60  # for the pod to end
@@ -52,6 +53,8 @@ def try_engine(engine: str, *, as_root: bool = False) -> EngineTrial:
         try:
             run("up", *cluster_flags, kubeconfig, f"--engine={engine}", *_SMALLEST)
             warning = isolation_warning(directory / "doctor")
+            if warning and not landlock_version():  # Its pod would be refused, or run with all rights.
+                return EngineTrial(warning)
             if engine != "fake" and not warning:
                 archive = str(directory / "image.tar")
                 run("image", "build", trial_pod.IMAGE, trial_pod.SHELL, "--output", archive)

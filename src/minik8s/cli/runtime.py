@@ -59,10 +59,13 @@ Example:
 )
 @click.option(
     "--allow-unconfined-pods",
-    is_flag=True,
+    type=bool,
+    default=False,
+    metavar="true|false",
     envvar="MINIK8S_ALLOW_UNCONFINED_PODS",
     help="On a machine with neither user namespaces nor Landlock, run the image `any` anyway. Such pods can do all "
-    "that you can. Ignored with engines other than process.  [default: if $MINIK8S_ALLOW_UNCONFINED_PODS is true]",
+    "that you can. Ignored with engines other than process.  "
+    "[default: $MINIK8S_ALLOW_UNCONFINED_PODS, or else false]",
 )
 @click.option(
     "--program-path",

@@ -42,6 +42,7 @@ class ClusterHandle:
     """The path of a kubeconfig file for any Kubernetes client. Its user is a cluster administrator."""
     url: str
     """The URL of the Kubernetes API."""
+    _refuses_pods = False  # as it has no user namespaces
 
     def attach(self, record: Record, directory: Path, kubeconfig: str) -> None:
         """Connect this handle to the running cluster in `directory`."""
@@ -49,6 +50,7 @@ class ClusterHandle:
         self.directory = directory
         self.kubeconfig = kubeconfig
         self.url = record.api_url
+        self._refuses_pods = bool(isolation_warning(directory))
         self._certificates = ClusterCertificates(record, directory / "pki")
         self._api = ApiClient(self.url, self._certificates.admin_identity())
 
@@ -62,7 +64,7 @@ class ClusterHandle:
             return kubectl_fork_server.run(["--kubeconfig", self.kubeconfig, *words], stdin)
 
         words = list(map(str, args))
-        return _checked_output(run_unless_refused(run, words) if isolation_warning(self.directory) else run(words))
+        return _checked_output(run_unless_refused(run, words) if self._refuses_pods else run(words))
 
     @contextmanager
     def namespace(self, prefix: str = "test") -> Iterator[str]:

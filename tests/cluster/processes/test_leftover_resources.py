@@ -1,5 +1,6 @@
 """Letting go of what killed containers held."""
 
+import asyncio
 import shutil
 import subprocess
 import sys
@@ -8,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster.processes.leftover_resources import find_container_processes
-from minik8s.node.runtime.engines import namespace, pause
-from tests.helpers.waiting import wait_until
+from minik8s.node.runtime.engines.process_records import read_process_identity
+from minik8s.wire.cri.api_pb2 import LinuxContainerConfig, NamespaceMode
+from tests.node.runtime.process import runtime_in_process
 
 IN_PRIVATE = ["unshare", "--mount", "--propagation", "private"]
 SCRIPT = """
@@ -51,16 +53,20 @@ def test_program_with_the_path_of_a_container_is_found_only_below_a_shim(tmp_pat
         assert {process.pid for process in find_container_processes(tmp_path)} == {shim.pid, container}
 
 
-def test_pause_process_of_a_pod_is_found_with_its_containers(tmp_path: Path) -> None:
-    namespaces = namespace.detect_namespaces(tmp_path / "probe", has_view=False)
-    if isinstance(namespaces, str):
-        pytest.skip(f"no PID namespaces here: {namespaces}")
-    home = tmp_path / "runtime-node-0/sandboxes/s"
-    home.mkdir(parents=True)
-    pause.start(home, namespaces.unshare_prefix(), namespaces.drop_privileges_prefix)
-    try:
-        pid = pause.find_process(home).pid
-        wait_until(lambda: pid in [each.pid for each in find_container_processes(tmp_path, "node-0")])
-        assert not find_container_processes(tmp_path, "node-1")
-    finally:
-        pause.stop(home)
+@pytest.mark.long
+def test_processes_that_hold_the_namespaces_of_a_pod_are_found_with_its_containers(tmp_path: Path) -> None:
+    directory = tmp_path / "runtime-node-0"
+    directory.mkdir()
+
+    async def main() -> None:
+        async with runtime_in_process(directory) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            shared = LinuxContainerConfig(security_context={"namespace_options": {"pid": NamespaceMode.POD}})
+            await runtime.launch(sandbox, pod, "m", "sleep", "1000", linux=shared)
+            home = directory / "root/sandboxes" / sandbox
+            pids = {read_process_identity(home / name).pid for name in ("first", "pause")}
+            assert pids <= {process.pid for process in find_container_processes(tmp_path, "node-0")}
+            assert not find_container_processes(tmp_path, "node-1")
+
+    asyncio.run(main())

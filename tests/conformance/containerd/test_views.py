@@ -113,7 +113,7 @@ class Node:
             name, *image([views.busybox_layer(), *setting.layers], **{"Env": ["PATH=/bin"], **setting.image})
         )
         reference = f"{self._registry.host}/a:{name}"
-        await self.client.pull_image(reference, pod, command=views.SHELL)
+        await self.client.pull_image(reference, pod)
         config = cri.ContainerConfig(
             metadata={"name": name}, image={"image": reference}, labels=pod.labels, log_path=f"{name}.log"
         )

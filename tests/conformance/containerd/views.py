@@ -254,7 +254,7 @@ def rows() -> list[Row]:
             Difference((PROCESS, *ROOTLESS), "refused", "create device files")),
         Row("a terminal", TERMINAL, "test -t 0 && test -t 1 && echo $TERM; echo here >/dev/tty", "xterm\nhere"),
         Row("the name of the terminal", TERMINAL, "tty; ls /dev/console 2>/dev/null", "/dev/pts/0\n/dev/console",
-            Difference(DEFAULT_ENGINE, "not a tty", "no name for their terminal")),
+            Difference(DEFAULT_ENGINE, "/dev/console\n/dev/console", "terminal is `/dev/console`")),
         # Processes.
         Row("process 1 leads a session", APP, "cut -d' ' -f1,4,5,6 /proc/1/stat", "1 0 1 1"),
         Row("open files", APP, "ls /proc/self/fd | xargs", "0 1 2 3"),
@@ -264,9 +264,8 @@ def rows() -> list[Row]:
         Row("the network of a pod", SHARING, "wget -qO- http://127.0.0.1:8080/busybox | head -c4 | tail -c3", "ELF"),
         Row("the files of a neighbour", SHARING, "ls /tmp | wc -l", "0"),
         Row("/dev/shm of a pod", SHARING, "echo $(ls /dev/shm | wc -l)", "1",
-            Difference(DEFAULT_ENGINE, "0", "share neither processes nor `/dev/shm`")),
-        Row("the processes of a pod", SHARING, "ps | grep -c 'sleep 123[4]'", "1",
-            Difference(DEFAULT_ENGINE, "0", "share neither processes nor `/dev/shm`")),
+            Difference(DEFAULT_ENGINE, "0", "do not share `/dev/shm`")),
+        Row("the processes of a pod", SHARING, "ps | grep -c 'sleep 123[4]'", "1"),
         Row("the processes of a debugged container", DEBUGGING, "xargs -0 </proc/1/cmdline", "sleep 1234"),
         # Further commands.
         Row("exec has the user, variables and directory", APP, "", "0: 1000 2000 3000 /home/app /data 0022",

@@ -50,7 +50,7 @@ def test_pod_runs_with_its_address_and_terminates_gracefully(tmp_path):
 @pytest.mark.parametrize(
     ("policy", "script", "phase", "reason", "code"),
     [
-        ("Never", "printf why >$CONTAINER_ROOT/dev/termination-log", "Succeeded", "Completed", 0),
+        ("Never", "printf why >/dev/termination-log", "Succeeded", "Completed", 0),
         ("Never", "printf why; exit 3", "Failed", "Error", 3),
         ("OnFailure", "exit 0", "Succeeded", "Completed", 0),
         # Fails once, then not: the file is kept from one attempt to the next by the volume.

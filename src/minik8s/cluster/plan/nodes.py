@@ -28,7 +28,7 @@ class PlannedNode(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     ip: str  # With IPv6, this field, `pod_cidr` and `cluster_cidr` have two values, separated by a comma.
     engine: str
-    pod_cidr: str = ""  # "": a controller assigns it, and pods are programs of this machine
+    pod_cidr: str = ""  # "": a controller assigns it, and pods have addresses in 127.0.0.0/8
     cluster_cidr: str  # of all pods
     dns_ip: str
     runtime: Path  # the directory of the runtime's state
@@ -77,7 +77,7 @@ def kubelet_task(node: PlannedNode) -> SupervisedTask:
     if node.pod_cidr:
         flags["pod-cidr"] = node.pod_cidr
     else:
-        flags["no-memory-volumes"] = None  # Pods are programs of this machine, and can read its disk anyway.
+        flags["no-memory-volumes"] = None  # The kubelet's mounts would be the machine's, or need root.
     return _node_component_task(
         node, "kubelet", flags, stage=STAGE_KUBELET, imports=["minik8s.node.kubelet", HOST_COMPONENTS]
     )

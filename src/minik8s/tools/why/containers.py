@@ -93,7 +93,7 @@ def _diagnose_waiting(container: ContainerContext, status: Document) -> Diagnosi
     message = waiting.get("message") or ""
     if REFUSAL in message:
         cause = message[message.index(REFUSAL) :]
-        return Diagnosis(f"container {container.name} of pod {pod['metadata']['name']} cannot start: {cause}")
+        return Diagnosis(f"container {container.name} is refused: {cause}")
     if reason in images.ERRORS:
         pull_errors = [error for error in container.event_messages("Failed") if "pull" in error and ":" in error]
         if "Back-off" in message and pull_errors:

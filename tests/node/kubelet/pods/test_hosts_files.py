@@ -15,7 +15,7 @@ from tests.node.kubelet.world import World, in_phase
 @pytest.mark.long
 def test_services_and_endpoints_are_in_the_hosts_file_of_a_running_pod(node):
     async def scenario(w: World):
-        look = 'until grep -q " $name" $CONTAINER_ROOT/etc/hosts; do sleep 0.05; done'
+        look = 'until grep -q " $name" /etc/hosts; do sleep 0.05; done'
         script = f"echo begun; for name in web db-0.db; do {look}; done"
         await w.create("client", "sh", "-c", script, restartPolicy="Never")
         await w.logged("client", "begun")

@@ -60,15 +60,18 @@ async def node_with_claim(home: Path) -> AsyncIterator[World]:
 
 async def start_counting_pod(w: World) -> Path:
     """Starts a pod that notes each start in its volume, and ends if there is a file `end`. Returns the target path."""
-    script = f"echo start >>data/starts; until rm {w.home}/end 2>/dev/null; do sleep 0.02; done"
-    pod = await w.create("db", "sh", "-c", script, container={"volumeMounts": [MOUNT]}, volumes=[CLAIM])
+    (w.home / "signals").mkdir()
+    signals = {"name": "signals", "hostPath": {"path": str(w.home / "signals")}}
+    mounts = [MOUNT, {"name": "signals", "mountPath": "/signals"}]
+    script = "echo start >>data/starts; until rm /signals/end 2>/dev/null; do sleep 0.1; done"
+    pod = await w.create("db", "sh", "-c", script, container={"volumeMounts": mounts}, volumes=[CLAIM, signals])
     await until((w.home / "data/h/starts").exists)
     return w.home / f"kubelet/pods/{pod.metadata.uid}/volumes/kubernetes.io~csi/pv/mount"
 
 
 async def end_container(w: World) -> None:
-    (w.home / "end").touch()
-    await until(lambda: not (w.home / "end").exists())
+    (w.home / "signals/end").touch()
+    await until(lambda: not (w.home / "signals/end").exists())
 
 
 async def second_start(w: World, target: Path) -> str:

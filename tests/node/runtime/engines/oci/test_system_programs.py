@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.runtime.engines.oci.system_programs import create_system_image, select_paths
+from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms, select_paths
 
 
 def test_directory_with_a_hidden_path_is_replaced_by_its_other_public_entries(tmp_path: Path) -> None:
@@ -22,7 +22,7 @@ def test_private_directory_among_the_systems_is_left_out(
 ) -> None:
     place = next(path for path in Path("/usr/share").iterdir() if path.is_dir() and not path.is_symlink())
     monkeypatch.setenv("HOME", str(place) if is_home else "/")
-    _, mounts = create_system_image(tmp_path, [], [] if is_home else [place], has_recursive_readonly=True)
+    _, mounts = SystemPrograms("", [] if is_home else [place]).create_image(tmp_path, [], has_recursive_readonly=True)
     assert "/usr/bin" in [mount.host_path for mount in mounts]
     assert not any(place.is_relative_to(mount.host_path) for mount in mounts)
     assert all(mount.readonly and mount.recursive_read_only for mount in mounts)
@@ -31,5 +31,5 @@ def test_private_directory_among_the_systems_is_left_out(
 def test_certificates_are_found_where_fedora_has_them(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     bundle = "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"
     monkeypatch.setattr(Path, "is_file", lambda path: str(path) == bundle)
-    image, _ = create_system_image(tmp_path, [], [], has_recursive_readonly=True)
+    image, _ = SystemPrograms("", []).create_image(tmp_path, [], has_recursive_readonly=True)
     assert f"SSL_CERT_FILE={bundle}" in image.config.env

@@ -292,6 +292,8 @@ def _start_first_process(home: Path, ip: str) -> ProcessIdentity:
     (home / pod.GATE).unlink(missing_ok=True)
     with (home / _LOG).open("wb") as log_file:
         argv = [*PYTHON, "-m", pod.__name__, str(home), ip, str(PORT)]
+        # `down` finds it by the mark if its runtime was killed.
+        argv = ["/bin/sh", "-c", f'export {MARK}="$0"; exec "$@"', str(home), *argv]
         process = run_as_namespace_root.start(
             argv, stdin=subprocess.DEVNULL, stdout=log_file, stderr=log_file, start_new_session=True
         )

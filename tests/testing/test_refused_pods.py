@@ -1,0 +1,34 @@
+"""On a machine without user namespaces, a test fails at once if it waits for a pod that is refused, and only then."""
+
+import subprocess
+import sys
+
+import pytest
+
+pytestmark = pytest.mark.long
+
+# The limit is that of the new user namespace, so it holds for these processes alone.
+FORBIDDING = 'echo 0 >/proc/sys/user/max_user_namespaces && exec "$@"'
+TEST = """
+import pytest
+from minik8s.testing import Cluster
+
+with Cluster(stores=1, apiservers=1, nodes=1, extra_config={"runtime.allow-unconfined-pods": "true"}) as cluster:
+    cluster.kubectl("create", "deployment", "web", "--image=localhost:1/web")
+    cluster.kubectl("run", "plain", "--image=any", "--", "sleep", "1000")
+    cluster.wait("pod/plain", "Ready", timeout="1h")
+    cluster.wait("deployment/web", "Progressing", timeout="1h")
+
+    refusal = 'cannot start: this node has no user namespaces, so it cannot run the image "localhost:1/web". To allow'
+    with pytest.raises(AssertionError, match=refusal):
+        cluster.wait("deployment/web", "Available", timeout="1h")
+    with pytest.raises(AssertionError, match=refusal):
+        cluster.kubectl("rollout", "status", "deployment/web")
+"""
+
+
+def test_only_a_wait_for_a_refused_pod_fails() -> None:
+    command = ["unshare", "--user", "--map-root-user", "sh", "-c", FORBIDDING, "sh", sys.executable, "-c", TEST]
+    result = subprocess.run(command, capture_output=True, text=True)
+    assert result.returncode == 0, result.stderr
+    assert 'only pods of the image "any" run' in result.stderr
