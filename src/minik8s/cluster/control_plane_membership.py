@@ -173,6 +173,7 @@ def _create_cluster_record(join_request: JoinRequest, bundle: ControlPlaneBundle
         kubernetes_version=bundle.kubernetes_version,
         certificate_names=bundle.certificate_names,
         engine="oci",
+        has_own_files=True,
         advertise_address=join_request.ip,
         store_ip=join_request.ip,
         others=bundle.stores,

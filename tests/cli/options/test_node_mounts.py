@@ -12,7 +12,7 @@ from minik8s.cli.options.node_mounts import node_isolation, node_mounts_flag
 @click.command()
 @node_mounts_flag
 def command(node_mounts) -> None:
-    isolation = node_isolation(node_mounts, Path("/kubelet"), Path("/cluster/volumes"))
+    isolation = node_isolation(None, node_mounts, Path("/kubelet"), Path("/cluster/volumes"))
     paths = map(Path, ("/kubelet/pods", "/cluster/other", "/data"))
     click.echo(isolation and " ".join(str(isolation.machine_path(path)) for path in paths))
 

@@ -1,13 +1,11 @@
-"""What a pod is told about a hostPath that the machine has, and its node lacks."""
+"""What a pod on a node of `kind` is told about a hostPath that the machine has, and its node lacks."""
 
 import asyncio
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from msgspec.structs import replace
 
-from minik8s.kit.linux.node_mounts import MachinePaths
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.logs import log_links
 from minik8s.node.kubelet.pods.machine_only_paths import report_if_only_on_machine
@@ -58,16 +56,3 @@ def test_paths_that_extra_mounts_need_not_give_get_no_warning(files: NodeFiles, 
 def test_directory_of_the_kubelet_gets_no_warning(files: NodeFiles, tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(log_links, "DIRECTORIES", {tmp_path / "fixtures": "logs"})
     assert warnings_for(files, tmp_path / "fixtures") == []
-
-
-def test_pod_outside_of_kind_waits_until_the_path_is_mounted_or_left_to_the_node(
-    files: NodeFiles, tmp_path: Path
-) -> None:
-    path = tmp_path / "fixtures"
-    with pytest.raises(LaunchError, match=f"--mount {path}, or with --unmount {path}"):
-        warnings_for(replace(files, isolation=NodeIsolation()), path)
-    assert warnings_for(replace(files, isolation=NodeIsolation(paths=MachinePaths(own=[str(path)]))), path) == []
-
-
-def test_directory_of_the_system_is_the_nodes_although_the_machine_has_it(files: NodeFiles) -> None:
-    assert warnings_for(replace(files, isolation=NodeIsolation()), Path("/usr/share")) == []

@@ -146,11 +146,7 @@ class NodeFiles(msgspec.Struct, frozen=True):
                 self._prepare_in_mount(isolation, use, machine_path, warn)
             return machine_path
         if str(path) in isolation.paths.withheld:
-            quoted = shlex.quote(str(path))
-            raise ContainerConfigError(
-                f'pods of an earlier release have had "{path}" of the machine, and no --mount gives it to the nodes. '
-                f"Start the cluster with --mount {quoted}, or with --unmount {quoted} for a directory of the node"
-            )
+            raise _not_mounted(path, f'pods of an earlier release have had "{path}" of the machine')
         if path.is_relative_to(_PODS) or path == _PODS.parent:
             raise ContainerConfigError(f'the node has no "{path}": the directory of its kubelet is {self.root}')
 
@@ -160,6 +156,8 @@ class NodeFiles(msgspec.Struct, frozen=True):
         self._create_usual_directories(path)
         if node_path.exists():
             return node_path
+        if isolation.may_be_meant_on_machine(path):
+            raise _not_mounted(path, f'only the machine has "{path}"')
         if use.type in _CREATING_TYPES and self._is_lost_by_restore(use):
             raise ContainerConfigError(
                 f'no node has "{path}", and its volume is older than the restore or upgrade of this cluster. Restore a '
@@ -293,6 +291,14 @@ def _is_missing_medium(missing: Path) -> bool:
         if missing.is_relative_to(media):
             return not any(parent.is_mount() for parent in missing.parents if parent.is_relative_to(media))
     return False
+
+
+def _not_mounted(path: Path, cause: str) -> ContainerConfigError:
+    quoted = shlex.quote(str(path))
+    return ContainerConfigError(
+        f"{cause}, and no --mount gives it to the nodes. Start the cluster with --mount {quoted}, or with --unmount "
+        f"{quoted} for a directory of the node"
+    )
 
 
 def _vanished(path: Path, replacement: Path, other_way: str = "") -> ContainerConfigError:
