@@ -22,9 +22,10 @@ SMALL = ("--stores=1", "--apiservers=1", "--schedulers=1", "--controllers=1", "-
 # The first pod of a volume leaves its name there, and each pod prints the names that it finds.
 WRITES = "mkdir -p /v/of; echo NAME >/v/of/NAME; "
 READS = "echo reads $(cat /v/of/*); trap exit TERM; sleep 999 & wait"
-RUNS = [("0.10.0", "upgrade"), ("0.10.0", "start")]
+RUNS = [("0.10.0", "upgrade", "process"), ("0.10.0", "start", "process")]
 if IS_THOROUGH:
-    RUNS += [("0.10.0", "restore"), ("0.9.0", "start"), ("0.8.0", "start"), ("0.7.0", "start")]
+    RUNS += [(version, "start", "process") for version in ("0.9.0", "0.8.0", "0.7.0")]
+    RUNS += [("0.10.0", "restore", "process"), ("0.10.0", "start", "oci")]
 
 
 @pytest.fixture
@@ -79,8 +80,8 @@ def replace_pods(cluster: Rootless, *pods: dict) -> None:
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(("version", "way"), RUNS)
-def test_pods_with_equal_nested_moved_and_mounted_volumes_read_their_bytes(cluster: Rootless, version: str, way: str):
+@pytest.mark.parametrize(("version", "way", "engine"), RUNS)
+def test_pods_with_equal_nested_moved_and_mounted_volumes_read_their_bytes(cluster: Rootless, version, way, engine):
     old = cluster.data_directory.parent
     RELEASE_OF_VERSION[version].unpack(old, "src")
     of_machine = cluster.data_directory / "shop"
@@ -88,7 +89,7 @@ def test_pods_with_equal_nested_moved_and_mounted_volumes_read_their_bytes(clust
     os.chown(of_machine, NOBODY, NOBODY)
     present = cluster.environment
     cluster.environment = present | {"PYTHONPATH": f"{old}/src:{present.get('PYTHONPATH', '')}".rstrip(":")}
-    cluster.up(*SMALL)
+    cluster.up(*SMALL, "--engine", engine)
 
     paths = {"equal": "/no/a", "inner": "/no/a/in", "moved": "/no/b", "mine": str(of_machine), "twin": "/no/a"}
     for name, path in paths.items():

@@ -198,8 +198,9 @@ class HostSubsystems:
             )
         node_files_directory = config.root / host_path_records.DIRECTORY / "files"
         if config.local_volumes:  # There they are part of backups.
-            # The kubelets of a machine find each other's files by their directories, whatever their Nodes are called.
-            name = config.root.name.removeprefix("kubelet-") if config.isolation else machine.name
+            # The Nodes of `kind` have other names than their directories.
+            is_of_kind = config.isolation is not None and config.isolation.is_of_kind
+            name = config.root.name.removeprefix("kubelet-") if is_of_kind else machine.name
             node_files_directory = config.local_volumes / f"{host_path_records.DIRECTORY}-{name}"
         return PodLauncher(
             cri=context.cri,

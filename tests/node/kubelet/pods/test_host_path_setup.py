@@ -6,6 +6,7 @@ import pytest
 
 from minik8s.api.core_v1 import EVENTS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from minik8s.kit.time.clock import SystemClock
+from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 from tests.helpers.waiting import until
 from tests.node.kubelet.world import World, in_phase, world
 
@@ -49,5 +50,21 @@ def test_only_a_volume_that_is_newer_than_the_kubelets_records_is_created(tmp_pa
     async def main() -> None:
         async with world(tmp_path) as node:
             await scenario(node)
+
+    asyncio.run(main())
+
+
+def test_files_of_a_node_are_in_the_folder_with_its_name_whatever_directory_its_kubelet_has(tmp_path):
+    async def main() -> None:
+        async with world(tmp_path) as node:
+            node.more |= {"local_volumes": tmp_path / "volumes", "isolation": NodeIsolation()}
+            container = {"volumeMounts": [{"name": "v", "mountPath": "/data"}]}
+            volumes = [{"name": "v", "hostPath": {"path": "/no/disk"}}]
+            async with node.running_kubelet():
+                await node.create(
+                    "a", "touch", "/data/rows", container=container, volumes=volumes, restartPolicy="Never"
+                )
+                pod = await node.wait("a", in_phase("Succeeded"))
+            assert (tmp_path / f"volumes/host-paths-{pod.spec.nodeName}/no/disk/rows").exists()
 
     asyncio.run(main())
