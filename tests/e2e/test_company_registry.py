@@ -1,10 +1,13 @@
-"""Each engine, with and without root, pulls from a company's registry, and its pods reach a company's server."""
+"""Each engine, with and without root, pulls from a company's registry, and reaches a company's servers by name."""
 
 import asyncio
+import contextlib
 import json
 import shutil
+import ssl
 import tempfile
-from collections.abc import Iterator
+from base64 import b64encode
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import pytest
@@ -55,7 +58,8 @@ def test_images_are_pulled_and_servers_are_reached_by_name(directory: Path, engi
     cluster = Cluster(directory) if user == "root" else Rootless(directory, has_ids=True)
     authority = CertificateAuthority(directory / "ca")
     names = [host.partition(":")[0] for host in REGISTRIES.values()]
-    tls = server_context(authority.issue("server", user="server", hosts=[*names, f"auth.{DOMAIN}", f"cdn.{DOMAIN}"]))
+    names += [f"{name}.{DOMAIN}" for name in ("auth", "cdn", "hook")]
+    tls = server_context(authority.issue("server", user="server", hosts=names))
     _log_in(cluster, directory, authority, uid=0 if user == "root" else NOBODY)
 
     async def redirect(request: web.Request, data: bytes) -> web.StreamResponse:
@@ -67,6 +71,7 @@ def test_images_are_pulled_and_servers_are_reached_by_name(directory: Path, engi
             fake_registry(tls, (ADDRESS, 8443)) as cdn,
             fake_registry(None, (ADDRESS, 80)) as wiki,
             connect_proxy() as proxy,
+            _refusing_webhook(tls),
         ):
             registry.token = "secret"
             registry.challenge = f'Bearer realm="https://auth.{DOMAIN}/token",service="here"'
@@ -75,8 +80,8 @@ def test_images_are_pulled_and_servers_are_reached_by_name(directory: Path, engi
             for server in (registry, cdn):
                 server.put("1", *_busybox_image())
             cluster.environment |= {"HTTPS_PROXY": proxy, "NO_PROXY": f"{DOMAIN},registry,10.0.0.0/8"}
-            results = await asyncio.to_thread(_run_pods, cluster, engine)
-        assert results == dict.fromkeys([*REGISTRIES, "server", "server-in-search-domain"], WORD)
+            results = await asyncio.to_thread(_use_cluster, cluster, engine, authority)
+        assert results == dict.fromkeys([*REGISTRIES, "server", "server-in-search-domain", "webhook"], WORD)
         assert cdn.requests
 
     run_in_company_network(directory, scenario)
@@ -101,18 +106,46 @@ def _log_in(cluster: Cluster, directory: Path, authority: CertificateAuthority, 
     cluster.environment |= {"SSL_CERT_FILE": str(directory / "ca.crt"), "DOCKER_CONFIG": str(directory), "PATH": path}
 
 
-def _run_pods(cluster: Cluster, engine: str) -> dict[str, str]:
-    """Returns for each pod what it prints, or why it cannot start."""
+@contextlib.asynccontextmanager
+async def _refusing_webhook(tls: ssl.SSLContext) -> AsyncIterator[None]:
+    async def refuse(request: web.BaseRequest) -> web.Response:
+        review = await request.json()
+        response = {"uid": review.pop("request")["uid"], "allowed": False, "status": {"message": WORD}}
+        return web.json_response(review | {"response": response})
+
+    runner = web.ServerRunner(web.Server(refuse), shutdown_timeout=0.01)
+    await runner.setup()
+    try:
+        await web.TCPSite(runner, ADDRESS, 9443, ssl_context=tls).start()
+        yield
+    finally:
+        await runner.cleanup()
+
+
+def _webhook_configuration(authority: CertificateAuthority) -> str:
+    client = {"url": f"https://hook.{DOMAIN}:9443", "caBundle": b64encode(authority.cert_file.read_bytes()).decode()}
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["resourcequotas"]}
+    hook = {"name": f"hook.{DOMAIN}", "clientConfig": client, "rules": [rule]}
+    hook |= {"sideEffects": "None", "admissionReviewVersions": ["v1"]}
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    return json.dumps(kind | {"metadata": {"name": "company"}, "webhooks": [hook]})
+
+
+def _use_cluster(cluster: Cluster, engine: str, authority: CertificateAuthority) -> dict[str, str]:
+    """Returns for each pod what it prints, or why it cannot start, and the answer of the webhook."""
     pods = {name: (host, ["echo", WORD]) for name, host in REGISTRIES.items()}
     for name, host in {"server": f"wiki.{DOMAIN}", "server-in-search-domain": "wiki"}.items():
         fetch = f"for n in 1 2 3; do busybox wget -qO- http://{host}/v2/a/blobs/word && break; busybox sleep 2; done"
         pods[name] = (REGISTRIES["full-name"], ["sh", "-c", fetch])
     try:
         cluster.up("--engine", engine, "--stores", "1", "--apiservers", "1", "--nodes", "1")
+        cluster.kubectl("create", "-f", "-", stdin=_webhook_configuration(authority))
         for name, (host, arguments) in pods.items():
             flags = [f"--image={host}/a:1", "--image-pull-policy=Always", "--restart=Never"]
             cluster.kubectl("run", name, *flags, "--", *arguments)
-        return {name: wait_until(lambda name=name: _result(cluster, name), f"the end of {name}") for name in pods}
+        results = {name: wait_until(lambda name=name: _result(cluster, name), f"the end of {name}") for name in pods}
+        refusal = cluster.kubectl("create", "quota", "refused", check=False)
+        return results | {"webhook": refusal.rpartition("denied the request: ")[2].strip()}
     finally:
         cluster.minik8s("down", "--delete", check=False)
 
