@@ -2,6 +2,7 @@
 
 import asyncio
 import gzip
+import json
 import os
 import py_compile
 import shutil
@@ -249,3 +250,8 @@ def test_image_with_a_root_directory_and_busybox_has_bin_sh_and_its_own_files(tm
 def test_commands_of_busybox_do_not_replace_those_of_the_base_image(tmp_path, base):
     result = built(tmp_path, "busybox:/bin/busybox", base=base)
     assert (text_of(result, "bin/sh"), file_of(result, "bin/wget").name) == ("shell", "busybox")
+
+
+def test_history_has_an_entry_for_each_layer(tmp_path, base):
+    result = built(tmp_path, "sh:/opt/sh", base=base)
+    assert len(json.loads(ImageStore(tmp_path / "s").read_configuration(result))["history"]) == len(result.layers)

@@ -11,6 +11,8 @@ from minik8s.kit.linux.search_paths import IMAGE_PATH
 from minik8s.node.runtime.image_builder.recipe import HostPathInImage, ImageRecipe
 from minik8s.node.runtime.images.manifest import image_architecture, read_config
 
+_CREATED = "1980-01-02T00:00:00Z"  # the time of the files
+
 
 def write_configuration(
     recipe: ImageRecipe, files: Sequence[HostPathInImage], diff_ids: Sequence[str], base: bytes | None
@@ -32,8 +34,11 @@ def write_configuration(
         settings["WorkingDir"] = recipe.workdir
     document["config"] = settings
     document["rootfs"] = {"type": "layers", "diff_ids": [*base_diff_ids, *diff_ids]}
-    if isinstance(history := document.get("history"), list) and history:  # Podman requires an entry for each layer.
-        history += [{"created_by": "minik8s image build"} for _ in diff_ids]
+    # Buildah builds only on an image whose history has an entry for each layer.
+    history = document.get("history")
+    if not isinstance(history, list) or not history:
+        history = [{"created": _CREATED} for _ in base_diff_ids]
+    document["history"] = history + [{"created": _CREATED, "created_by": "minik8s image build"} for _ in diff_ids]
     return msgspec.json.encode(document)
 
 
