@@ -11,6 +11,7 @@ from minik8s.api.documents import ROLLED_OUT_KINDS
 from minik8s.cli.options.cluster_selection import current_context
 from minik8s.cli.options.image_store import selected_directory, warn_of_missing_users
 from minik8s.cli.options.progress_line import progress_line
+from minik8s.cluster.clients.api import admin_api
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.outdated_workloads import OutdatedWorkload
@@ -60,7 +61,10 @@ def _restart_outdated_workloads(directory: Path, images: Sequence[Image]) -> Non
 
 
 def _restart(directory: Path, workloads: Sequence[OutdatedWorkload]) -> None:
-    with closing(WorkloadRestart(directory)) as restart:
+    cluster = load_cluster(directory)
+    assert cluster, "it has workloads"
+    with closing(admin_api(cluster, directory, keep_alive=True)) as api:
+        restart = WorkloadRestart(api)
         for workload in workloads:
             restart.begin(workload)
         for workload in workloads:

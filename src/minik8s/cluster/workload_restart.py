@@ -5,7 +5,7 @@ from pathlib import Path
 
 from minik8s.api.apps_v1 import DAEMONSETS, DEPLOYMENTS, REPLICASETS, STATEFULSETS
 from minik8s.api.core_v1 import PODS
-from minik8s.api.documents import Document, annotations_of, name_of, spec_of, status_of
+from minik8s.api.documents import Document, annotations_of, name_of, namespace_of, spec_of, status_of
 from minik8s.cluster.clients.api import API_FAILURES, ApiClient, admin_api
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.outdated_workloads import OutdatedWorkload, find_outdated_workloads
@@ -20,6 +20,7 @@ _KINDS = {"Deployment": DEPLOYMENTS, "StatefulSet": STATEFULSETS, "DaemonSet": D
 _RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
 _ROLLOUT_TIMEOUT_S = 600.0  # the default progress deadline of a Deployment
 _POLL_S = 0.1
+_START_S = 1.5  # how long the new containers are watched after the rollout
 _LIST_TIMEOUT_S = 10.0
 _CRASHES_MAX = 2  # A program may fail at first because another one restarts, too.
 _FINAL_REASONS = ("ImagePullBackOff", "ErrImageNeverPull", "CreateContainerConfigError")
@@ -44,16 +45,11 @@ def read_outdated_workloads(directory: Path, images: Sequence[Image]) -> list[Ou
 class WorkloadRestart:
     """Restarts workloads as `kubectl rollout restart` does, and waits for them. Methods raise ClusterError."""
 
-    def __init__(self, directory: Path) -> None:
-        cluster = load_cluster(directory)
-        assert cluster, "it has workloads"
-        self._api: ApiClient = admin_api(cluster, directory, keep_alive=True)
+    def __init__(self, api: ApiClient) -> None:
+        self._api = api
         self._stamp = micro_timestamp(MachineClock())  # Two builds within a second need two rollouts.
         self.status = "restarting"
         """What the current rollout waits for."""
-
-    def close(self) -> None:
-        self._api.close()
 
     def begin(self, workload: OutdatedWorkload) -> None:
         """Start the rollout."""
@@ -70,6 +66,12 @@ class WorkloadRestart:
         try:
             if not poll_until(lambda: self._is_done(workload), timeout_s=_ROLLOUT_TIMEOUT_S, interval_s=_POLL_S):
                 raise ClusterError(f"{workload.subject} is not ready after {_ROLLOUT_TIMEOUT_S:.0f} s")
+            # Without a probe, a pod is ready even if its program is about to end with a syntax error.
+            document = self._api.get(_path_of(workload))
+            if poll_until(
+                lambda: any(map(_has_exited, self._new_pods(document))), timeout_s=_START_S, interval_s=_POLL_S
+            ):
+                raise ClusterError(f"a new container of {workload.subject} has exited")
         except (CommandError, *API_FAILURES) as error:
             raise ClusterError(f"cannot wait for {workload.subject}: {error}") from error
 
@@ -78,16 +80,27 @@ class WorkloadRestart:
         self.status, is_done = rollout_status(document)
         if is_done:
             return True
-        labels = spec_of(document)["template"]["metadata"].get("labels") or {}
-        selector = ",".join(f"{key}={value}" for key, value in labels.items())
-        for pod in self._api.get(PODS.path(namespace=workload.namespace, query={"labelSelector": selector}))["items"]:
-            if annotations_of(pod).get(_RESTARTED_AT) == self._stamp and (reason := _failure_of(pod)):
+        for pod in self._new_pods(document):
+            if reason := _failure_of(pod):
                 raise ClusterError(f"the new pod {name_of(pod)} of {workload.subject} is in {reason}")
         return False
+
+    def _new_pods(self, workload: Document) -> list[Document]:
+        labels = spec_of(workload)["template"]["metadata"].get("labels") or {}
+        selector = ",".join(f"{key}={value}" for key, value in labels.items())
+        pods = self._api.get(PODS.path(namespace=namespace_of(workload), query={"labelSelector": selector}))["items"]
+        return [pod for pod in pods if annotations_of(pod).get(_RESTARTED_AT) == self._stamp]
 
 
 def _path_of(workload: OutdatedWorkload) -> str:
     return _KINDS[workload.kind].path(workload.name, namespace=workload.namespace)
+
+
+def _has_exited(pod: Document) -> bool:
+    statuses = status_of(pod).get("containerStatuses") or ()
+    return any(
+        "terminated" in status["state"] or (status.get("lastState") and not status.get("ready")) for status in statuses
+    )
 
 
 def _failure_of(pod: Document) -> str:
