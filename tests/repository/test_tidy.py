@@ -45,7 +45,7 @@ ALLOWED = {
     "cluster_copy": {"cluster", "kubectl", "store", "control", "node", "client", "api", "kit", "wire"},
     "why": {"control", "kubectl", "client", "api", "kit"},
     "timeline": {"cluster", "api", "kit"},
-    "ui": {"timeline", "cluster", "api", "kit"},
+    "ui": {"timeline", "why", "cluster", "kubectl", "api", "kit"},
     "install": {"cluster", "kubectl", "node", "api", "kit"},
     "verify": {"kit"},
     "recording": {"verify", "testing", "cluster", "store", "kit", "wire"},
@@ -85,7 +85,19 @@ ALLOWED = {
         "kit",
         "wire",
     },
-    "testing": {"cluster_copy", "install", "ui", "timeline", "cluster", "kubectl", "store", "api", "kit", "wire"},
+    "testing": {
+        "cluster_copy",
+        "install",
+        "ui",
+        "why",
+        "timeline",
+        "cluster",
+        "kubectl",
+        "store",
+        "api",
+        "kit",
+        "wire",
+    },
 }
 # Siblings that meet only at the API or at CRI, never by import.
 INDEPENDENT = {
@@ -173,7 +185,7 @@ ORDER = {
         baseline_cache baseline_learning obstacles disturbance_runner * sweep known_findings decorator
     """,
     "testing": "* cluster plugin",
-    "tools": "verify recording timeline ui why cluster_copy install harness sweep rehearsal",
+    "tools": "verify recording timeline why ui cluster_copy install harness sweep rehearsal",
 }
 GRPC_ADAPTERS = {
     "cluster/clients/store_members.py",

@@ -1,6 +1,7 @@
 """What is odd about requests."""
 
 import pytest
+from msgspec.structs import replace
 
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.testing.request_lint import suspicious_requests
@@ -27,3 +28,15 @@ def asked(verb: str, at_s: float = 0.0, code: int = 200, message: str = "", has_
 )
 def test_write_loops_conflicts_and_rejections_are_reported(requests: list[LoggedRequest], said: list[str]) -> None:
     assert list(suspicious_requests(requests)) == [f"kopf/1: {requests[0].verb} pods web: {each}" for each in said]
+
+
+def test_injected_faults_are_named_with_what_they_did_in_the_order_of_time() -> None:
+    cut = replace(asked("create", 1, 500), fault="cut-answer", is_lost=True)
+    refused = replace(asked("create", 3, 500, "broken"), fault="error")
+    assert [
+        line.partition("web: ")[2] for line in suspicious_requests([cut, asked("create", 2, 409, "exists"), refused])
+    ] == [
+        "executed, response cut by the injected fault cut-answer",
+        "409: exists",
+        "500 with the injected fault error: broken",
+    ]

@@ -63,6 +63,11 @@ class Redactor:
                 for value in _secret_values_to_redact(obj):
                     self._remember_secret_value(value)
 
+    @property
+    def value_count(self) -> int:
+        """How many values it has remembered. After more, a text that it has returned can contain one."""
+        return len(self._values)
+
     def declare_public(self, texts: Iterable[str], names: Iterable[str] = ()) -> None:
         """Do not hide a value that is one of these names, or an ordinary word of these texts.
 

@@ -4,17 +4,19 @@ import asyncio
 import secrets
 import signal
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
 from minik8s.cli.options.option_types import exit_with_message_on_error
-from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
+from minik8s.tools.ui.object_checks import check_objects
 from minik8s.tools.ui.recorder import WatchedCluster
 from minik8s.tools.ui.server import serve
 from minik8s.tools.ui.user_api import UserApiCredentials
@@ -57,15 +59,20 @@ def command(name: str | None, data_dir: Path | None, port: int, kubeconfig: str,
     """
     with exit_with_message_on_error(ClusterError, OSError):
         cluster, directory = select_control_plane(name, data_dir)
+        flags = [f"--context={context or cluster.context}"]
+        if file := kubeconfig or kubeconfig_flag(cluster, directory):
+            flags.append(f"--kubeconfig={file}")
         try:
-            access, namespace = _load_context_credentials(cluster, directory, kubeconfig, context)
+            access, namespace = _load_context_credentials(flags)
         except CommandError as error:
             raise ClusterError(error.message()) from error
         with suppress(KeyboardInterrupt, asyncio.CancelledError):
-            asyncio.run(_serve_page(WatchedCluster(cluster, directory), access, namespace, port))
+            asyncio.run(_serve_page(WatchedCluster(cluster, directory), access, namespace, port, flags))
 
 
-async def _serve_page(watched: WatchedCluster, access: UserApiCredentials, namespace: str, port: int) -> None:
+async def _serve_page(
+    watched: WatchedCluster, access: UserApiCredentials, namespace: str, port: int, flags: list[str]
+) -> None:
     """Serve the page until SIGINT, SIGTERM or SIGHUP. Then all faults that the page has started are ended."""
     task = asyncio.current_task()
     assert task
@@ -78,16 +85,12 @@ async def _serve_page(watched: WatchedCluster, access: UserApiCredentials, names
     loop.add_signal_handler(signal.SIGTERM, task.cancel)
     if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # Under nohup, the signal stays ignored.
         loop.add_signal_handler(signal.SIGHUP, cancel_once)
-    await serve(watched, access, namespace, secrets.token_urlsafe(_TOKEN_BYTES), port, click.echo)
+    check = partial(check_objects, flags, watched.directory)
+    await serve(watched, access, namespace, secrets.token_urlsafe(_TOKEN_BYTES), port, click.echo, check)
 
 
-def _load_context_credentials(
-    cluster: Cluster, directory: Path, kubeconfig: str, context: str
-) -> tuple[UserApiCredentials, str]:
+def _load_context_credentials(flags: list[str]) -> tuple[UserApiCredentials, str]:
     """Return the credentials of a context, and its namespace. Raises CommandError."""
-    flags = [f"--context={context or cluster.context}"]
-    if file := kubeconfig or kubeconfig_flag(cluster, directory):
-        flags.append(f"--kubeconfig={file}")
     _, parsed = parse(GLOBAL_FLAGS, flags)
     kubectl = CommandContext(parsed)
     rest = kubectl.rest

@@ -232,14 +232,16 @@ class ClusterHandle:
             rewind.restore_objects(self.record, self._certificates, before)
 
     def describe(self, namespace: str) -> str:
-        """Return what may explain a failure in a namespace: events, unready pods, and the end of their logs.
+        """Return what may explain a failure in a namespace: what `minik8s why` finds, events, unready pods, their logs.
 
         The values of Secrets are hidden.
         """
-        # It loads much that only failed tests need.
+        # They load much that only failed tests need.
+        from minik8s.testing.namespace_problems import describe_problems
         from minik8s.tools.timeline.secret_collection import build_cluster_secret_redactor
 
-        return build_cluster_secret_redactor(self.record, self.directory).redact_text(describe(self._api, namespace))
+        parts = describe_problems(self.record, self.directory, namespace), describe(self._api, namespace)
+        return build_cluster_secret_redactor(self.record, self.directory).redact_text("\n\n".join(filter(None, parts)))
 
     def _wait_until_all_apiservers_serve(self, path: str, plural: str) -> None:
         admin = self._certificates.admin_identity()

@@ -3,6 +3,11 @@
 import random
 from typing import Any
 
+import msgspec
+
+from minik8s.tools.timeline.causes import with_causes
+from minik8s.tools.timeline.document import Timeline
+
 START_MS = 1_760_000_000_000.0
 ADMIN = ("kubernetes-admin", "kubectl/v1.36.2 (linux/amd64) kubernetes/abc")
 
@@ -110,6 +115,15 @@ class Run:
 
     def component(self, name: str, state: str = "running", restarts: int = 0) -> None:
         self.document["components"].append({"atMs": self.now_ms(), "name": name, "state": state, "restarts": restarts})
+
+    def checked(self, *problems: tuple[str, str, str], remedy: str = "") -> None:
+        """Notes what `minik8s why` finds now: for each problem its cause, and the kind and name of its object."""
+        causes = []
+        for title, kind, name in problems:
+            uids = [item["uid"] for item in self.document["objects"] if (item["kind"], item["name"]) == (kind, name)]
+            causes.append({"title": title, "text": remedy, "uids": uids[:1]})
+        checks = {"atMs": self.now_ms(), "title": "Nothing is wrong", "text": "Checked: pods.", "isHealthy": not causes}
+        self.document["checks"] = checks | {"problems": causes, "unclear": []}
 
     def finished(self, summary: str = "") -> dict[str, Any]:
         self.document["summary"], self.document["endMs"] = summary, self.now_ms()
@@ -294,7 +308,10 @@ def failed_rollout() -> dict[str, Any]:
         message = f'Failed to pull image "{bad}": not found'
         event(run, kubelet("node-1"), value, "Failed", message, "Warning")
     run.at_s = 31.0
-    return run.finished("AssertionError: deployment/web was not rolled out within 20 s")
+    cause = f"Deployment shop/web: Pod shop/web-79ff-qq8wz does not start: the image {bad} does not exist"
+    run.checked((cause, "Deployment", "web"), remedy="kubectl -n shop rollout undo deployment/web")
+    document = run.finished("AssertionError: deployment/web was not rolled out within 20 s")
+    return dict(msgspec.to_builtins(with_causes(msgspec.convert(document, Timeline))))
 
 
 def endpoints(run: Run, ready: list[str]) -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.cluster.processes.host_components import pod_name
 from minik8s.kit.process.candidate_identity import lock_identity
-from tests.tools.ui.documents import ADMIN, SCHEDULER, Run, kubelet
+from tests.tools.ui.documents import SCHEDULER, Run, kubelet
 from tests.tools.ui.scripts import evaluate
 
 pytestmark = pytest.mark.long
@@ -113,7 +113,8 @@ def test_mirror_pod_of_a_killed_component_is_no_problem_of_its_own(tmp_path: Pat
         kill(run, name)
         report_failed_pod(run, name)
     report_failed_pod(run, "scheduler")
-    assert problems(run, tmp_path) == [*(f"{name} is down" for name in names), "Pod kube-scheduler-node-0: Error"]
+    run.checked(*((f"{item['name']} has ended", "Pod", item["name"]) for item in run.document["objects"]))
+    assert problems(run, tmp_path) == [*(f"{name} is down" for name in names), "kube-scheduler-node-0 has ended"]
 
 
 @pytest.mark.parametrize(
@@ -133,11 +134,3 @@ def test_health_errors_are_left_out_only_around_the_end_of_a_fault(
     run.at_s += 30
     (problem,) = problems(run, tmp_path, update)
     assert problem.startswith("the cluster is not healthy" if is_shown else "a fault has ended")
-
-
-def test_change_of_an_unknown_author_is_not_blamed_on_the_previous_one(tmp_path: Path) -> None:
-    run = running()
-    for data in ({"a": "1", "b": "2"}, {"a": "1"}):
-        run.put(ADMIN, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "web"}, "data": data})
-    del run.document["changes"][-1]["request"]
-    assert evaluate(run, "causes", "causesOf(timeline, timeline.log.at(-1))", tmp_path) == []

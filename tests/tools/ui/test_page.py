@@ -110,7 +110,7 @@ def test_page_opens_without_a_quorum_and_names_it_first(browser: Browser, cluste
             browser.open(stack.enter_context(served(cluster)))
             browser.wait_for("no quorum (1 of 3 members up, 2 needed): end the injected fault", ".verdict")
             browser.wait_for("writes fail", ".verdict")
-            assert "0 nodes" not in browser.text("#state")
+            assert "0 pods" not in browser.text("#state")
         browser.wait_for("1 node", "#state")
         browser.wait("return !document.querySelector('.verdict').innerText.includes('The store has no')")
         browser.wait_for("longest stop of writes", ".facts")
@@ -135,6 +135,7 @@ def test_page_slows_down_a_member_until_it_is_revived(page: Browser, action: str
     card = f"[data-name={member}]"
     page.click(f"{card} [data-action={action}]")
     page.wait_for(state, f"{card} .role")
+    page.wait_for(state, ".verdict.bad")
     page.click(f"{card} [data-action=revive]")
     page.wait("return document.querySelector(arguments[0])", f"{card} [data-action={action}]")
 
@@ -197,11 +198,15 @@ def test_page_survives_an_api_outage(page: Browser, cluster: Cluster) -> None:
 def test_page_shows_only_what_the_user_may_read(browser: Browser, cluster: Cluster, tmp_path: Path) -> None:
     with cluster.namespace() as namespace:
         cluster.kubectl("create", "serviceaccount", "guest", "-n", namespace)
-        cluster.kubectl("create", "role", "guest", "--verb=get,list,watch", "--resource=configmaps", "-n", namespace)
+        cluster.kubectl(
+            "create", "role", "guest", "--verb=get,list,watch", "--resource=configmaps,pods", "-n", namespace
+        )
         account = f"--serviceaccount={namespace}:guest"
         cluster.kubectl("create", "rolebinding", "guest", "--role=guest", account, "-n", namespace)
         cluster.kubectl("create", "configmap", "allowed", "-n", namespace)
         cluster.kubectl("create", "secret", "generic", "forbidden", "-n", namespace)
+        cluster.wait("serviceaccount/default", "create", namespace=namespace)
+        cluster.kubectl("run", "visible", "--image=web:1", "-n", namespace)
         file = tmp_path / "kubeconfig"
         file.write_bytes(Path(cluster.kubeconfig).read_bytes())
         config = ("config", "--kubeconfig", file)
@@ -216,6 +221,9 @@ def test_page_shows_only_what_the_user_may_read(browser: Browser, cluster: Clust
             browser.wait_for("allowed", "#list")
             assert "forbidden" not in browser.text("#list")
             assert "Node" not in browser.text("#list")
+            browser.wait_for(f"{namespace}/visible", "#state .nodes")
+            browser.wait_for("which cannot be listed", ".checked")
+            assert "0 nodes" not in browser.text("#state")
             browser.open("about:blank")  # Otherwise it reports that its server is gone.
 
 

@@ -7,10 +7,9 @@ from typing import Any
 import pytest
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.faults.fault_log import LoggedFault
 from minik8s.kit.crypto.tls import client_context
 from minik8s.testing.cluster import Cluster
-from minik8s.tools.ui.recorder import TimelineRecorder, WatchedCluster, history_start_ms
+from minik8s.tools.ui.recorder import TimelineRecorder, WatchedCluster
 from minik8s.tools.ui.user_api import UserApiClient, UserApiCredentials
 from tests.helpers.waiting import until, wait_until
 from tests.tools.ui.serving import read
@@ -88,9 +87,3 @@ def test_kinds_with_the_same_plural_in_different_groups_are_recorded_separately(
     cluster.kubectl("delete", "service", "twin")
     wait_until(lambda: ("v1", "delete") in changes())
     assert ("serving.example.com/v1", "delete") not in changes()
-
-
-@pytest.mark.parametrize(("age_s", "reach_s"), [(10, 300), (900, 960), (7200, 300)])
-def test_history_reaches_back_to_the_latest_fault_of_the_last_hour(age_s: int, reach_s: int) -> None:
-    faults = [LoggedFault("a", 10_000 - age_s, "killed store-0")]
-    assert history_start_ms(10_000_000, faults) == (10_000 - reach_s) * 1000

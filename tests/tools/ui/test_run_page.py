@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.tools.ui.render import render_page
 from tests.tools.ui.browser import Browser
-from tests.tools.ui.documents import ADMIN, Run, node
+from tests.tools.ui.documents import ADMIN, START_MS, Run, node
 
 pytestmark = pytest.mark.long
 
@@ -83,33 +83,26 @@ def test_briefly_ready_crash_looping_container_is_not_shown_as_recovered(browser
         conditions = [{"type": "Ready", "status": str(is_ready)}]
         status = {"phase": "Running", "conditions": conditions, "containerStatuses": [{"state": state}]}
         run.put(PROGRAM, {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": status})
+    run.checked(("it restarts", "Pod", "web"))
     show(browser, run, tmp_path / "page.html")
     assert "since +1.00 s" in browser.text(".problems")
     browser.filter("rollout complete")
     browser.wait("return !document.querySelector('#list .row')")
 
 
-@pytest.mark.parametrize(("is_changed", "headline"), [(False, "Service web: FailedToServe"), (True, "No problems")])
-def test_headline_names_a_current_warning(browser: Browser, tmp_path: Path, is_changed: bool, headline: str) -> None:
-    run = Run("warning")
-    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web", "namespace": "default"}}
-    run.put(ADMIN, service)
-    run.at_s = 1
-    warning = {"type": "Warning", "reason": "FailedToServe", "involvedObject": service["metadata"]}
-    run.put(PROGRAM, {"apiVersion": "v1", "kind": "Event", "metadata": {"name": "e", "namespace": "default"}} | warning)
-    run.at_s = 2
-    if is_changed:
-        run.put(ADMIN, service | {"spec": {"ports": []}})
-    run.at_s = 3
+def test_page_without_checks_claims_nothing_about_its_objects(browser: Browser, tmp_path: Path) -> None:
+    run = Run("unchecked")
+    run.put(ADMIN, node("node-0"))
     (tmp_path / "page.html").write_text(render_page(json.dumps(run.finished()).encode()))
     browser.open((tmp_path / "page.html").as_uri())
-    browser.wait_for(headline, ".verdict")
+    browser.wait_for("The objects were not checked", ".verdict.wait")
 
 
 def test_custom_resource_of_kind_node_is_not_shown_as_a_cluster_node(browser: Browser, tmp_path: Path) -> None:
     run = Run("twins")
     run.put(ADMIN, {"apiVersion": "longhorn.io/v1", "kind": "Node", "metadata": {"name": "disk"}})
-    show(browser, run, tmp_path / "page.html", "0 nodes", "#state")
+    show(browser, run, tmp_path / "page.html", "0 pods", "#state")
+    assert "disk" not in browser.text("#state")
     assert browser.text(".problems") == ""
 
 
@@ -136,7 +129,7 @@ def test_workloads_of_the_same_name_are_told_apart_by_their_namespaces(browser: 
         deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata | {"generation": 1}}
         run.put(ADMIN, deployment | {"status": {"observedGeneration": 1, "replicas": 1}})
         run.put(PROGRAM, pod | {"metadata": dict(metadata)})
-    show(browser, run, tmp_path / "page.html", "Deployment team-1/web", ".problems")
+    show(browser, run, tmp_path / "page.html", "team-1/web", ".workloads")
     assert "created Deployment team-11/web" in browser.text("#list")
     assert browser.text(".nodes .pods").split() == [f"team-{number}/web" for number in range(12)]
     assert browser.run("return document.querySelectorAll('.nodes .squares .pod').length") == 14
@@ -156,6 +149,7 @@ def test_node_that_is_cut_off_is_one_problem_with_the_name_of_the_node(browser: 
     run.put(ADMIN, node("node-1", ready=False))
     for name in ("runtime-node-1", "kubelet-node-1"):
         run.component(name, "partitioned")
+    run.checked(("node node-1 is not ready", "Node", "node-1"))
     show(browser, run, tmp_path / "page.html", "partitioned", ".problems")
     assert browser.run("return [...document.querySelectorAll('.problem')].map((link) => link.innerText)") == [
         "node-1 is partitioned"
@@ -220,8 +214,77 @@ def test_only_cause_of_a_dead_member_is_the_fault_that_killed_it(
         run.put(kubelet, pod | {"metadata": {"name": name, "ownerReferences": of_node}, "status": status})
     run.at_s += 1
     run.put(kubelet, node("node-0", ready=False))
+    run.checked(("etcd-1 has ended", "Pod", "etcd-1"), ("coredns has ended", "Pod", "coredns"))
     show(browser, run, tmp_path / "page.html", "store-1 is down", ".problems")
     shown = browser.run("return [...document.querySelectorAll('.problems .causes button')].map((a) => a.innerText)")
     assert shown == causes
     assert "coredns" in browser.text(".problems") and "etcd-1" not in browser.text(".problems")
     assert "a pod of Node" not in browser.text("#list")
+
+
+def test_stopped_load_balancer_counts_as_a_stop_of_writes(browser: Browser, tmp_path: Path) -> None:
+    run = run_with_store()
+    run.mark("outage", "store-0", "no write succeeded for 0.10 s", 0.098)
+    for run.at_s, state in ((3, "running"), (5, "stopped"), (15, "running")):
+        run.component("loadbalancer", state)
+    assert "longest stop of writes 10 s" in facts_of(browser, run, tmp_path / "page.html")
+
+
+def test_filter_finds_each_of_several_objects_that_one_user_has_created_or_deleted(
+    browser: Browser, tmp_path: Path
+) -> None:
+    run = Run("secrets")
+    for name in ("old", "api-token"):
+        run.put(ADMIN, {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": "shop"}})
+    for run.at_s, name in ((10, "old"), (12, "api-token")):
+        run.delete(ADMIN, "Secret", "shop", name)
+    show(browser, run, tmp_path / "page.html", "lasted", ".facts")
+    browser.filter("api-token")
+    browser.wait("return document.querySelectorAll('#list .row').length === 2")
+    assert "deleted Secret shop/api-token" in browser.text("#list")
+
+
+def test_link_to_a_moment_that_the_history_lacks_shows_no_other_one(browser: Browser, tmp_path: Path) -> None:
+    run = Run("late")
+    run.put(ADMIN, config("a"))
+    show(browser, run, tmp_path / "page.html", "lasted", ".facts")
+    browser.open("about:blank")
+    browser.open(f"{(tmp_path / 'page.html').as_uri()}#object=uid-0&at={START_MS - 60_000}")
+    browser.wait_for("does not have the moment of this link", "#missing")
+    assert "The cluster at" not in browser.text("#state") and "web" not in browser.text("#object")
+
+
+def test_tall_timeline_scrolls_away_and_a_link_shows_its_object(browser: Browser, tmp_path: Path) -> None:
+    run = run_with_store()
+    run.put(ADMIN, config("a"))
+    for number in range(24):
+        run.member(f"store-{number + 3}", "follower", 1, 2)
+    show(browser, run, tmp_path / "page.html", "lasted", ".facts")
+    browser.open("about:blank")
+    browser.open(f"{(tmp_path / 'page.html').as_uri()}#object=uid-0")
+    browser.wait_for("web", "#object h2")
+    browser.wait("return getComputedStyle(document.querySelector('.axis')).position === 'static'")
+    browser.wait(
+        "const {x, y} = document.querySelector('#object h2').getBoundingClientRect();"
+        "return document.elementFromPoint(x + 2, y + 2)?.closest('#object') && scrollY > 0"
+    )
+
+
+@pytest.mark.parametrize("theme", ["light", "dark"])
+def test_colours_of_states_can_be_read(browser: Browser, tmp_path: Path, theme: str) -> None:
+    show(browser, Run("colours"), tmp_path / "page.html", "It failed", ".verdict")
+    contrasts = browser.run(
+        """document.documentElement.dataset.theme = arguments[0];
+        const sample = document.body.appendChild(document.createElement("span"));
+        const luminance = (color) => {
+          const [red, green, blue] = color.match(/\\d+/g)
+            .map((part) => ((part / 255 + 0.055) / 1.055) ** 2.4);
+          return 0.2126 * red + 0.7152 * green + 0.0722 * blue + 0.05;
+        };
+        return ["ok", "wait", "bad"].map((level) => {
+          sample.className = `state ${level}`;
+          return luminance(getComputedStyle(sample).color) / luminance(getComputedStyle(document.body).backgroundColor);
+        });""",
+        theme,
+    )
+    assert min(max(contrast, 1 / contrast) for contrast in contrasts) >= 4.5

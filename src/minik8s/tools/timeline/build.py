@@ -24,6 +24,7 @@ class TimelineSources(msgspec.Struct, frozen=True, kw_only=True):
     components: ComponentHistory = msgspec.field(default_factory=ComponentHistory)  # with the faults among the marks
     now_ms: float
     seen_ms: Mapping[int, float] = {}  # the times of revisions that are known from elsewhere
+    oldest_revision: int = 0  # Up to it, only the last version of each object is known.
     has_all_members: bool = False
     lost_quorum: str = ""  # the description of the problem, or "" if the store has a quorum
 
@@ -104,6 +105,14 @@ def timed_versions(records: TimelineSources) -> list[TimedVersion]:
     return [
         TimedVersion(version, document, at_ms) for (version, document), at_ms in zip(readable, times_ms, strict=True)
     ]
+
+
+def complete_since_ms(records: TimelineSources) -> float:
+    """Return the time from which on the records have every version; 0 if they begin with the cluster."""
+    if not records.oldest_revision:
+        return 0.0
+    versions = timed_versions(records)
+    return max((timed.at_ms for timed in versions if timed.version.revision <= records.oldest_revision), default=0.0)
 
 
 def versions_since(versions: Iterable[TimedVersion], since_ms: float) -> list[TimedVersion]:

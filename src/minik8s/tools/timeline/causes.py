@@ -89,6 +89,9 @@ class CauseFinder:
             return None
         versions = self._versions[change.object]
         count = _count_before(versions, change.revision)
+        # A live timeline can give a deletion that it has missed the revision of an earlier change.
+        if count == len(versions) or versions[count].change is not change:
+            return None
         document = versions[count].document
         before = versions[count - 1].document if count else None
         if before is None and change.type != "create":

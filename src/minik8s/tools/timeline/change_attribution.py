@@ -124,12 +124,17 @@ def _logged_requests_to_show(
         object_id: int | None
         if changed_ids:
             object_id = _main_object_id(changed_ids, qualified_resource(request), objects)
-        elif not request.revisions and (request.is_write or has_failed(request)):
+        elif not request.revisions and (request.is_write or has_failed(request)) and not _is_of_report(request):
             object_id = object_ids_by_name().get((qualified_resource(request), request.namespace, request.name))
         else:
             continue
         linked.append(_LinkedRequest(_request_from_log(request, object_id), request.revisions))
     return linked
+
+
+def _is_of_report(request: LoggedRequest) -> bool:
+    """Whether minik8s has made a request to explain what happened. It asks for logs that need not exist."""
+    return request.user_agent == "minik8s-why" or (request.user_agent, request.resource) == ("minik8s", "pods/log")
 
 
 def _main_object_id(changed_ids: list[int], resource: str, objects: Sequence[ObjectIdentity]) -> int:

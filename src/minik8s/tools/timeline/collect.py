@@ -76,13 +76,16 @@ def read_timeline_sources(cluster: Cluster, directory: Path, since_ms: float = 0
     revisions = read_object_versions(cluster.store_urls, identity)
     versions = revisions.versions
     seen_ms: dict[int, float] = {}
+    oldest = revisions.oldest
     if _needs_archive(revisions, since_ms):
-        versions, seen_ms = _merge_with_archive(directory, revisions)
+        versions, seen_ms, oldest = _merge_with_archive(directory, revisions)
 
     # The requests are read after the versions, so that the audit log contains those that made them.
     requests = read_requests(cluster, directory)
     records = read_component_sources(cluster, directory)
-    return msgspec.structs.replace(records, versions=versions, seen_ms=seen_ms, requests=requests)
+    return msgspec.structs.replace(
+        records, versions=versions, seen_ms=seen_ms, requests=requests, oldest_revision=oldest
+    )
 
 
 def read_component_sources(cluster: Cluster, directory: Path) -> TimelineSources:
@@ -116,14 +119,18 @@ def _complete_history_start_ms(revisions: ObjectVersionRange) -> float:
     return next((timed.at_ms for timed in first_versions if timed.at_ms), inf)
 
 
-def _merge_with_archive(directory: Path, revisions: ObjectVersionRange) -> tuple[list[ObjectVersion], dict[int, float]]:
-    """Return the versions in the archive and the store, and the times of those in the archive."""
+def _merge_with_archive(
+    directory: Path, revisions: ObjectVersionRange
+) -> tuple[list[ObjectVersion], dict[int, float], int]:
+    """Return the versions in the archive and the store, the times of archived ones, and the oldest revision."""
+    oldest = revisions.oldest
     versions: list[ObjectVersion] = []
     times_ms: dict[int, float] = {}
     for archived in archive.read(directory):
         versions = archive.join_versions(versions, archived.revisions)
         times_ms |= archived.times_ms
-    return archive.join_versions(versions, revisions), times_ms
+        oldest = min(oldest, archived.revisions.oldest or archived.revisions.after)
+    return archive.join_versions(versions, revisions), times_ms, oldest
 
 
 def read_components(directory: Path) -> ComponentHistory:

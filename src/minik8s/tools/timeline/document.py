@@ -109,6 +109,25 @@ class ComponentState(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     restarts: int = 0
 
 
+class CheckedCause(msgspec.Struct, frozen=True, kw_only=True):
+    """An entry of the answer of `minik8s why`."""
+
+    title: str  # the cause
+    text: str  # what helps
+    uids: list[str]  # of the objects that it affects, the nearest to the cause first
+
+
+class ObjectChecks(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """What `minik8s why` has said about all objects at one moment."""
+
+    at_ms: float
+    title: str  # the verdict
+    text: str  # what was checked, or why nothing was
+    is_healthy: bool = False
+    problems: list[CheckedCause] = []
+    unclear: list[CheckedCause] = []
+
+
 class InitialPageFocus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The moment and the object that a page shows first. The page chooses what is None."""
 
@@ -132,6 +151,7 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     marks: list[TimelineMarker] = []
     members: list[MemberState] = []
     components: list[ComponentState] = []
+    checks: ObjectChecks | None = None  # at the end; None if the objects were not checked
     focus: InitialPageFocus | None = None
     has_all_members: bool = False  # No member is on another machine, so `members` shows when the store had a leader.
     lost_quorum: str = ""  # what the store lacks at the end

@@ -10,7 +10,7 @@ Part = TypeVar("Part", bound=msgspec.Struct)
 
 _FREE_FIELDS = ("title", "summary", "namespace", "name", "value", "patch", "agent", "path", "text")
 """The fields whose content comes from users and their programs. The page depends on the words in the others."""
-_LISTS = ("objects", "changes", "requests", "marks")
+_LISTS = ("objects", "changes", "requests", "marks", "problems", "unclear")
 
 
 def redact_timeline(timeline: Part, redactor: Redactor) -> Part:
@@ -21,4 +21,6 @@ def redact_timeline(timeline: Part, redactor: Redactor) -> Part:
     for name in _LISTS:
         if entries := getattr(timeline, name, None):
             fields[name] = [redact_timeline(entry, redactor) for entry in entries]
+    if checks := getattr(timeline, "checks", None):
+        fields["checks"] = redact_timeline(checks, redactor)
     return msgspec.structs.replace(timeline, **fields)

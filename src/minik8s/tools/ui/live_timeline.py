@@ -7,17 +7,21 @@ updates reads the whole timeline again.
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Callable
+from math import inf
 from typing import NamedTuple
 
 import msgspec
 
 from minik8s.api.redaction import Redactor
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.tools.timeline.causes import CauseFinder
 from minik8s.tools.timeline.change_attribution import ChangeAuthor, link_requests_to_changes
 from minik8s.tools.timeline.document import (
     ApiRequest,
+    ChangeCause,
     ComponentState,
     MemberState,
+    ObjectChecks,
     ObjectIdentity,
     Timeline,
     TimelineMarker,
@@ -30,6 +34,8 @@ _WAIT_FOR_REQUEST_MS = 3000.0  # how long a change waits for the request that ma
 _WAIT_FOR_UNLOGGED_MS = 400.0  # the same, if the request may never be logged
 _WAIT_FOR_ALL_CHANGES_MS = 400.0  # how long a request holds back its changes while some of them are missing
 _WAIT_FOR_CHANGE_MS = 15_000.0  # how long a request is kept if none of its changes arrives
+_WAIT_FOR_CAUSE_MS = 1000.0  # Each resource has its own watch, so a cause can arrive after its effect.
+_RELOAD_EVERY_MS = 2000.0  # at most, for new values of Secrets
 _UNLOGGED_RESOURCES = ("events", "leases")  # The log does not have the requests of components for them.
 _RECENT_UPDATES_MAX = 1000
 _CHANGES_MAX = 200_000
@@ -43,6 +49,8 @@ class TimelineUpdate(msgspec.Struct, frozen=True, kw_only=True, rename="camel", 
     objects: list[ObjectIdentity] = []
     changes: list[TimelineObjectChange] = []
     requests: list[ApiRequest] = []
+    causes: list[ChangeCause] = []  # of earlier changes
+    checks: ObjectChecks | None = None  # if they have been repeated
     marks: list[TimelineMarker] = []
     members: list[MemberState] = []
     components: list[ComponentState] = []
@@ -84,6 +92,17 @@ class LiveTimeline:
         self._pending_changes: list[_PendingChange] = []
         self._pending_requests: list[_PendingRequest] = []
 
+        self._cause_finder = CauseFinder()
+        self._unlinked_changes: deque[tuple[float, TimelineObjectChange]] = deque()  # each with when it is linked
+        for change in past.changes:
+            self._cause_finder.add(change, past.objects[change.object])
+        causes = (self._cause_finder.find(change, past.requests, past.marks) for change in past.changes)
+        past.causes.extend(filter(None, causes))
+
+        self.reader_count = 0  # the pages that follow it
+        self._hidden_value_count = redactor.value_count
+        self._reloaded_ms = 0.0
+
         # What each update reports of the cluster's health; see TimelineUpdate.
         self.status_problems: list[str] = []
         self.status_checked_ms = 0.0
@@ -100,6 +119,11 @@ class LiveTimeline:
     def start_ms(self) -> float:
         """When the timeline begins."""
         return self._timeline.start_ms
+
+    @property
+    def change_count(self) -> int:
+        """How many changes of objects it has."""
+        return len(self._timeline.changes)
 
     @property
     def is_full(self) -> bool:
@@ -150,10 +174,17 @@ class LiveTimeline:
         self._timeline.components.append(component)
         self._next_update.components.append(component)
 
+    def set_checks(self, checks: ObjectChecks | None) -> None:
+        """Replace what `minik8s why` says about the objects."""
+        self._timeline = msgspec.structs.replace(self._timeline, checks=checks)
+        self._next_update = msgspec.structs.replace(self._next_update, checks=checks)
+
     def flush(self) -> None:
         """Pass on to the pages what was added. Call it often."""
         now_ms = self._now_ms()
         self._add_changes_with_requests(now_ms)
+        self._add_causes(now_ms)
+        self._reload_pages_for_new_secrets(now_ms)
         update = msgspec.structs.replace(
             self._next_update,
             end_ms=now_ms,
@@ -170,6 +201,26 @@ class LiveTimeline:
         self._timeline = msgspec.structs.replace(self._timeline, end_ms=now_ms, lost_quorum=self.lost_quorum)
         self._next_update = TimelineUpdate(end_ms=now_ms)
         self._publish_update(msgspec.json.encode(redact_timeline(update, self._redactor)))
+
+    def _add_causes(self, now_ms: float) -> None:
+        """Link the changes for which no earlier revision can arrive any more."""
+        first_pending = min((pending.change.revision for pending in self._pending_changes), default=inf)
+        while self._unlinked_changes:
+            due_ms, change = self._unlinked_changes[0]
+            if now_ms < due_ms or first_pending < change.revision:
+                return
+            self._unlinked_changes.popleft()
+            if cause := self._cause_finder.find(change, self._timeline.requests, self._timeline.marks):
+                self._timeline.causes.append(cause)
+                self._next_update.causes.append(cause)
+
+    def _reload_pages_for_new_secrets(self, now_ms: float) -> None:
+        """A page may have got a value from another object before a Secret had it. After a gap, it reads all again."""
+        if self._redactor.value_count != self._hidden_value_count and now_ms >= self._reloaded_ms + _RELOAD_EVERY_MS:
+            self._hidden_value_count = self._redactor.value_count
+            self._reloaded_ms = now_ms
+            self._latest_update_number += 1
+            self._recent_updates.clear()
 
     def _publish_update(self, update: bytes) -> None:
         self._latest_update_number += 1
@@ -189,6 +240,9 @@ class LiveTimeline:
         requests, linked = link_requests_to_changes(logged, managers, unlinked, self._timeline.objects)
         changes = [_shift_request_index(change, len(self._timeline.requests)) for change in linked]
 
+        for change in changes:
+            self._cause_finder.add(change, self._timeline.objects[change.object])
+            self._unlinked_changes.append((now_ms + _WAIT_FOR_CAUSE_MS, change))
         self._timeline.requests.extend(requests)
         self._timeline.changes.extend(changes)
         self._next_update.requests.extend(requests)

@@ -1,6 +1,7 @@
 """Records a running cluster for the page: its recent past, and then what happens."""
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -10,29 +11,28 @@ import msgspec
 
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
-from minik8s.cluster.faults import clock_skip, fault_log
+from minik8s.cluster.faults import clock_skip
 from minik8s.cluster.quorum import check_quorum
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kit.time.shielded_wait import await_shielded
-from minik8s.tools.timeline.build import build_timeline
+from minik8s.tools.timeline.build import build_timeline, complete_since_ms
 from minik8s.tools.timeline.collect import read_component_sources, read_timeline_sources
-from minik8s.tools.timeline.document import Timeline
-from minik8s.tools.timeline.faults import cluster_time_ms
+from minik8s.tools.timeline.document import ObjectChecks, Timeline
 from minik8s.tools.timeline.secret_collection import new_redactor, read_secrets
 from minik8s.tools.ui.api_object_watcher import ApiObjectWatcher, Unreachable, readable_resources
 from minik8s.tools.ui.audit_log_watcher import AuditLogWatcher
 from minik8s.tools.ui.component_state_watcher import ComponentStateWatcher
 from minik8s.tools.ui.live_objects import LiveObjects
 from minik8s.tools.ui.live_timeline import LiveTimeline
+from minik8s.tools.ui.object_check_watcher import watch_object_checks
 from minik8s.tools.ui.permission_filter import ReadableScope, visible_timeline
+from minik8s.tools.ui.recent_writes_watcher import watch_recent_writes
 from minik8s.tools.ui.user_api import ApiResource, RequestRefused, UserApiClient
 
 log = get_logger(__name__)
 
-_PAST_MS = 300_000.0  # how far back a new timeline goes
-_FAULT_AGE_MAX_MS = 3_600_000.0  # It goes further back to show a fault of this age,
-_BEFORE_FAULT_MS = 60_000.0  # and this time before it.
+_PAST_AFTER_FULL_MS = 300_000.0
 _FLUSH_EVERY_S = 0.1
 _RETRY_S = 0.5
 _QUORUM_EVERY_S = 1.0
@@ -48,13 +48,21 @@ class WatchedCluster(NamedTuple):
 class TimelineRecorder:
     """Keeps the live timeline of a cluster, as one user may see it."""
 
-    def __init__(self, api: UserApiClient, name: str, namespace: str, local: WatchedCluster | None) -> None:
+    def __init__(
+        self,
+        api: UserApiClient,
+        name: str,
+        namespace: str,
+        local: WatchedCluster | None,
+        check: Callable[[], ObjectChecks] | None = None,
+    ) -> None:
         """`namespace` is that of the user's context. With `local`, the timeline also has components and requests."""
         self.cluster_name = name
         self._api = api
         self._namespace = namespace
         self._local = local
-        self._was_full = False  # After a full timeline, the next one does not go back to an earlier fault.
+        self._was_full = False  # After a full timeline, the next one only goes back some minutes.
+        self._check = check
         self.redactor = new_redactor()
         self._now_ms = partial(_now_ms, local.directory if local else None)
         self._current: asyncio.Future[LiveTimeline] = asyncio.get_running_loop().create_future()
@@ -77,12 +85,16 @@ class TimelineRecorder:
         audit_log = AuditLogWatcher(*self._local) if self._local and self._local.cluster.logs_requests else None
         unfiltered_past, revision = await self._recent_history()
         past = visible_timeline(unfiltered_past, scopes)
-        live = LiveTimeline(past, self._now_ms, self.redactor, has_requests=audit_log is not None)
+        live = LiveTimeline(past, self._now_ms, self.redactor, has_requests=self._local is not None)
 
         objects = LiveObjects(past, self.redactor.redact_secret)
         watchers = [ApiObjectWatcher(self._api, scopes, self._namespace, objects, live, self._now_ms).run(revision)]
         if audit_log:
             watchers.append(audit_log.run(live, scopes))
+        elif self._local:
+            watchers.append(watch_recent_writes(*self._local, live, scopes, after=revision))
+        if self._check:
+            watchers.append(watch_object_checks(self._check, live))
         if self._local:
             watchers.append(ComponentStateWatcher(*self._local, live, self._now_ms).run(past.members))
 
@@ -90,6 +102,8 @@ class TimelineRecorder:
             tasks = [group.create_task(watcher) for watcher in watchers]
             self._current.set_result(live)
             while not live.is_full:
+                if self._local and not (self._local.directory / "pki").is_dir():
+                    raise ClusterError(f"cluster {self.cluster_name} was deleted")
                 live.flush()
                 await asyncio.sleep(_FLUSH_EVERY_S)
             for task in tasks:
@@ -138,11 +152,10 @@ class TimelineRecorder:
                 await asyncio.sleep(_RETRY_S)
 
     def _history_start_ms(self) -> float:
-        faults = fault_log.read_faults(self._local.directory) if self._local and not self._was_full else []
-        return history_start_ms(self._now_ms(), faults)
+        return self._now_ms() - _PAST_AFTER_FULL_MS if self._was_full else 0.0
 
     async def _recent_history(self) -> tuple[Timeline, int]:
-        """Return what the store and the logs still have of the last minutes, and its last revision; 0 without any."""
+        """Return what the store and the logs still have, and its last revision; 0 without any."""
         start_ms = self._now_ms()
         if self._local:
             try:
@@ -156,18 +169,10 @@ class TimelineRecorder:
         records = await asyncio.to_thread(read_timeline_sources, local.cluster, local.directory, since_ms)
         secrets = await asyncio.to_thread(read_secrets, local.cluster, local.directory, records.versions)
         self.redactor.remember_secret_values(secrets)
+        since_ms = max(since_ms, await asyncio.to_thread(complete_since_ms, records))
         past = await asyncio.to_thread(build_timeline, records, new_redactor().redact_secret, since_ms=since_ms)
         last_revision = max((version.revision for version in records.versions), default=0)
         return _trim_time_before_first_entry(past), last_revision
-
-
-def history_start_ms(now_ms: float, faults: list[fault_log.LoggedFault]) -> float:
-    """Return where a new timeline begins: some minutes ago, or before the latest fault of the last hour."""
-    latest_s = max((fault.at_s for fault in faults if fault.text), default=0.0)
-    latest_ms = cluster_time_ms(latest_s * 1000, faults)
-    if now_ms - latest_ms > _FAULT_AGE_MAX_MS:
-        return now_ms - _PAST_MS
-    return min(now_ms - _PAST_MS, latest_ms - _BEFORE_FAULT_MS)
 
 
 def _trim_time_before_first_entry(past: Timeline) -> Timeline:

@@ -15,8 +15,10 @@ from functools import partial
 from aiohttp import web
 
 from minik8s.api.core_v1 import PODS
+from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.faults.outage import FaultError
 from minik8s.kit.net.canonical_address import split_host_port
+from minik8s.tools.timeline.document import ObjectChecks
 from minik8s.tools.ui.api_object_watcher import Unreachable
 from minik8s.tools.ui.fault_control import UiFaultInjector
 from minik8s.tools.ui.recorder import TimelineRecorder, WatchedCluster
@@ -47,7 +49,7 @@ def refusal_reason(headers: dict[str, str], token: str, *, host: str, expected_t
     if origin is not None and origin not in {f"http://{allowed_host}" for allowed_host in hosts}:
         return "the request comes from another origin"
     if not hmac.compare_digest(token.encode(), expected_token.encode()):
-        return "the token is missing or wrong: open the URL that minik8s ui has printed"
+        return "the token is missing or wrong: open the URL that minik8s ui has printed, with the #… of this one"
     return ""
 
 
@@ -123,9 +125,15 @@ class PageServer:
         response = web.StreamResponse(headers={**_SECURITY_HEADERS, "Content-Type": "text/event-stream"})
         await response.prepare(request)
         timeline = await self._recorder.wait_for_timeline()
-        async for position, update in timeline.stream_updates(after):
-            await response.write(b"id: %d\ndata: %s\n\n" % (position, update))
-        await response.write(b"event: reset\ndata: {}\n\n")
+        timeline.reader_count += 1
+        try:
+            async for position, update in timeline.stream_updates(after):
+                await response.write(b"id: %d\ndata: %s\n\n" % (position, update))
+            await response.write(b"event: reset\ndata: {}\n\n")
+        except ConnectionResetError:  # The page was closed.
+            pass
+        finally:
+            timeline.reader_count -= 1
         return response
 
     async def _serve_logs(self, request: web.Request) -> web.Response:
@@ -166,16 +174,21 @@ async def serve(
     token: str,
     port: int,
     report: Callable[[str], None],
+    check: Callable[[], ObjectChecks],
 ) -> None:
-    """Serve the page of a cluster until cancelled. `report` gets a line with its URL. Raises OSError."""
+    """Serve the page of a cluster until cancelled. `report` gets a line with its URL. Raises OSError, ClusterError."""
     api = UserApiClient(access)
-    recorder = TimelineRecorder(api, local.cluster.name, namespace, local)
+    recorder = TimelineRecorder(api, local.cluster.name, namespace, local, check)
     faults = UiFaultInjector(*local)
     server = PageServer(recorder, api, faults, token)
     runner = await server.start(port)
     try:
         report(f"cluster {local.cluster.name}: {server.url}")
         await recorder.run()
+    except Exception as error:
+        if (local.directory / "pki").is_dir():
+            raise
+        raise ClusterError(f"cluster {local.cluster.name} was deleted") from error
     finally:
         await runner.cleanup()
         await asyncio.to_thread(faults.close)

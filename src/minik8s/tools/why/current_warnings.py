@@ -1,7 +1,7 @@
 """Keeps `minik8s why` from calling an object healthy beside a current warning about it. Pure.
 
 A warning is *current* if it was seen in the last five minutes, and nothing has happened to the object since: no normal
-event, no change of a condition, and no write. The page of `minik8s ui` has the same rule (`story.js`).
+event, no change of a condition, and no write.
 """
 
 import re

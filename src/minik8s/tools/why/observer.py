@@ -24,6 +24,7 @@ from minik8s.tools.why.label_selectors import selects
 from minik8s.tools.why.observations import CONNECTIONS, ENTRANCES, LISTENERS, UrlResponse, is_loopback
 from minik8s.tools.why.port_protocols import scheme_of
 
+USER_AGENT = "minik8s-why"
 OBSERVED = (LISTENERS, CONNECTIONS, ENTRANCES)
 _TIMEOUT_S = 10.0
 _UNANSWERED_MAX = 3  # Otherwise, each port of each pod on a frozen node would take the whole time limit.
@@ -136,7 +137,9 @@ class NetworkObserver:
     @cached_property
     def _rest(self) -> RestClient:
         """A client with a time limit, because what it asks for may hang."""
-        return RestClient(self._kubectl.access, _TIMEOUT_S)
+        rest = RestClient(self._kubectl.access, _TIMEOUT_S)
+        rest.headers["User-Agent"] = USER_AGENT
+        return rest
 
 
 def path_and_query(url: SplitResult) -> str:

@@ -31,6 +31,10 @@ from minik8s.tools.why.survey_subjects import CLUSTER_WIDE, NAMESPACED, SLICES, 
 _SETTLED_MAX = 60
 
 
+class PodsNotListed(CommandError):
+    """The pods cannot be read, so a survey would say next to nothing."""
+
+
 def survey_cluster(
     kubectl: CommandContext, namespace: str, *, may_connect: bool | None = None, now_s: float | None = None
 ) -> Survey:
@@ -48,7 +52,7 @@ def survey_cluster(
         if not read_and_diagnose(kubectl, partial(_is_readable, resource, namespace), known)
     ]
     if "pods" in unreadable:
-        raise CommandError(f"cannot list the pods of {f'namespace {namespace}' if namespace else 'all namespaces'}")
+        raise PodsNotListed(f"cannot list the pods of {f'namespace {namespace}' if namespace else 'all namespaces'}")
     readable = [resource for resource in resources if resource not in unreadable]
     subjects = read_and_diagnose(
         kubectl, lambda objects: list(find_subjects(readable, namespace, objects, now_s=now_s)), known

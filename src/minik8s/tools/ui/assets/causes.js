@@ -1,7 +1,7 @@
 // Who made a change, and what led to it: from a pod back to the person, program or fault that began it.
 
-import {ENDED_BY_CLIENT, isFailed, isMap, kindOf} from "./timeline.js";
-import {inOneLine, differences, isMirrorPod, ownerOf, qualifiedName, stateOf} from "./values.js";
+import {ENDED_BY_CLIENT, isFailed} from "./timeline.js";
+import {inOneLine, differences, qualifiedName} from "./values.js";
 
 /**
  * @typedef {import("./timeline.js").Timeline} Timeline
@@ -11,7 +11,7 @@ import {inOneLine, differences, isMirrorPod, ownerOf, qualifiedName, stateOf} fr
  * @typedef {{version: Version, mark?: undefined} | {mark: Mark, version?: undefined}} Cause
  */
 
-/** How long it may take until the effect of a fault is recorded. */
+/** How long it may take until the state of a component shows its fault. */
 const NOTICED_WITHIN_MS = 5000;
 
 /** @param {Request} request @returns {boolean} Whether a component of the cluster made a request. */
@@ -72,57 +72,17 @@ export function whatChanged(timeline, version) {
   return `changed ${name}: ${inOneLine(differences(version.previous.value, version.value))}`;
 }
 
-/** @param {Version} version @returns {boolean} Whether a change says what should be, not only what is. */
-function isDecision(version) {
-  const {type, patch} = version.change;
-  if (type !== "update" || !isMap(patch)) return true;
-  return Object.keys(patch).some((key) => key !== "status" && key !== "metadata") || Boolean(patch.metadata?.deletionTimestamp);
-}
-
 /**
- * What led to a change: an earlier decision about the same object or about its owner, or a fault of its node.
+ * What led to a change, as tools/timeline/causes.py has found it.
  * @param {Timeline} timeline @param {Version} version @returns {Cause | null}
  */
-export function causeOf(timeline, version) {
-  const request = timeline.requestOf(version.change);
-  if (request && !isOfComponent(request)) return null;
-  if (isMirrorPod(version.value)) return null;
-  const fault = faultBehind(timeline, version);
-  if (fault) return {mark: fault};
-  if (!request && mayBeEditOfUser(version)) return null;
-  // The health of a node follows from its machine, and not from earlier changes of its object.
-  if (kindOf(version.value) === "Node") return null;
-  if (version.change.type === "update" && !version.value.metadata?.deletionTimestamp) {
-    for (let earlier = version.previous; earlier; earlier = earlier.previous) {
-      // What a pod does follows from its owner, not from the node that it was given.
-      if (kindOf(version.value) === "Pod" && ownerOf(version.value)) break;
-      if (isDecision(earlier) && earlier.change.request !== version.change.request) return {version: earlier};
-    }
-    if (!isDecision(version) && !ownerOf(version.value)) return null;
-  }
-  const owner = timeline.byUid.get(ownerOf(version.value)?.uid ?? "");
-  const versions = owner ? timeline.versions[owner.id] : [];
-  const index = versions.findLastIndex((each) => each.atMs <= version.atMs && isDecision(each));
-  return index < 0 ? null : {version: versions[index]};
-}
-
-/** @param {Version} version @returns {boolean} Whether a change without a known author need not follow from an earlier one. */
-function mayBeEditOfUser({change, value}) {
-  const isStatusOrBinding = Boolean(change.patch?.status ?? change.patch?.spec?.nodeName);
-  return change.type === "update" && !isStatusOrBinding && !ownerOf(value);
-}
-
-/** @param {Timeline} timeline @param {Version} version @returns {Mark | null} The fault of a node that broke an object on it. */
-function faultBehind(timeline, version) {
-  const {metadata, spec} = version.value;
-  const kind = kindOf(version.value);
-  const node = kind === "Node" ? metadata?.name : kind === "Pod" ? spec?.nodeName : "";
-  if (!node || (stateOf(version.value).level === "ok" && !version.isDeleted)) return null;
-  return timeline.document.marks.findLast((mark) => {
-    const isOfNode = mark.component === node || mark.component.endsWith(`-${node}`);
-    const lastEffectMs = Math.min(mark.atMs + 120_000, (mark.untilMs ?? Infinity) + NOTICED_WITHIN_MS);
-    return mark.type === "fault" && isOfNode && mark.atMs <= version.atMs && version.atMs < lastEffectMs;
-  }) ?? null;
+export function causeOf(timeline, {change}) {
+  const link = timeline.links.get(`${change.object} ${change.revision}`);
+  if (!link) return null;
+  const version = timeline.versions[link.causeObject ?? -1]?.find((each) => each.change.revision === link.causeRevision);
+  if (version) return {version};
+  const mark = timeline.document.marks.find(({type, atMs, component}) => type === "fault" && atMs === link.faultAtMs && component === link.faultComponent);
+  return mark ? {mark} : null;
 }
 
 /**

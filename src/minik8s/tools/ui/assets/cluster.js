@@ -19,6 +19,7 @@ import {isMirrorPod, ownerOf, qualifiedName, stateOf} from "./values.js";
 
 const NAMED_PODS_MAX = 60;
 const ROWS_MAX = 60;
+const STRIP_MAX = 8;
 const PODS_MAX = 24;
 const ZONE_LABEL = "topology.kubernetes.io/zone";
 /** Members report their logs at different moments. So a follower is only behind if it lacks entries of this age. */
@@ -108,7 +109,10 @@ function faultButtons(view, name) {
   const hasConnections = view.faults.includes("partition") && !/^(links$|egress$|runtime-)/.test(name);
   const hasDisk = view.faults.includes("slow-disk") && name.startsWith("store-");
   const button = (/** @type {string} */ text, /** @type {string} */ action) =>
-    h("button.small", {key: action, type: "button", "data-action": action, "aria-label": `${text} ${name}`, onclick: () => view.fault(action, name)}, text);
+    h("button.small", {key: action, type: "button", "data-action": action, "aria-label": `${text} ${name}`, onclick: (/** @type {MouseEvent} */ event) => {
+      // The first click of a double click can bring another button under the pointer.
+      if (event.detail <= 1) view.fault(action, name);
+    }}, text);
   return h("div.faults", {key: "faults"}, ...(state !== "running"
     ? [button("Revive", "revive")]
     : [button("Kill", "kill"), button("Stop", "stop"), button("Pause", "pause"), hasConnections && button("Partition", "partition"),
@@ -146,8 +150,14 @@ function nodes(view, pods) {
   // Each zone has a column, so that you can see whether a pod stays in its zone.
   const cards = zones.size < 2 ? [...zones.values()].flat() : [...zones.keys()].sort(byName).map((zone) =>
     h("div.zone", {key: `zone ${zone}`}, h("p", {key: "name"}, zone ? `Zone ${zone}` : "No zone"), ...zones.get(zone) ?? []));
+  // The reader may not be allowed to read Nodes, and a pod can outlast its Node.
+  const known = new Set(["", ...listed.map(({node}) => node.item.name)]);
+  const unread = [...byNode].filter(([name]) => !known.has(name)).sort(([one], [other]) => byName(one, other));
+  for (const [name, own] of unread.slice(0, ROWS_MAX)) {
+    cards.push(h("article.node", {key: `unread ${name}`}, h("h4", {}, name, h("span.state", {}, "state unknown")), podMarks(view, own, isNamed)));
+  }
   return [
-    h("h3.section", {}, `Nodes and their pods`, h("span.count", {}, `${counted(listed.length, "node")}, ${counted(pods.length, "pod")}`)),
+    h("h3.section", {}, `Nodes and their pods`, h("span.count", {}, `${listed.length ? `${counted(listed.length, "node")}, ` : ""}${counted(pods.length, "pod")}`)),
     ...(waiting.length ? [h("article.node.wait", {key: "waiting"}, h("h4", {}, "Not on a node", h("span.state", {}, "Pending")), podMarks(view, waiting, isNamed))] : []),
     h(isNamed ? "div.nodes" : "div.nodes.dense", {key: "nodes"}, ...cards),
     ...more(listed.length),
@@ -202,6 +212,24 @@ export function objectButton(view, item, text) {
   return h("button.link", {type: "button", "aria-pressed": String(view.selected === item.id), onclick: () => view.open(item.id)}, text);
 }
 
+/** @param {import("./timeline.js").Timeline} timeline @param {number} atMs Those that are not ready come first. */
+function workloadsAt(timeline, atMs) {
+  return ["Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Job", "CronJob"]
+    .flatMap((kind) => timeline.list(kind, atMs))
+    .filter(({value}) => !ownerOf(value))
+    .map((entry) => ({...entry, state: stateOf(entry.value)}))
+    .sort((one, other) => Number(one.state.level === "ok") - Number(other.state.level === "ok") || compareNames(one.item, other.item));
+}
+
+/** @param {View} view @returns {Description | null} The workloads at the end, in a line or two. */
+export function workloadStrip(view) {
+  const listed = workloadsAt(view.timeline, view.timeline.document.endMs);
+  if (!listed.length) return null;
+  return h("ul.workloads", {key: "workloads", "aria-label": "Workloads"}, ...listed.slice(0, STRIP_MAX).map(({item, state}) =>
+    h("li", {key: item.id}, h("span.kind", {}, `${item.kind} `), objectButton(view, item, qualifiedName(item)), " ", h(`span.state.${state.level}`, {}, state.text))),
+  listed.length > STRIP_MAX && h("li.more", {key: "more"}, `and ${listed.length - STRIP_MAX} more`));
+}
+
 /** @param {View} view @param {Entry[]} pods @returns {Description[]} */
 function workloads(view, pods) {
   const {timeline, atMs} = view;
@@ -219,12 +247,8 @@ function workloads(view, pods) {
     }
     if (top) group(podsOf, top).push(pod);
   }
-  const listed = ["Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Job", "CronJob"]
-    .flatMap((kind) => timeline.list(kind, atMs))
-    .filter(({value}) => !ownerOf(value))
-    .map((entry) => ({...entry, state: stateOf(entry.value), own: podsOf.get(entry.item.uid) ?? []}));
+  const listed = workloadsAt(timeline, atMs).map((entry) => ({...entry, own: podsOf.get(entry.item.uid) ?? []}));
   if (!listed.length) return [];
-  listed.sort((one, other) => Number(one.state.level === "ok") - Number(other.state.level === "ok") || compareNames(one.item, other.item));
   return [
     h("h3.section", {}, "Workloads", h("span.count", {}, listed.length)),
     h("ul.table", {}, ...listed.slice(0, ROWS_MAX).map(({item, state, own}) => h("li", {key: item.id},

@@ -66,6 +66,7 @@ export class Live {
   /** @param {string} text */
   #say(text) {
     if (this.status.textContent === text) return;
+    this.page.set({isConnected: text === "live"});
     this.status.textContent = text;
     this.status.className = text === "live" ? "live" : "lost";
   }

@@ -14,7 +14,7 @@ import {Timeline} from "./timeline.js";
 /**
  * What the parts of the page show, and how they change it.
  * @typedef {{
- *   timeline: Timeline, atMs: number, isLive: boolean, isServed: boolean, faults: string[], selected: number | null,
+ *   timeline: Timeline, atMs: number, isLive: boolean, isServed: boolean, isConnected: boolean, missing: string, faults: string[], selected: number | null,
  *   tab: string, container: string, logs: string | null, moment: (atMs: number) => string,
  *   go: (atMs: number) => void, open: (object: number | null) => void, show: (tab: string) => void,
  *   showLogs: (container: string) => void, fault: (action: string, target: string) => void,
@@ -22,8 +22,11 @@ import {Timeline} from "./timeline.js";
  */
 
 const LIVE_SPAN_MS = 60_000;
-/** The first range reaches back to the latest fault, and by this factor beyond it. */
+/** The first range reaches back to the latest fault of this age, and by this factor beyond it. */
+const FAULT_AGE_MAX_MS = 3_600_000;
 const FAULT_MARGIN = 1.2;
+/** A timeline that takes more of the window scrolls away with the page. */
+const STICKY_SHARE_MAX = 0.4;
 const URL_DELAY_MS = 200;
 /** What a served page shows until it has read the timeline. */
 const NOTHING = {format: 1, title: "", summary: "", startMs: Date.now(), endMs: Date.now(), objects: [], changes: [], requests: [], marks: [], members: [], components: []};
@@ -47,6 +50,7 @@ class Page {
   constructor(data) {
     this.isServed = part("data").hasAttribute("data-live");
     this.isWaiting = false;
+    this.isObjectToReveal = false;
     this.spanMs = LIVE_SPAN_MS;
     /** @type {import("./story.js").Problem[]} What does not work at the end, for the timeline that is `known`. */
     this.problems = [];
@@ -61,6 +65,8 @@ class Page {
       atMs: data.endMs,
       isLive: this.isServed,
       isServed: this.isServed,
+      isConnected: true,
+      missing: "",
       faults: [],
       selected: null,
       tab: "changes",
@@ -97,7 +103,7 @@ class Page {
     this.axis.use(timeline);
     this.lists.forget();
     if (isFirst) {
-      const faultMs = data.marks.findLast(({type}) => type === "fault")?.atMs ?? data.endMs;
+      const faultMs = data.marks.findLast(({type, atMs}) => type === "fault" && data.endMs - atMs < FAULT_AGE_MAX_MS)?.atMs ?? data.endMs;
       this.spanMs = LIVE_SPAN_MS + (data.endMs - Math.max(faultMs, data.startMs)) * FAULT_MARGIN;
       this.#selectFromUrl();
     }
@@ -109,7 +115,21 @@ class Page {
     const fragment = new URLSearchParams(location.hash.slice(1));
     const item = this.view.timeline.byUid.get(fragment.get("object") ?? "");
     const atMs = Number(fragment.get("at"));
-    if (item) this.set({selected: item.id, tab: fragment.get("tab") ?? "changes"});
+    const {startMs, endMs} = this.view.timeline.document;
+    if (atMs && (atMs < startMs || atMs > endMs)) {
+      const time = (/** @type {number} */ ms) => new Date(ms).toLocaleString();
+      this.set({missing: `The history does not have the moment of this link, ${time(atMs)}. It reaches from ${time(startMs)} to ${time(endMs)}.`});
+      return true;
+    }
+    if (fragment.has("object") && !item) {
+      this.set({missing: "The history does not have the object of this link."});
+      return true;
+    }
+    this.set({missing: ""});
+    if (item) {
+      this.set({selected: item.id, tab: fragment.get("tab") ?? "changes"});
+      this.isObjectToReveal = true;
+    }
     if (atMs) this.go(atMs);
     return Boolean(item || atMs);
   }
@@ -164,12 +184,12 @@ class Page {
   /** @param {number} atMs */
   go(atMs) {
     const {startMs, endMs} = this.view.timeline.document;
-    this.set({atMs: Math.min(endMs, Math.max(startMs, atMs)), isLive: false});
+    this.set({atMs: Math.min(endMs, Math.max(startMs, atMs)), isLive: false, missing: ""});
     this.#rememberInUrl();
   }
 
   follow() {
-    this.#select({isLive: true});
+    this.#select({isLive: true, missing: ""});
   }
 
   /** Draws the page before the next frame. */
@@ -208,10 +228,13 @@ class Page {
     }
     draw(part("summary"), summarySections(view, moments, this.problems, this.story.failures));
     draw(part("controls"), this.#controls(moments));
-    draw(part("state"), clusterSections(view));
+    draw(part("missing"), view.missing ? [view.missing] : []);
+    draw(part("state"), view.missing ? [h("p.empty", {}, "Select a moment on the timeline.")] : clusterSections(view));
     draw(part("object"), objectSections(view));
     part("object").classList.toggle("none", view.selected === null);
     this.lists.draw(view, moments);
+    if (this.isObjectToReveal) part("object").scrollIntoView({block: "end"});
+    this.isObjectToReveal = false;
     this.restMs = 2 * performance.now() - startedMs;
   }
 
@@ -288,6 +311,7 @@ class Page {
     new ResizeObserver(() => {
       // The lists are as high as the window below the axis, which stays at its top.
       const card = /** @type {HTMLElement} */ (part("axis").closest(".card"));
+      card.classList.toggle("tall", card.offsetHeight > STICKY_SHARE_MAX * window.innerHeight);
       const isSticky = getComputedStyle(card).position === "sticky";
       document.documentElement.style.setProperty("--rest", `${window.innerHeight - (isSticky ? card.offsetHeight : 0) - 28}px`);
       this.refresh();

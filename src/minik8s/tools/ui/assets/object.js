@@ -75,9 +75,10 @@ function existence(view, versions, index) {
   }
   const version = versions[index];
   if (!version.isDeleted) return null;
-  const author = authorOf(view.timeline.requestOf(version.change));
+  const origin = causesOf(view.timeline, version).at(-1)?.version ?? version;
+  const author = authorOf(view.timeline.requestOf(origin.change));
   const go = () => view.go(version.atMs - 1);
-  return h("p.note.deleted", {key: "existence"}, `Deleted at ${view.moment(version.atMs)} by ${author}. `, h("button.link", {type: "button", "data-action": "before-deletion", onclick: go}, "Show it before that"));
+  return h("p.note.deleted", {key: "existence"}, `Deleted at ${view.moment(version.atMs)} ${origin === version ? "by" : "after a request of"} ${author}. `, h("button.link", {type: "button", "data-action": "before-deletion", onclick: go}, "Show it before that"));
 }
 
 /** @param {View} view @param {Item} item @param {Version} version @returns {Child} Owners above it, and what it owns. */
@@ -171,8 +172,8 @@ function shownValue(value) {
   return isMap(value) && value.type && value.status ? brief(value) : brief(JSON.stringify(value), 400);
 }
 
-/** @param {View} view @param {Cause[]} chain @returns {Child} */
-export function causes(view, chain) {
+/** @param {View} view @param {Cause[]} chain @param {string} [lead] @returns {Child} */
+export function causes(view, chain, lead = "because") {
   if (!chain.length) return null;
   return h("ol.causes", {"aria-label": "What led to it"}, ...chain.map(({version, mark}) => {
     const atMs = version ? version.atMs : mark?.atMs ?? 0;
@@ -181,7 +182,7 @@ export function causes(view, chain) {
       view.go(atMs);
     };
     const text = version ? `${authorOf(view.timeline.requestOf(version.change))} ${whatChanged(view.timeline, version)}` : mark?.text ?? "";
-    return h("li", {}, h("span.because", {}, "because "), h("button.link", {type: "button", onclick: go}, text), h("time", {}, view.moment(atMs)));
+    return h("li", {}, h("span.because", {}, `${lead} `), h("button.link", {type: "button", onclick: go}, text), h("time", {}, view.moment(atMs)));
   }));
 }
 

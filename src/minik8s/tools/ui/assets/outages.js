@@ -1,4 +1,4 @@
-// When writes were stopped: as the probe of a fault has measured it, and as the states of the store's members show it.
+// When writes were stopped: as the probe of a fault has measured it, and as the states of members and components show it.
 
 import {duration} from "./time.js";
 
@@ -16,7 +16,8 @@ export function outagesOf(timeline) {
   const covers = (/** @type {Outage} */ one, /** @type {Outage} */ other) =>
     one.atMs - POLLING_MS <= other.atMs && (other.untilMs ?? endMs) <= (one.untilMs ?? endMs) + POLLING_MS;
   const measured = marks.filter((mark) => mark.type === "outage");
-  const unmeasured = storeOutages(timeline).filter((outage) => !measured.some((mark) => covers(mark, outage)));
+  const unmeasured = [...storeOutages(timeline), ...entranceOutages(timeline, "apiserver", "API server"), ...entranceOutages(timeline, "loadbalancer", "load balancer")]
+    .filter((outage) => !measured.some((mark) => covers(mark, outage)));
   return [...measured.filter((mark) => !unmeasured.some((outage) => covers(outage, mark))), ...unmeasured];
 }
 
@@ -41,6 +42,32 @@ export function storeOutages(timeline) {
   return outages
     .filter(({atMs, untilMs}) => untilMs === null || untilMs > atMs)
     .map(({atMs, untilMs, lacks}) => ({atMs, untilMs, text: `no ${lacks} for ${duration((untilMs ?? endMs) - atMs)}`, mayBeLonger: untilMs === null || atMs === startMs}));
+}
+
+/**
+ * The times in which all components of a kind were stopped or paused, after one of them had run.
+ * @param {Timeline} timeline @param {string} kind @param {string} title @returns {Outage[]}
+ */
+function entranceOutages(timeline, kind, title) {
+  const {hasAllMembers, startMs, endMs} = timeline.document;
+  const samples = hasAllMembers ? [...timeline.components].flatMap(([name, own]) => (name.startsWith(kind) ? own : [])) : [];
+  /** @type {{atMs: number, untilMs: number | null}[]} */
+  const outages = [];
+  /** @type {Set<string>} */
+  const serving = new Set();
+  for (const {name, state, atMs} of samples.sort((one, other) => one.atMs - other.atMs)) {
+    const current = outages.at(-1);
+    if (state !== "stopped" && state !== "paused") {
+      serving.add(name);
+      if (current?.untilMs === null) current.untilMs = atMs;
+    } else if (serving.delete(name) && !serving.size) outages.push({atMs: Math.max(atMs, startMs), untilMs: null});
+  }
+  // If all members of the store stop, too, the cluster was shut down.
+  const wasShutDown = (/** @type {{atMs: number, untilMs: number | null}} */ {atMs, untilMs}) => timeline.members.size > 0 && [...timeline.members.values()]
+    .every((own) => own.some((sample) => sample.role === "stopped" && atMs - POLLING_MS <= sample.atMs && sample.atMs <= (untilMs ?? endMs)));
+  return outages
+    .filter((outage) => (outage.untilMs ?? endMs) > outage.atMs && !wasShutDown(outage))
+    .map(({atMs, untilMs}) => ({atMs, untilMs, text: `no ${title} for ${duration((untilMs ?? endMs) - atMs)}`, mayBeLonger: untilMs === null}));
 }
 
 /** @param {Timeline} timeline Counts the members after each change of a member's role or process. */

@@ -1,6 +1,6 @@
 // What a reader has to know of a run: its key moments in order, and what does not work at a moment, with the cause.
 
-import {authorOf, causesOf, causesOfComponent, faultText, isFailure, isOfComponent, whatChanged} from "./causes.js";
+import {authorOf, causeOf, causesOf, causesOfComponent, faultText, isFailure, isOfComponent, whatChanged} from "./causes.js";
 import {successionOf, takeoverIn} from "./leases.js";
 import {componentStateAt} from "./members.js";
 import {componentShownBy} from "./mirror_pods.js";
@@ -16,13 +16,13 @@ import {STABLE_MS, isMirrorPod, isRelapse, isRollingOut, ownerOf, qualifiedName,
  * @typedef {import("./causes.js").Cause} Cause
  * @typedef {{atMs: number, untilMs: number | null, type: string, text: string, detail: string, count: number,
  *   object: number | null, key: string}} Moment
- * @typedef {{text: string, detail: string, sinceMs: number, object: number | null, causes: Cause[], count: number,
- *   isHeadline?: boolean, isPassing?: boolean}} Problem
+ * @typedef {{text: string, detail: string, sinceMs: number | null, object: number | null, causes: Cause[], count: number,
+ *   lead?: string, isHeadline?: boolean, isPassing?: boolean}} Problem
  */
 
 const SAME_WITHIN_MS = 5000;
 const ONE_COMMAND_MS = 250;
-const CURRENT_WARNING_MS = 300_000;
+const STATE_TEXTS = new Map([["stopped", "is down"], ["slow disk", "has a slow disk"]]);
 const NO_NEWS = new Set(["Event", "Lease", "EndpointSlice", "Endpoints"]);
 
 /** The key moments of a run. New parts of a live timeline are added to them. */
@@ -58,12 +58,14 @@ export class Story {
     return this.moments;
   }
 
-  /** @param {Partial<Moment> & {atMs: number, type: string, text: string, key: string}} moment */
+  /** @param {Partial<Moment> & {name?: string, atMs: number, type: string, text: string, key: string}} moment */
   #add(moment) {
     const same = this.last.get(moment.key);
     const within = moment.type === "change" ? ONE_COMMAND_MS : SAME_WITHIN_MS;
     if (same && moment.atMs - (same.untilMs ?? same.atMs) < within) {
       same.count += 1;
+      // The filter must find each object.
+      if (moment.type === "change" && moment.name) same.detail += `${same.detail ? "," : "also"} ${moment.name}`;
       same.untilMs = Math.max(same.untilMs ?? 0, moment.untilMs ?? moment.atMs);
       return;
     }
@@ -105,10 +107,10 @@ export class Story {
     }
     if (request && !isOfComponent(request) && !NO_NEWS.has(item.kind) && (request.object ?? object) === object) {
       const author = authorOf(request);
-      const key = `${author} ${version.change.type} ${item.kind} ${item.namespace} ${version.change.type === "update" ? item.name : ""}`;
+      const key = `${author} ${version.change.type} ${item.kind} ${item.namespace} ${version.change.type === "create" ? "" : item.name}`;
       // What is created again afterwards is news.
       if (version.isDeleted) this.last.delete(`${author} create ${item.kind} ${item.namespace} `);
-      this.#add({atMs, type: version.isDeleted ? "deleted" : "change", text: `${author} ${whatChanged(this.timeline, version)}`, object, key});
+      this.#add({atMs, type: version.isDeleted ? "deleted" : "change", text: `${author} ${whatChanged(this.timeline, version)}`, object, key, name: version.previous ? "" : item.name});
     }
     if (version.isDeleted) return;
     const state = stateOf(value);
@@ -148,10 +150,8 @@ export function reasonOf(value) {
   return conditions.find((/** @type {any} */ each) => each.status !== "True" && each.message)?.message ?? value.status?.message ?? "";
 }
 
-const LONG_MS = 3000;
-
 /**
- * What does not work at a moment: pods of the same owner as one problem, the most serious first.
+ * What does not work at the end: the state of the components, and what `minik8s why` says about the objects.
  * @param {Timeline} timeline @param {number} atMs @returns {Problem[]}
  */
 export function problemsAt(timeline, atMs) {
@@ -177,9 +177,10 @@ export function problemsAt(timeline, atMs) {
     const causes = causesOfComponent(timeline, name, component.atMs);
     // Of a component that has ended by itself, the status and the mirror pod know more.
     const isKilled = component.state === "stopped" && causes.length > 0 && !timeline.members.has(name);
-    if (isKilled || component.state === "partitioned" || component.state === "paused") {
+    if (isKilled || component.state !== "stopped") {
+      const isSlow = component.state === "delayed" || component.state === "slow disk";
       const target = targetOf(timeline, name, atMs);
-      const text = `${target} is ${isKilled ? "down" : component.state}${successionOf(timeline, name, atMs)}`;
+      const text = `${target} ${STATE_TEXTS.get(component.state) ?? `is ${component.state}`}${isSlow ? "" : successionOf(timeline, name, atMs)}`;
       found.set(target, {...plain, text, sinceMs: component.atMs, causes});
     }
   }
@@ -188,46 +189,67 @@ export function problemsAt(timeline, atMs) {
     const {lines, sinceMs} = timeline.status;
     found.set("status", {...plain, text: "the cluster is not healthy", detail: lines.join("; "), sinceMs});
   }
-  /** @type {Set<string>} Owners whose problem is that of their pods. */
-  const explained = new Set();
-  for (const kind of ["Node", "Pod", "Job", "Deployment", "StatefulSet", "DaemonSet"]) {
-    for (const {item, value} of timeline.list(kind, atMs)) {
-      const state = stateOf(value);
-      if (state.level === "ok" || state.level === "idle" || explained.has(item.uid)) continue;
-      const fault = kind === "Node" ? found.get(item.name) ?? found.get(`kubelet-${item.name}`) : undefined;
-      if (fault) {
-        Object.assign(fault, {detail: `Its Node is ${state.text}.`, object: item.id});
-        continue;
-      }
-      const since = startOf(timeline, item, atMs);
-      if (state.level === "wait" && (atMs - since.atMs < LONG_MS || value.metadata?.deletionTimestamp)) continue;
-      const component = componentShownBy(timeline, value);
-      if (component && found.has(targetOf(timeline, component, atMs))) continue;
-      const runsAgain = timeline.components.has(component) && componentStateAt(timeline, component, atMs) === "running";
-      if (runsAgain && mayShowEndedFault(timeline, atMs)) {
-        isRecovering = true;
-        continue;
-      }
-      const owner = isMirrorPod(value) ? null : ownerOf(value);
-      for (let above = owner; above; above = ownerOf(timeline.valueAt(timeline.byUid.get(above.uid) ?? item, atMs) ?? {})) {
-        if (explained.has(above.uid)) break;
-        explained.add(above.uid);
-      }
-      const key = owner ? `${owner.uid} ${state.text}` : `${item.id}`;
-      const same = found.get(key);
-      if (same) {
-        same.count += 1;
-        continue;
-      }
-      const text = `${kind} ${qualifiedName(item)}: ${state.text}`;
-      const rank = state.level === "bad" ? 1 : kind === "Pod" ? 2 : 3;
-      found.set(key, {text, detail: reasonOf(value), sinceMs: since.atMs, object: item.id, causes: causesOf(timeline, since), count: 1, rank});
+  for (const [index, {title, text, uids}] of (timeline.document.checks?.problems ?? []).entries()) {
+    const nearest = timeline.byUid.get(uids[0]);
+    const value = nearest && timeline.valueAt(nearest, atMs);
+    const problem = {...plain, text: title, detail: text, sinceMs: null, count: uids.length, rank: 1 + index};
+    if (!nearest || !value) {
+      found.set(title, problem);
+      continue;
     }
+    const fault = nearest.kind === "Node" ? found.get(nearest.name) ?? found.get(`kubelet-${nearest.name}`) : undefined;
+    if (fault) {
+      Object.assign(fault, {detail: `Its Node is ${stateOf(value).text}.`, object: nearest.id});
+      continue;
+    }
+    const component = componentShownBy(timeline, value);
+    if (component && found.has(targetOf(timeline, component, atMs))) continue;
+    const runsAgain = timeline.components.has(component) && componentStateAt(timeline, component, atMs) === "running";
+    if (runsAgain && mayShowEndedFault(timeline, atMs)) {
+      isRecovering = true;
+      continue;
+    }
+    const part = troubledPartOf(timeline, nearest, atMs);
+    found.set(title, {...problem, object: part.id, ...historyOf(timeline, part, atMs)});
   }
   if (isRecovering && !found.size) {
     return [{...plain, text: "a fault has ended, and not all components have reported back yet", sinceMs: atMs, isHeadline: true, isPassing: true}];
   }
-  return [...found.values()].sort((one, other) => one.rank - other.rank || one.sinceMs - other.sinceMs);
+  return [...found.values()].sort((one, other) => one.rank - other.rank || (one.sinceMs ?? 0) - (other.sinceMs ?? 0));
+}
+
+/**
+ * The first pod of a workload that is not ready, or else the object itself.
+ * @param {Timeline} timeline @param {Item} item @param {number} atMs @returns {Item}
+ */
+function troubledPartOf(timeline, item, atMs) {
+  const isOwned = (/** @type {import("./timeline.js").Value} */ value) => {
+    const uid = ownerOf(value)?.uid ?? "";
+    const owner = timeline.byUid.get(uid);
+    return uid === item.uid || (owner && ownerOf(timeline.valueAt(owner, atMs) ?? {})?.uid === item.uid);
+  };
+  const pods = item.kind === "Node" ? [] : timeline.list("Pod", atMs);
+  return pods.find(({value}) => isTroubled(value) && !value.metadata?.deletionTimestamp && isOwned(value))?.item ?? item;
+}
+
+/** @param {import("./timeline.js").Value} value */
+function isTroubled(value) {
+  return ["bad", "wait"].includes(stateOf(value).level);
+}
+
+/**
+ * Since when an object is in its state, and the fault or deletion behind that. For a pod that has never worked, what has created it.
+ * @param {Timeline} timeline @param {Item} item @param {number} atMs @returns {{sinceMs: number | null, causes: Cause[], lead?: string}}
+ */
+function historyOf(timeline, item, atMs) {
+  const last = timeline.versionAt(item, atMs);
+  if (!last || !isTroubled(last.value)) return {sinceMs: null, causes: []};
+  const start = startOf(timeline, item, atMs);
+  const reported = [last, start].find((version) => version.change.type === "update" && causeOf(timeline, version));
+  if (reported) return {sinceMs: start.atMs, causes: causesOf(timeline, reported)};
+  const versions = timeline.versions[item.id];
+  const isNewPod = item.kind === "Pod" && versions.every(({value}) => isTroubled(value));
+  return {sinceMs: start.atMs, causes: isNewPod ? causesOf(timeline, versions[0]) : [], lead: "the pod exists because"};
 }
 
 /**
@@ -247,23 +269,6 @@ function targetOf(timeline, name, atMs) {
   const node = name.slice(name.indexOf("-") + 1);
   if (!timeline.components.has(`kubelet-${node}`)) return name;
   return [`kubelet-${node}`, `runtime-${node}`].every((component) => stateAt(component) === stateAt(name)) ? node : name;
-}
-
-/**
- * The objects with a current warning, each with its reason: the warning is recent, and nothing has happened to the object since.
- * @param {Timeline} timeline @param {number} atMs @returns {string[]}
- */
-export function warningsAt(timeline, atMs) {
-  /** @type {Map<Item, Version>} */
-  const lastEvents = new Map();
-  for (const {item, value} of timeline.list("Event", atMs)) {
-    const about = timeline.byUid.get((value.involvedObject ?? value.regarding)?.uid);
-    const event = timeline.versionAt(item, atMs);
-    if (about && event && event.atMs >= (lastEvents.get(about)?.atMs ?? atMs - CURRENT_WARNING_MS)) lastEvents.set(about, event);
-  }
-  return [...lastEvents]
-    .filter(([about, event]) => event.value.type === "Warning" && event.atMs > (timeline.versionAt(about, atMs)?.atMs ?? Infinity))
-    .map(([about, event]) => `${about.kind} ${qualifiedName(about)}: ${event.value.reason}`);
 }
 
 /**

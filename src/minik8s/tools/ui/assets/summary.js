@@ -1,11 +1,11 @@
 // The first thing a reader sees: what ran, what went wrong, and why.
 
 import {causes} from "./object.js";
+import {workloadStrip} from "./cluster.js";
 import {h} from "./elements.js";
 import {electionsOf, leaderAt} from "./leases.js";
 import {leadership} from "./members.js";
 import {outagesOf} from "./outages.js";
-import {warningsAt} from "./story.js";
 import {duration} from "./time.js";
 
 /**
@@ -16,41 +16,49 @@ import {duration} from "./time.js";
  */
 
 const PROBLEMS_MAX = 4;
+const HEADLINE_CHARACTERS_MAX = 90;
 
 /** @param {View} view @param {Moment[]} moments @param {Problem[]} problems @param {number} failures The number of failed requests. @returns {Child[]} */
 export function summarySections(view, moments, problems, failures) {
-  const {title, summary, endMs, cluster} = view.timeline.document;
-  const warnings = warningsAt(view.timeline, endMs);
-  const [first, ...rest] = (summary || state(view, problems, warnings)).split("\n");
-  const isBad = Boolean(summary) || problems.length > 0 || warnings.length > 0;
-  const isPassing = !summary && problems[0]?.isPassing;
-  const badLevel = isPassing ? "wait" : "bad";
+  const {title, summary, cluster, checks} = view.timeline.document;
+  const [first, ...rest] = (summary || state(view, problems)).split("\n");
+  const isBad = Boolean(summary) || (view.isConnected && problems.length > 0 && !problems[0].isPassing);
+  const isOk = view.isConnected && !problems.length && checks?.isHealthy;
+  const level = isBad ? "bad" : isOk ? "ok" : "wait";
+  const unclear = problems.length ? [] : checks?.unclear ?? [];
   const listed = problems.filter((problem) => summary || !problem.isHeadline);
-  const store = view.isServed ? leadership(view.timeline) : null;
+  const store = view.isServed && view.isConnected ? leadership(view.timeline) : null;
   return [
     h("h1", {}, title || `Cluster ${cluster}`),
-    h(`p.verdict.${isBad ? badLevel : "ok"}`, {}, ...first.split(/`([^`]+)`/).map((part, index) => (index % 2 ? h("code", {}, part) : part)),
+    h(`p.verdict.${level}`, {}, ...first.split(/`([^`]+)`/).map((part, index) => (index % 2 ? h("code", {}, part) : part)),
       store && h(`span.state.${store.level}`, {key: "store"}, store.text)),
     // While writes fail, no instance can renew its Lease, so the last holders need not lead any more.
-    view.isServed && store?.level !== "bad" && h("ul.leaders", {key: "leaders"}, ...leaderItems(view.timeline)),
+    view.isServed && view.isConnected && store?.level !== "bad" && h("ul.leaders", {key: "leaders"}, ...leaderItems(view.timeline)),
     rest.length > 0 && h("pre.report", {key: "report", tabindex: "0"}, rest.join("\n").replace(/^\n+/, "")),
     listed.length > 0 && h("div.problems", {key: "problems"},
       summary && h("h2", {}, view.isServed ? "What does not work now" : "What did not work at the end"),
       h("ul", {}, ...listed.slice(0, PROBLEMS_MAX).map((problem) => problemItem(view, problem))),
       listed.length > PROBLEMS_MAX && h("p.more", {}, `${listed.length - PROBLEMS_MAX} more problems`)),
+    unclear.length > 0 && h("ul.unclear", {key: "unclear"}, ...unclear.slice(0, PROBLEMS_MAX).map((cause) => h("li.detail", {}, cause.title))),
+    checks && h("p.checked", {key: "checked"}, checks.text),
+    workloadStrip(view),
     h("dl.facts", {key: "facts"}, ...facts(view, moments, failures)),
   ];
 }
 
-/** @param {View} view @param {Problem[]} problems @param {string[]} warnings @returns {string} */
-function state(view, problems, warnings) {
+/** @param {View} view @param {Problem[]} problems @returns {string} */
+function state(view, problems) {
   const count = problems.length;
+  const {checks} = view.timeline.document;
+  if (!view.isConnected) return "Not connected, so the present state is unknown";
   if (problems[0]?.isHeadline) return problems[0].text.replace(/^./, (letter) => letter.toUpperCase());
-  if (count) return `${count === 1 ? "One problem" : `${count} problems`}${view.isServed ? " now" : " at the end"}: ${problems[0].text}${count > 1 ? ", …" : ""}`;
-  if (warnings.length) return `${warnings.length === 1 ? "A warning" : `${warnings.length} warnings, one`} about ${warnings[0]}`;
-  if (view.isServed && !view.timeline.generation) return "Reading the cluster …";
-  if (!view.timeline.kinds.has("Node")) return "No problems are visible";  // The reader may not see everything.
-  return view.isServed ? "Everything works" : "Everything worked at the end";
+  if (count) {
+    const {text} = problems[0];
+    const first = text.length > HEADLINE_CHARACTERS_MAX ? "" : `: ${text}${count > 1 ? ", …" : ""}`;
+    return `${count === 1 ? "One problem" : `${count} problems`}${view.isServed ? " now" : " at the end"}${first}`;
+  }
+  if (checks) return checks.title;
+  return view.isServed ? "Checking the objects …" : "The objects were not checked";
 }
 
 /** @param {import("./timeline.js").Timeline} timeline */
@@ -62,14 +70,14 @@ function leaderItems(timeline) {
 }
 
 /** @param {View} view @param {Problem} problem */
-function problemItem(view, {text, detail, sinceMs, object, causes: chain, count}) {
+function problemItem(view, {text, detail, sinceMs, object, causes: chain, count, lead}) {
   const go = () => {
     if (object !== null) view.open(object);
-    view.go(sinceMs);
+    if (sinceMs !== null) view.go(sinceMs);
   };
   return h("li", {},
-    h("button.link.problem", {type: "button", onclick: go}, text), count > 1 && ` and ${count - 1} more like it`, h("time", {}, `since ${view.moment(sinceMs)}`),
-    detail && h("p.detail", {}, detail), causes(view, chain.slice(-1)));
+    h("button.link.problem", {type: "button", onclick: go}, text), count > 1 && ` (${count} objects)`, sinceMs !== null && h("time", {}, `since ${view.moment(sinceMs)}`),
+    detail && h("p.detail", {}, detail), causes(view, chain.slice(-1), lead));
 }
 
 /** @param {View} view @param {Moment[]} moments @param {number} failures */

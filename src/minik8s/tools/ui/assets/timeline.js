@@ -13,7 +13,12 @@
  * @typedef {{atMs: number, name: string, role: string, term: number, logIndex: number, commitIndex: number,
  *   termStarts?: {term: number, index: number}[]}} Member
  * @typedef {{atMs: number, name: string, state: string, restarts: number}} Component
- * @typedef {{format: number, cluster: string, title: string, summary: string, startMs: number, endMs: number,
+ * @typedef {{object: number, revision: number, causeObject?: number, causeRevision?: number, faultAtMs?: number,
+ *   faultComponent?: string}} Link  What led to a change.
+ * @typedef {{title: string, text: string, uids: string[]}} CheckedCause
+ * @typedef {{atMs: number, title: string, text: string, isHealthy: boolean, problems: CheckedCause[],
+ *   unclear: CheckedCause[]}} Checks  What `minik8s why` says about all objects.
+ * @typedef {{format: number, causes?: Link[], checks?: Checks | null, cluster: string, title: string, summary: string, startMs: number, endMs: number,
  *   focus?: {atMs: number | null, object: number | null} | null,
  *   objects: Item[], changes: Change[], requests: Request[], marks: Mark[], members: Member[],
  *   components: Component[], statusProblems?: string[], hasAllMembers?: boolean, lostQuorum?: string,
@@ -96,6 +101,8 @@ export class Timeline {
     this.status = null;
     /** @type {Map<string, Item[]>} */
     this.kinds = new Map();
+    /** @type {Map<string, Link>} By the object and the revision of a change. */
+    this.links = new Map();
     this.#index(document);
   }
 
@@ -111,6 +118,7 @@ export class Timeline {
     }
     this.document.endMs = Math.max(this.document.endMs, part.endMs ?? 0);
     this.document.lostQuorum = part.lostQuorum ?? "";
+    this.document.checks = part.checks ?? this.document.checks ?? null;
     this.document.lastWriteMs = part.lastWriteMs ?? 0;
     const lines = part.statusProblems ?? [];
     const sinceMs = this.status?.sinceMs ?? this.document.endMs;
@@ -149,6 +157,7 @@ export class Timeline {
       versions.push(version);
       this.log.push(version);
     }
+    for (const link of part.causes ?? []) this.links.set(`${link.object} ${link.revision}`, link);
     for (const member of part.members ?? []) group(this.members, member.name).push(member);
     for (const component of part.components ?? []) group(this.components, component.name).push(component);
   }

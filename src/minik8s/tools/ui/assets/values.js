@@ -90,6 +90,7 @@ function replicaState(workload) {
 export const ROLLED_OUT = ["Deployment", "StatefulSet", "DaemonSet"];
 /** What works for less than this time has not recovered: a container that crashes again and again is ready at each start. */
 export const STABLE_MS = 10_000;
+const FIELDS_IN_LINE_MAX = 6;
 
 /**
  * Whether a workload is unavailable again, soon after its rollout seemed to be complete.
@@ -185,12 +186,12 @@ function parts(value) {
 /** @param {Difference[]} list @returns {string} The differences in one line, the most important first. */
 export function inOneLine(list) {
   if (!list.length) return "times and generations";
-  const [first] = list;
-  const field = shortPath(first.path);
-  const rest = list.length > 1 ? `, and ${list.length - 1} more` : "";
-  if (first.before === undefined) return `${field}: ${brief(first.after)}${rest}`;
-  if (first.after === undefined) return `${field} removed${rest}`;
-  return `${field}: ${brief(first.before)} → ${brief(first.after)}${rest}`;
+  const fields = list.slice(0, FIELDS_IN_LINE_MAX).map(({path, before, after}) => {
+    if (before === undefined) return `${shortPath(path)}: ${brief(after)}`;
+    return after === undefined ? `${shortPath(path)} removed` : `${shortPath(path)}: ${brief(before)} → ${brief(after)}`;
+  });
+  // Readers would blame the fields that are named.
+  return list.length > FIELDS_IN_LINE_MAX ? `${list.length} fields` : fields.join(", ");
 }
 
 /** @param {string} path @returns {string} The end of a path: containers[web].image, or replicas. */

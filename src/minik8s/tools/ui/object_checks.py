@@ -1,0 +1,72 @@
+"""Asks `minik8s why` what is broken, for a live page and for the report of a failed test.
+
+It opens no connection to an application, which would then log requests that nobody has made.
+"""
+
+import os
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from pathlib import Path
+
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.faults import clock_skip
+from minik8s.kubectl.connection.command_line import parse
+from minik8s.kubectl.connection.errors import CommandError
+from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
+from minik8s.tools.timeline.document import CheckedCause, ObjectChecks
+from minik8s.tools.why.observer import USER_AGENT
+from minik8s.tools.why.survey import Survey, SurveyEntry
+from minik8s.tools.why.survey_output import describe_checks, remedy_lines, verdict_of
+from minik8s.tools.why.survey_runner import PodsNotListed, survey_cluster
+
+_TIMEOUT = "--request-timeout=5s"
+
+
+def admin_flags(cluster: Cluster, directory: Path) -> list[str]:
+    """Return the flags with which kubectl reaches a cluster as its administrator, without a kubeconfig."""
+    admin = ClusterCertificates(cluster, directory / "pki").admin_identity()
+    return [
+        f"--kubeconfig={os.devnull}",
+        f"--server={cluster.api_url}",
+        f"--certificate-authority={admin.ca_file}",
+        f"--client-certificate={admin.cert_file}",
+        f"--client-key={admin.key_file}",
+    ]
+
+
+def take_survey(flags: Sequence[str], directory: Path, namespace: str = "") -> Survey:
+    """Return what is broken in a namespace. Without one, in the cluster, or else in that of the user's context.
+
+    Raises CommandError.
+    """
+    kubectl = CommandContext(parse(GLOBAL_FLAGS, [*flags, _TIMEOUT])[1])
+    now_s = clock_skip.cluster_time_s(directory)
+    with closing(kubectl.rest) as rest:
+        rest.headers["User-Agent"] = USER_AGENT
+        if not namespace:
+            with suppress(PodsNotListed):
+                return survey_cluster(kubectl, "", may_connect=False, now_s=now_s)
+        return survey_cluster(kubectl, namespace or kubectl.namespace, may_connect=False, now_s=now_s)
+
+
+def check_objects(flags: Sequence[str], directory: Path) -> ObjectChecks:
+    """Return the result of `take_survey` as a part of a timeline, also if the cluster does not respond."""
+    at_ms = clock_skip.cluster_time_s(directory) * 1000
+    try:
+        survey = take_survey(flags, directory)
+    except CommandError as error:
+        return ObjectChecks(at_ms=at_ms, title="The objects could not be checked", text=error.message())
+    return ObjectChecks(
+        at_ms=at_ms,
+        title=verdict_of(survey),
+        text=describe_checks(survey),
+        is_healthy=survey.is_healthy,
+        problems=list(map(_checked_cause, survey.problems)),
+        unclear=list(map(_checked_cause, survey.unclear)),
+    )
+
+
+def _checked_cause(entry: SurveyEntry) -> CheckedCause:
+    uids = [affected.uid for affected in entry.affected]
+    return CheckedCause(title=entry.diagnoses[0].cause, text="\n".join(remedy_lines(entry)), uids=uids)

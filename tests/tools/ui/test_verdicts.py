@@ -1,0 +1,165 @@
+"""What a live page and the report of a failed test call broken, and whom they name for it."""
+
+import json
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from minik8s.testing.cluster import Cluster
+from minik8s.testing.html_report import write_report
+from tests.helpers.waiting import wait_until
+from tests.tools.ui.browser import Browser
+from tests.tools.ui.serving import place_of, served
+
+pytestmark = pytest.mark.long
+READS_SETTINGS = {"envFrom": [{"configMapRef": {"name": "settings"}}]}
+UNSCHEDULABLE = '{"spec": {"template": {"spec": {"nodeSelector": {"disk": "ssd"}}}}}'
+
+
+class Shop:
+    """A namespace with the Deployment web, whose pod is ready."""
+
+    def __init__(self, cluster: Cluster, namespace: str) -> None:
+        self.cluster = cluster
+        self.namespace = namespace
+        self.run("alice", "create", "deployment", "web", "--image=web:1")
+        self.run("alice", "rollout", "status", "deployment/web")
+
+    def run(self, user: str, *words: str) -> str:
+        return self.cluster.kubectl(f"--as={user}", "--as-group=system:masters", "-n", self.namespace, *words)
+
+
+@pytest.fixture(scope="module")
+def own_cluster() -> Iterator[Cluster]:
+    """The headline is about the whole cluster, so other tests must leave nothing in it."""
+    with Cluster(stores=1, apiservers=1, nodes=1, engine="fake") as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def own_url(own_cluster: Cluster) -> Iterator[str]:
+    with served(own_cluster) as address:
+        yield address
+
+
+@pytest.fixture
+def shop(own_cluster: Cluster) -> Iterator[Shop]:
+    with own_cluster.namespace() as namespace:
+        yield Shop(own_cluster, namespace)
+        own_cluster.kubectl("delete", "deployments,services,jobs,pods", "--all", "-n", namespace)
+
+
+@pytest.fixture
+def page(browser: Browser, own_url: str, shop: Shop) -> Browser:
+    browser.open(own_url)
+    browser.wait_for("Nothing is wrong with what was checked", ".verdict.ok")
+    return browser
+
+
+def test_service_without_pods_is_a_problem_and_workloads_are_on_the_first_screen(page: Browser, shop: Shop) -> None:
+    shop.run("alice", "create", "service", "clusterip", "lonely", "--tcp=80")
+    page.wait_for("lonely has no endpoints", ".problems")
+    assert f"{shop.namespace}/web" in page.text(".workloads")
+    assert page.run("return document.querySelector('.workloads').getBoundingClientRect().bottom") < 800
+
+
+def test_running_job_is_no_problem(page: Browser, shop: Shop) -> None:
+    shop.run("alice", "create", "job", "load", "--image=load:1", "--", "sleep", "600")
+    page.wait_for("jobs (1)", ".checked")
+    page.wait_for("Nothing is wrong", ".verdict.ok")
+
+
+def test_refusal_by_a_quota_is_named(page: Browser, shop: Shop) -> None:
+    shop.run("alice", "create", "quota", "small", "--hard=pods=1")
+    shop.run("alice", "scale", "deployment/web", "--replicas=2")
+    page.wait_for("small", ".problems")
+
+
+def test_deleted_configmap_is_blamed_and_not_the_new_image(page: Browser, shop: Shop) -> None:
+    shop.run("alice", "create", "configmap", "settings")
+    template = {"spec": {"containers": [{"name": "web"} | READS_SETTINGS]}}
+    shop.run("alice", "patch", "deployment/web", "-p", json.dumps({"spec": {"template": template}}))
+    shop.run("alice", "rollout", "status", "deployment/web")
+    shop.run("bob", "delete", "configmap", "settings")
+    shop.run("alice", "set", "image", "deployment/web", "web=web:2")
+    page.wait_for(f"because bob (minik8s-kubectl) deleted ConfigMap {shop.namespace}/settings", ".problems")
+    assert "alice" not in page.text(".problems")
+
+
+def test_repeated_change_is_that_of_its_second_author_with_all_its_fields(page: Browser, shop: Shop) -> None:
+    shop.run("alice", "patch", "deployment/web", "-p", UNSCHEDULABLE)
+    page.wait_for("the pod exists because alice", ".problems")
+    shop.run("alice", "rollout", "undo", "deployment/web")
+    page.wait_for("Nothing is wrong", ".verdict.ok")
+    shop.run("bob", "patch", "deployment/web", "-p", UNSCHEDULABLE.replace('{"template"', '{"replicas": 2, "template"'))
+    page.wait_for("the pod exists because bob", ".problems")
+    assert "nodeSelector" in page.text(".problems .causes") and "replicas: 1 → 2" in page.text(".problems .causes")
+
+
+def test_deleted_pod_names_who_has_asked(page: Browser, shop: Shop, own_url: str) -> None:
+    name, uid = shop.run("bob", "get", "pods", "-o", "jsonpath={..metadata.name} {.items[0].metadata.uid}").split()
+    shop.run("bob", "delete", "pod", name)
+    page.open("about:blank")
+    page.open(f"{own_url}#object={uid}")
+    page.wait_for("after a request of bob", "#object .note")
+
+
+def test_open_page_hides_a_value_once_a_secret_has_it(page: Browser, shop: Shop) -> None:
+    shop.run("alice", "create", "configmap", "early", "--from-literal=password=Xk29-fkeo-33")
+    shop.run("alice", "patch", "configmap", "early", "-p", '{"data": {"copy": "Xk29-fkeo-33"}}')
+    page.wait_for_moment("copy: Xk29-fkeo-33")
+    shop.run("alice", "create", "secret", "generic", "late", "--from-literal=password=Xk29-fkeo-33")
+    page.wait_for_moment("copy: [hidden")
+
+
+def test_second_click_of_a_double_click_injects_no_fault(page: Browser) -> None:
+    click = "document.querySelector('[data-action=kill]').dispatchEvent(new MouseEvent('click', {detail: 2}));"
+    page.wait("return document.querySelector('[data-action=kill]')")
+    assert page.run(f"{click} return document.querySelector('#message').textContent") == ""
+
+
+def test_page_claims_nothing_after_its_server_has_quit(browser: Browser, own_cluster: Cluster) -> None:
+    with served(own_cluster) as url:
+        browser.open(url)
+        browser.wait_for("Nothing is wrong", ".verdict.ok")
+    browser.wait_for("Not connected", ".verdict.wait")
+    assert "writes work" not in browser.text(".verdict")
+    browser.open("about:blank")
+    browser.errors()  # Its requests have failed.
+
+
+def test_report_has_the_cause_and_does_not_count_its_own_requests(browser: Browser, shop: Shop, tmp_path: Path) -> None:
+    overrides = {"spec": {"containers": [{"name": "waiting", "image": "web:1"} | READS_SETTINGS]}}
+    shop.run("alice", "run", "waiting", "--image=web:1", f"--overrides={json.dumps(overrides)}")
+    wait_until(lambda: "there is no ConfigMap" in shop.cluster.describe(shop.namespace))
+    write_report(tmp_path / "page.html", shop.cluster.record, shop.cluster.directory, title="test", summary="failed")
+    browser.open((tmp_path / "page.html").as_uri())
+    browser.wait_for("there is no ConfigMap", ".problems")
+    browser.click("#lists [data-tab=requests]")
+    browser.wait_for("/", "#list")
+    browser.filter("waiting/log")
+    browser.wait("return !document.querySelector('#list .row')")
+
+
+def test_page_has_all_history_that_is_kept_and_ends_with_its_cluster(browser: Browser) -> None:
+    with ExitStack() as stack:
+        cluster = stack.enter_context(Cluster(stores=1, apiservers=1, nodes=1, engine="fake"))
+        cluster.kubectl("create", "secret", "generic", "early")
+        cluster.kubectl("delete", "secret", "early")
+        cluster.later("10m")
+        command = [Path(sys.executable).with_name("minik8s"), "ui", *place_of(cluster)]
+        ui = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        try:
+            assert ui.stdout
+            browser.open(ui.stdout.readline().split()[-1])
+            browser.wait_for_moment("deleted Secret early")
+            browser.open("about:blank")
+            stack.close()
+            output, _ = ui.communicate(timeout=60)
+        finally:
+            ui.kill()
+    assert "was deleted" in output and "Traceback" not in output
