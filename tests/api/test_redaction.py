@@ -1,13 +1,15 @@
 """Hiding the values of Secrets, and their copies."""
 
 import base64
+import hashlib
 import json
+import re
 from typing import Any
 from urllib.parse import quote_plus
 
 import pytest
 
-from minik8s.api.redaction import Redactor
+from minik8s.api.redaction import Redactor, secret_value_forms
 
 VALUE = 'Marked<pa"ss>/wörd+0123456789'
 
@@ -116,3 +118,18 @@ def test_same_text_is_redacted_once_its_secret_value_becomes_known() -> None:
 def test_a_value_is_also_hidden_after_its_whitespace_was_collapsed() -> None:
     redactor = knowing(secret(password="two  spaces-in-pass99"))
     assert "spaces-in-pass99" not in redactor.redact_text("bad two spaces-in-pass99")
+
+
+@pytest.mark.parametrize("extra", [0, 1, 2])
+@pytest.mark.parametrize("separator", ["", "\n", ' ä"<\n'])
+def test_long_value_is_hidden_in_each_form_whole_or_truncated_and_encoded_only_then(separator: str, extra: int) -> None:
+    lines = [hashlib.sha256(bytes([number])).hexdigest() for number in range(65)]
+    value = f" {separator.join(lines)}{'x' * extra}\n".encode()
+    secret = {"kind": "Secret", "data": {"release": base64.b64encode(value).decode()}}
+    for form in (form for form in secret_value_forms(value) if len(form) > 1000):
+        for text in (form, f"{form[:30]}...", f"...{form[-30:]}"):
+            redactor = Redactor(b"")
+            redactor.remember_secret_values([secret])
+            assert redactor.redact_text("pod web is ready") == "pod web is ready"
+            assert max(map(len, redactor._placeholders), default=0) < 1000
+            assert re.fullmatch(r"\.*\[hidden: \d+ bytes, \w+\]\.*", redactor.redact_text(text))

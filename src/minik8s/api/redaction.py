@@ -19,6 +19,8 @@ from minik8s.kit.data.bounded_cache import BoundedCache
 _COPY_CHARACTERS_MIN = 6  # Shorter values, such as `true` and `5432`, are in too many other places.
 _LINE_CHARACTERS_MIN = 20  # Lines of a value that have at least this length are also found alone.
 _CUT_CHARACTERS_MAX = 300  # how far from an ellipsis the part of a truncated copy may reach
+_LONG_VALUE_BYTES = 4096  # Such a value is only encoded once a text has the start or the end of one of its forms.
+_END_BYTES = 256
 _NAME_CHARACTERS_MAX = 253
 _DIGEST_BYTES = 4
 _CACHED_TEXTS_MAX = 100_000
@@ -26,6 +28,7 @@ _HIDDEN = re.compile(r"hidden: \d+ bytes, [0-9a-f]{8}")  # hidden: 12 bytes, 0a1
 _WORD = re.compile(r"[A-Za-z]{1,15}")
 _PART_BEFORE = re.compile(r"[a-z0-9]+-\Z")  # `web-` before `postgres`
 _PART_AFTER = re.compile(r"-[a-z0-9]+")  # `-0` after `postgres`
+_MAY_BE_ESCAPED = re.compile(r"""[^ -~]|["'\\<>&]""")
 _ELLIPSIS = re.compile(r"\.\.\.|…")
 _PLAIN_ANNOTATION = re.compile(r"[^{\n]{0,63}")  # one short line that is not JSON
 _CREDENTIAL = re.compile(
@@ -52,6 +55,8 @@ class Redactor:
         self._placeholders: dict[str, str] = {}  # by form
         self._forms_by_start: defaultdict[str, list[str]] = defaultdict(list)
         self._forms_by_end: defaultdict[str, list[str]] = defaultdict(list)
+        self._long_values_by_end: defaultdict[str, list[bytes]] = defaultdict(list)
+        self._encoded_long_values: set[bytes] = set()
         self._public: set[str] = set()
         self._name_pairs: set[str] = set()  # two adjacent parts of a public name, such as `web-postgres`
         self._redacted_texts: BoundedCache[tuple[str, bool], str] = BoundedCache(_CACHED_TEXTS_MAX)
@@ -145,18 +150,37 @@ class Redactor:
         if value in self._values:
             return
         self._values.add(value)
+        if ends := _ends_of_long_forms(value):
+            for end in ends:
+                self._long_values_by_end[end].append(value)
+            self._remember_forms(value, _line_encodings(value))
+        else:
+            self._remember_forms(value, _text_encodings(value))
+        self._redacted_texts.clear()
+
+    def _remember_forms(self, value: bytes, forms: Iterable[str]) -> None:
         placeholder = f"[{self._placeholder_text(value)}]"
-        for form in _text_encodings(value):
+        for form in forms:
             if len(form) >= _COPY_CHARACTERS_MIN and form not in self._placeholders:
                 self._placeholders[form] = placeholder
                 self._forms_by_start[form[:_COPY_CHARACTERS_MIN]].append(form)
                 self._forms_by_end[form[-_COPY_CHARACTERS_MIN:]].append(form)
-        self._redacted_texts.clear()
+
+    def _encode_long_values_in(self, text: str) -> None:
+        """Remember the forms of the long values of which a text may have a copy, whole or truncated."""
+        pieces = (text[start : start + _COPY_CHARACTERS_MIN] for start in range(len(text)))
+        for end in self._long_values_by_end.keys() & pieces:
+            for value in self._long_values_by_end.pop(end):
+                if value not in self._encoded_long_values:
+                    self._encoded_long_values.add(value)
+                    self._remember_forms(value, _text_encodings(value))
 
     def _redact_text_cached(self, text: str, *, is_key: bool) -> str:
-        if not self._placeholders:
+        if not (self._placeholders or self._long_values_by_end):
             return text
         if (redacted := self._redacted_texts.get((text, is_key))) is None:
+            if self._long_values_by_end:
+                self._encode_long_values_in(text)
             redacted = self._redacted_texts.put((text, is_key), self._replace_secret_copies(text, is_key=is_key))
         return redacted
 
@@ -234,6 +258,8 @@ def secret_value_forms(value: bytes) -> set[str]:
 
 
 def _inner_credentials(value: bytes) -> list[bytes]:
+    if b":" not in value and b"=" not in value.rstrip(b"="):  # As in base64. The search would take much longer.
+        return []
     return [(match[1] or match[2]).encode() for match in _CREDENTIAL.finditer(value.decode(errors="replace"))]
 
 
@@ -252,11 +278,38 @@ def _text_encodings(value: bytes) -> Iterator[str]:
         return
     yield from (value.hex(), repr(value.strip())[2:-1], quote(text), quote(text, safe=""), quote_plus(text))
     yield " ".join(map(str, value))  # Go prints a []byte in this way.
-    lines = [line.strip() for line in text.splitlines() if len(line.strip()) >= _LINE_CHARACTERS_MIN]
-    for form in dict.fromkeys((text, " ".join(text.split()), *lines)):  # Reports put a text on one line.
-        escaped = json.dumps(form, ensure_ascii=False)[1:-1]
-        yield from (form, repr(form)[1:-1], escaped, json.dumps(form)[1:-1], json.dumps(escaped)[1:-1])
+    for form in dict.fromkeys((text, " ".join(text.split()))):  # Reports put a text on one line.
+        yield from _escaped_forms(form)
+    yield from _line_encodings(value)
+
+
+def _line_encodings(value: bytes) -> Iterator[str]:
+    """Yield the texts by which programs write one of several lines of a value."""
+    lines = value.decode(errors="replace").strip().splitlines()
+    for line in dict.fromkeys(map(str.strip, lines)) if len(lines) > 1 else ():
+        if len(line) >= _LINE_CHARACTERS_MIN:
+            yield from _escaped_forms(line)
+
+
+def _escaped_forms(text: str) -> Iterator[str]:
+    yield text
+    if _MAY_BE_ESCAPED.search(text):
+        escaped = json.dumps(text, ensure_ascii=False)[1:-1]
+        yield from (repr(text)[1:-1], escaped, json.dumps(text)[1:-1], json.dumps(escaped)[1:-1])
         yield re.sub(r"[<>&]", lambda match: f"\\u{ord(match[0]):04x}", escaped)  # as Go's encoding/json
+
+
+def _ends_of_long_forms(value: bytes) -> set[str]:
+    """Return the first and the last characters of each form of a long value; none if its ends do not tell them."""
+    if len(value) < _LONG_VALUE_BYTES:
+        return set()
+    head = value[:_END_BYTES]
+    tail = value[(len(value) - _END_BYTES) // 3 * 3 :]  # Base64 encodes groups of three bytes.
+    # How `repr` writes an apostrophe depends on the whole value.
+    if any(b"'" in end or len(b"".join(end.split())) < _END_BYTES // 4 for end in (head, tail)):
+        return set()
+    starts = {form[:_COPY_CHARACTERS_MIN] for form in _text_encodings(head)}
+    return starts | {form[-_COPY_CHARACTERS_MIN:] for form in _text_encodings(tail)}
 
 
 def _base64_encodings(value: bytes) -> Iterator[str]:

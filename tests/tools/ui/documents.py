@@ -175,7 +175,7 @@ def replica_set(name: str, app: str, replicas: int, ready: int) -> dict[str, Any
     return {
         "apiVersion": "apps/v1",
         "kind": "ReplicaSet",
-        "metadata": {"name": name, "namespace": "shop", "labels": {"app": app}},
+        "metadata": {"name": name, "namespace": "shop", "labels": {"app": app}, "generation": 1},
         "spec": {"replicas": replicas, "selector": {"matchLabels": {"app": app}}},
         "status": {"replicas": replicas, "readyReplicas": ready},
     }
