@@ -44,10 +44,14 @@ def take_survey(flags: Sequence[str], directory: Path, namespace: str = "") -> S
     now_s = clock_skip.cluster_time_s(directory)
     with closing(kubectl.rest) as rest:
         rest.headers["User-Agent"] = USER_AGENT
-        if not namespace:
-            with suppress(PodsNotListed):
-                return survey_cluster(kubectl, "", may_connect=False, now_s=now_s)
-        return survey_cluster(kubectl, namespace or kubectl.namespace, may_connect=False, now_s=now_s)
+        try:
+            if not namespace:
+                with suppress(PodsNotListed):
+                    return survey_cluster(kubectl, "", may_connect=False, now_s=now_s)
+            return survey_cluster(kubectl, namespace or kubectl.namespace, may_connect=False, now_s=now_s)
+        except (LookupError, TypeError, AttributeError, ValueError) as error:
+            # A check that cannot read one odd object must not cost the user the page or the report.
+            raise CommandError(f"a check has failed with {type(error).__name__}; run `minik8s why -A`") from error
 
 
 def check_objects(flags: Sequence[str], directory: Path) -> ObjectChecks:
