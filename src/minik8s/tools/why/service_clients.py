@@ -52,8 +52,9 @@ def diagnose_services_of(owner: Document, objects: ClusterObjects) -> Diagnosis 
     """Returns why a Service does not lead to a pod or a workload that is ready. Its user asks about either of them."""
     if owner["kind"] not in ("Pod", *ROLLED_OUT_KINDS) or resource_of(owner) != RESOURCES[owner["kind"]]:
         return None
-    pods = [pod for pod in objects.list_objects("pods", namespace_of(owner)) if is_active(pod) and is_ready(pod)]
-    owned = [pod for pod in pods if key_of(owner) in (key_of(pod), key_of(template_of(pod, objects).owner))]
+    controllers = objects.list_owned("replicasets.apps", owner) if owner["kind"] == "Deployment" else [owner]
+    candidates = [pod for controller in controllers for pod in objects.list_owned("pods", controller)]
+    owned = [pod for pod in ([owner] if owner["kind"] == "Pod" else candidates) if is_active(pod) and is_ready(pod)]
     if not owned:
         return None
     for service in objects.list_objects("services", namespace_of(owner)):
@@ -61,7 +62,7 @@ def diagnose_services_of(owner: Document, objects: ClusterObjects) -> Diagnosis 
             failure = diagnose_service(service, objects)
             return failure if failure.is_problem or failure.is_hint else None
         is_meant_for_owner = service["spec"].get("selector") and name_of(service) == name_of(owner)
-        if is_meant_for_owner and not any(selects(service, pod) for pod in pods):
+        if is_meant_for_owner and not any(map(is_ready, active_pods_behind(service, objects))):
             return diagnose_service(service, objects).as_hint()
     return None
 

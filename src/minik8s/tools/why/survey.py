@@ -54,7 +54,7 @@ class Survey(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[SurveyEntry, ...] = ()
     checked: tuple[str, ...] = ()
     not_checked: tuple[str, ...] = ()
-    is_partial: bool = False  # The user may not list some of the resources.
+    is_partial: bool = False  # Some resources cannot be listed, or some objects have not got all checks.
     remark: str = ""  # about something that the API does not show
 
     @property

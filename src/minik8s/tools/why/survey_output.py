@@ -41,7 +41,7 @@ def verdict_of(survey: Survey) -> str:
     if survey.unclear:
         return f"No problem is certain {place}, but not everything is known to work"
     if survey.is_partial:
-        return f"No problem was found {place}, but not everything could be read"
+        return f"No problem was found {place}, but not everything was checked"
     return f"Nothing is wrong with what was checked {place}"
 
 

@@ -29,6 +29,7 @@ from minik8s.tools.why.survey import EntryLevel, Survey, SurveyAnswer, group_by_
 from minik8s.tools.why.survey_subjects import CLUSTER_WIDE, NAMESPACED, SLICES, SurveySubject, find_subjects
 
 _SETTLED_MAX = 60
+_POD_VISITS_MAX = 4000  # The checks of one object can look at each pod, so fewer get them in a large cluster.
 
 
 class PodsNotListed(CommandError):
@@ -59,7 +60,8 @@ def survey_cluster(
     )
 
     settled = [subject for subject in subjects if subject.is_settled and subject.has_further_checks]
-    skipped = {subject.key for subject in settled[_SETTLED_MAX:]}
+    pod_count = len(known.objects.list_objects("pods", namespace))
+    skipped = {subject.key for subject in settled[min(_SETTLED_MAX, _POD_VISITS_MAX // max(1, pod_count)) :]}
     observer = NetworkObserver(kubectl, may_connect)
     answers = [
         SurveyAnswer(subject, examine_and_request(kubectl, subject.resource, subject.document, known, observer))
@@ -78,7 +80,7 @@ def survey_cluster(
         notes=entries[EntryLevel.NOTE],
         checked=tuple(_describe_checks(subjects, answers, known, namespace)),
         not_checked=tuple(not_checked),
-        is_partial=bool(unreadable),
+        is_partial=bool(not_checked),
     )
 
 
