@@ -27,7 +27,8 @@ def mistakes(minik8s, namespace, operator, fault, awaited_copies=0):
         return api.list_namespaced_config_map(namespace, label_selector=copier.COPIES).items
 
     verbs = "create" if fault in OF_WRITES else ()
-    with minik8s.api_fault(fault, verbs=verbs, namespace=namespace, times=1, delay_s=2, events=1):
+    may_miss = fault == "stale"  # A careful operator sends no read that may be stale.
+    with minik8s.api_fault(fault, verbs=verbs, namespace=namespace, times=1, delay_s=2, events=1, may_miss=may_miss):
         make("early", {"copy": "yes"}, {"copied": "yes"}, is_new="no")
         make("early-copy", {copier.COPIES: "early"}, is_new="no")
         process = get_context("fork").Process(target=operator, args=(api, namespace), daemon=True)
