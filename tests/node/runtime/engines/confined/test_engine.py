@@ -13,8 +13,10 @@ from minik8s.node.kubelet.runtime.cri import CriError
 from minik8s.node.runtime.engines.confined import start, system_calls
 from minik8s.node.runtime.engines.confined.limits import Confinement
 from minik8s.node.runtime.engines.engine import EngineContainerSpec, EngineOptions
+from minik8s.node.runtime.engines.unconfined_containers import list_unconfined_containers
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.wire.cri import api_pb2 as cri
+from tests.helpers.waiting import until
 from tests.node.runtime.process import container_config, running_runtime, runtime_in_process
 
 needs_landlock = pytest.mark.skipif(not start.landlock_version(), reason="the kernel has no Landlock")
@@ -137,5 +139,25 @@ def test_machine_that_forbids_namespaces_refuses_an_image_before_it_is_pulled(tm
                 await runtime.client.pull_image("localhost:1/web", pod)
             with pytest.raises(CriError, match=refusal):
                 await runtime.client.create_container(sandbox, container_config(pod, "m", image="localhost:1/web"), pod)
+
+    asyncio.run(main())
+
+
+@pytest.mark.long
+def test_unconfined_container_that_is_taken_over_ends_as_failed_although_it_exits_with_0(tmp_path: Path) -> None:
+    script = "trap 'exit 0' TERM; echo up; while :; do sleep 0.1; done"
+
+    async def main() -> None:
+        async with running_runtime(tmp_path, "--no-mount-namespaces", "--allow-unconfined-pods=true") as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            old, new = [await runtime.launch(sandbox, pod, name, "sh", "-c", script) for name in ("m", "new")]
+            await until(lambda: runtime.log_text("web"))
+            await runtime.kill()
+            (tmp_path / "root/containers" / old / start.RECORD).unlink()
+            assert list_unconfined_containers(tmp_path / "root") == ["default/web/m"]
+            await runtime.start()
+            assert (await runtime.ended("uid-web", old)).exit_code == 143
+            assert (await runtime.status("uid-web", new)).state == "running"
 
     asyncio.run(main())

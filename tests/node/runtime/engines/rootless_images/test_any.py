@@ -70,3 +70,21 @@ def test_only_user_of_a_node_gets_the_number_of_run_as_user(tmp_path: Path) -> N
             assert warning.startswith("runAsUser") and "uidmap" in warning
 
     asyncio.run(main())
+
+
+def test_pod_starts_where_parts_of_proc_and_sys_are_covered_as_in_containers(tmp_path: Path) -> None:
+    covering = 'mount -t tmpfs tmpfs /proc/fs && mount -t tmpfs tmpfs /sys/kernel && exec "$@"'
+    prefix = ("unshare", "--user", "--map-root-user", "--mount", "sh", "-c", covering, "sh")
+    script = f"""exec 2>/dev/null
+    grep -c ^Pid: /proc/self/status
+    ls /proc/{os.getpid()}/root/ && echo entered
+    touch /sys/kernel/new && echo wrote"""
+
+    async def main() -> None:
+        async with running_runtime(tmp_path, prefix=prefix) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            await runtime.ended("uid-web", await runtime.launch(sandbox, pod, "m", "sh", "-c", script))
+            assert runtime.log_text("web") == "stdout F 1\n"
+
+    asyncio.run(main())
