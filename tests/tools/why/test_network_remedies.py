@@ -3,7 +3,6 @@
 import base64
 import json
 import ssl
-import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -37,18 +36,18 @@ def kubeconfig() -> Iterator[str]:
         yield cluster.kubeconfig
 
 
-def test_program_of_the_machine_is_reached_after_it_listens_on_the_address_of_its_pod(tmp_path: Path) -> None:
+def test_server_is_reached_after_it_listens_on_all_addresses_of_its_pod() -> None:
     port = free_port()
 
     def server(address: str) -> str:
-        script = f"exec {sys.executable} -m http.server {port} --bind {address} --directory {tmp_path}"
+        script = f"exec python3 -m http.server {port} --bind {address} --directory /tmp"
         return deployment(container=f", image: any, command: [sh, -c, '{script}']")
 
     steps = (
         server("127.0.0.1"),
         service(port=f"port: 8080, targetPort: {port}", more=", type: NodePort"),
-        "follow: Let it listen on $POD_IP",
-        server("$POD_IP"),
+        "follow: Let it listen on 0.0.0.0",
+        server("0.0.0.0"),
         "until GET / 200",
     )
     own_address = situation("own-address", "service/web", "only listens on 127.0.0.1", ADVICE, *steps)

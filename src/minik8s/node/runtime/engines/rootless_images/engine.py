@@ -49,6 +49,9 @@ log = get_logger(__name__)
 
 POLL_S = 0.005
 START_TIMEOUT_S = 120.0
+# Python would compile a script anew for each container and each probe, but has the bytecode of a module.
+_IMPORT_START = "import sys; sys.path.append(sys.argv.pop(1)); import start; start.main()"
+_START = (*BARE_PYTHON, "-Bc", _IMPORT_START, str(Path(start.__file__).parent))
 # Files in the sandbox's directory.
 _FIRST = "first"  # identifies the pod's first process
 _LOG = "first.log"  # its error messages
@@ -160,7 +163,7 @@ class RootlessImageEngine:
                 target = await uncancellable_threads.run_to_completion(
                     shared_processes.ensure_pause_process, sandbox, first_process
                 )
-        argv = [*BARE_PYTHON, start.__file__, str(bundle.home), str(first_process.pid), str(target)]
+        argv = [*_START, str(bundle.home), str(first_process.pid), str(target)]
         task = ExecSpec(argv, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)})
         program = await launch(bundle.home, task, has_terminal=bundle.config.tty)
         try:
@@ -180,8 +183,7 @@ class RootlessImageEngine:
         self._exec_count += 1
         started_file = bundle.home / f"command-{self._exec_count}"
         command_line = [
-            *BARE_PYTHON,
-            start.__file__,
+            *_START,
             str(started_file),
             str(program.pid),
             "--",

@@ -8,7 +8,8 @@ runs, or else writes the reason to HOME/failure.
 `start.py HOME/FILE PROGRAM -- [NAME=VALUE…] -- COMMAND…` runs an additional command in the container, and creates FILE
 when the command runs.
 
-This file may only import the standard library, and nothing after it has entered the image's file system.
+engine.py calls `main`. This file may only import the standard library, and nothing after it has entered the
+image's file system.
 """
 
 import ctypes
@@ -17,7 +18,6 @@ import fcntl
 import json
 import os
 import signal
-import socket
 import stat
 import sys
 import termios
@@ -73,7 +73,7 @@ _IMAGE_COPIES_PROGRAM = Path(__file__).parents[1] / "oci/image_copies.py"
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
 
-def start(home: Path, first: int, target: int) -> NoReturn:
+def start(home: Path, first: int, target: int = 0) -> NoReturn:
     """Starts the container and ends with its program's exit code. Raises OSError."""
     spec: About = json.loads((home / "run.json").read_text())
     _set_oom_score(spec)
@@ -226,7 +226,8 @@ def _enter_rootfs(root: Path, spec: About) -> None:
     _call_libc("syscall", _SYS_PIVOT_ROOT[os.uname().machine], b".", b".")
     _call_libc("umount2", b".", _MNT_DETACH)
     os.chdir(_ROOT)
-    socket.sethostname(spec["hostname"])
+    hostname = spec["hostname"].encode()
+    _call_libc("sethostname", hostname, ctypes.c_size_t(len(hostname)))  # The module `socket` is slow to import.
 
 
 def _lock_mounts() -> None:
@@ -554,10 +555,11 @@ def _call_libc(name: str, *arguments: object) -> None:
         raise OSError(number, os.strerror(number), operation)
 
 
-if __name__ == "__main__":
+def main() -> None:
+    """Does what the command line says."""
     try:
         if "--" not in sys.argv:
-            start(Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3]))
+            start(Path(sys.argv[1]), *map(int, sys.argv[2:]))
         end = sys.argv.index("--", 4)  # the second separator; the first one is at index 3
         exec_in_container(Path(sys.argv[1]), int(sys.argv[2]), sys.argv[4:end], sys.argv[end + 1 :])
     except OSError as error:
@@ -567,3 +569,7 @@ if __name__ == "__main__":
         with suppress(OSError):
             Path(sys.argv[1], FAILURE).write_text(f"unable to start container process: {_error_message(error)}")
         sys.exit(1)
+
+
+if __name__ == "__main__":  # A runtime that has not been upgraded yet runs the installed file.
+    main()
