@@ -46,7 +46,7 @@ LIMITS = {
 """The walk-throughs that do not work with an engine, and a pattern for the first line of `minik8s why`."""
 UNEXPLAINED = {
     "auto": {"memory_limit"},  # This user has no cgroups.
-    "process": {"debug_container"},
+    "process": {"debug_container", "security_context"},  # The latter needs fsGroup.
 }
 """The walk-throughs that do not work, and whose cause `minik8s why` does not find."""
 
