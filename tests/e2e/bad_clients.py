@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from minik8s.kit.linux.proc_files import read_process_stat
 from minik8s.kit.rpc import frames
 
 HOST = "web.example"
@@ -60,7 +61,12 @@ def listening_ports(owner: str, pid: int) -> Iterator[Port]:
 def abandoned_connections(pid: int) -> int:
     """The number of TCP connections that a process keeps open, although their peers have closed or reset them."""
     opened = _socket_inodes(pid, "TCP")
-    rows = map(str.split, Path(f"/proc/{pid}/net/tcp").read_text().splitlines()[1:])
+    # A runtime also has sockets in the networks of its pods, whose first processes are its children.
+    rows = []
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if pid in (int(process.name), read_process_stat(process.name).parent_pid):
+                rows += map(str.split, (process / "net/tcp").read_text().splitlines()[1:])
     return len(opened - {fields[9] for fields in rows if fields[3] != _CLOSE_WAIT})  # A reset one has no row.
 
 
