@@ -58,7 +58,11 @@ def write_row(shop: Cluster, day: str, claim: str) -> None:
 
 
 def wait_for_log(shop: Cluster, pod: str, text: str) -> None:
-    wait_until(lambda: text in shop.kubectl("logs", pod, check=False), lambda: shop.kubectl("describe", "pods"))
+    def has_text() -> bool:
+        logs = shop.kubectl_run("logs", pod, check=False)
+        return logs.returncode == 0 and text in logs.stdout  # An error names the pod, too.
+
+    wait_until(has_text, lambda: shop.kubectl("describe", "pods"))
 
 
 def test_database_has_todays_rows_after_yesterdays_store_was_restored(shop: Cluster, tmp_path: Path) -> None:
