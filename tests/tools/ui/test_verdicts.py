@@ -75,6 +75,7 @@ def test_running_job_is_no_problem(page: Browser, shop: Shop) -> None:
 
 def test_refusal_by_a_quota_is_named(page: Browser, shop: Shop) -> None:
     shop.run("alice", "create", "quota", "small", "--hard=pods=1")
+    shop.run("alice", "wait", "quota/small", "--for=jsonpath={.status.used.pods}=1")  # Until then, it refuses nothing.
     shop.run("alice", "scale", "deployment/web", "--replicas=2")
     page.wait_for("small", ".problems")
 
