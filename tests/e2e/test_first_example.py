@@ -125,8 +125,9 @@ def test_pytest_names_what_the_user_lacks_and_their_files_survive() -> None:
         output = user.run(f"mkdir cache; touch cache/notes; TMPDIR=$PWD {sys.executable} -m pytest {options}")
         assert (user.home / "cache/notes").exists()
     assert "1 passed" in output
-    for notice in ("auto chooses process", "To allow namespaces: sudo sysctl -w user.max_user", "without volumes"):
+    for notice in ("auto chooses process", "To allow namespaces", "without volumes"):
         assert output.count(notice) == 1
+    assert "sysctl -w user.max_user_namespaces" in output.partition("To allow namespaces")[2]
 
 
 def test_advised_subordinate_ids_are_not_those_of_another_user(directory: Path) -> None:
