@@ -16,7 +16,10 @@ from tests.e2e.harness import ROOT
 FOLDER = ROOT / "docs/tutorials"
 _BLOCK = re.compile(r"^```(shell|diff)\n(.*?)^```\n(?:```text\n(.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 _VARYING_WORDS = re.compile(r"\bweb-\w+(-\w+)?|\d+(\.\d+)?|(?<=disturbance)s|(?<=\brun)s")  # also some plurals
-_ATTEMPTS = 5
+_FURTHER_LOOKS = 4
+_COMMAND = re.compile(r"\b(?:minik8s kubectl|kubectl|minik8s) ([a-z]+(?: status)?)")
+_READING = {"get", "describe", "logs", "exec", "wait", "rollout status", "status", "why", "history", "verify", "env"}
+_CHANGES_FILES = re.compile(r"\./|\b(mv|rm|mkdir|python3?|kill)\b")
 
 
 def follow(
@@ -43,17 +46,27 @@ def follow(
         for long, short in shortcuts.items():
             block = block.replace(long, short)
         expected = [line for line in shown.splitlines() if not any(text in line for text in unchecked)]
-        # A reader looks again if a cluster has not reacted yet. Sweeps and rehearsals wait by themselves.
-        attempts = 1 if block.startswith(("minik8s sweep", "minik8s rehearse")) else _ATTEMPTS
-        transcript = ""
-        for _ in range(attempts):
-            output, ended_in = run(block, directory, home, prefix)
-            transcript += f"$ {block}{output}"
-            if not (missing := missing_lines(expected, output.replace(str(home), "/home/you"))):
+        outputs, ended_in = run(block, directory, home, prefix)
+        # A reader looks again if a cluster has not reacted yet, but changes nothing twice.
+        looks = reading_lines(block)
+        for _ in range(_FURTHER_LOOKS if looks else 0):
+            if not missing_lines(expected, outputs.replace(str(home), "/home/you")):
                 break
-        assert not missing, f"{name}.md shows {missing}, but the output is:\n{transcript}"
+            outputs += "\n" + run(looks, ended_in, home, prefix)[0]
+        missing = missing_lines(expected, outputs.replace(str(home), "/home/you"))
+        assert not missing, f"{name}.md shows {missing}, but the output is:\n$ {block}{outputs}"
         directory = ended_in
     return directory
+
+
+def reading_lines(block: str) -> str:
+    """The lines of a block that look at a cluster, and change nothing."""
+
+    def only_reads(line: str) -> bool:
+        verbs = set(_COMMAND.findall(line))
+        return verbs <= _READING and bool(verbs or "curl " in line) and not _CHANGES_FILES.search(line)
+
+    return "".join(filter(only_reads, block.splitlines(keepends=True)))
 
 
 def run(commands: str, directory: Path, home: Path, prefix: Sequence[str] = ()) -> tuple[str, Path]:
