@@ -23,6 +23,7 @@ from minik8s.cli.options.image_store import (
     warn_of_missing_users,
     with_image_store,
 )
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.options.progress_line import progress_line
 from minik8s.cli.options.registry import image_limit_flags, registry_flags
 from minik8s.cluster.directory.cluster import ClusterError
@@ -87,11 +88,16 @@ command.add_command(image_build.command)
 
 
 @command.command("list")
+@output_flag
 @with_image_store
-def list_images(open_store: "OpenStore") -> None:
+def list_images(open_store: "OpenStore", output: str) -> None:
     """List the images with their IDs and sizes."""
+    images = sorted(open_store().list(), key=lambda image: image.repo_tags)
+    if output == "json":
+        print_json([{"id": image.id, "names": image.repo_tags, "size_bytes": image.size_bytes} for image in images])
+        return
     click.echo(f"{'IMAGE':<60} {'ID':<13} SIZE")
-    for image in sorted(open_store().list(), key=lambda image: image.repo_tags):
+    for image in images:
         for name in image.repo_tags or ("<none>",):
             click.echo(f"{name:<60} {_short_id(image)} {image.size_bytes / _MB:.1f}MB")
 

@@ -10,6 +10,7 @@ import msgspec
 
 from minik8s.api.authentication_v1 import SELFSUBJECTREVIEWS
 from minik8s.api.documents import is_terminating
+from minik8s.cli.options.json_output import output_flag
 from minik8s.cli.options.table import format_table
 from minik8s.cli.why_faults import describe_lasting_faults, find_lasting_faults, with_lasting_faults
 from minik8s.cli.why_images import with_older_image, with_older_images
@@ -80,14 +81,7 @@ _CONNECTION_OPTIONS = ("kubeconfig", "context", "cluster", "user", "server")
     "product, each HTTP port of a pod gets a HEAD request through the API server.  [default: only where minik8s runs "
     "the pods]",
 )
-@click.option(
-    "--output",
-    "-o",
-    type=click.Choice(["text", "json"]),
-    default="text",
-    show_default=True,
-    help="Format of the answer: `text` for lines to read, or `json` for one JSON document.",
-)
+@output_flag
 @click.option(
     "--kubeconfig",
     default="",

@@ -12,6 +12,7 @@ from minik8s.store.embedded import EmbeddedMember
 
 REPORTING = (
     "status", "clusters", "env", "certs check", "why", "history", "requests", "verify", "sweep", "rehearse",
+    "doctor", "image list",
     "token list", "snapshot list", "store get", "store member list", "store alarm list", "store snapshot status",
 )  # fmt: skip
 

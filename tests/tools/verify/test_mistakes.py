@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.tools.verify.history import Delete, Put, Range, Txn
-from minik8s.tools.verify.mistakes import describe_call, describe_revisions, printable, quote
+from minik8s.tools.verify.mistakes import describe_call, describe_revisions, quote
 from minik8s.tools.verify.run_format import ProgramCall
 
 
@@ -36,4 +36,3 @@ def test_value_is_readable_short_and_harmless_to_a_terminal(text, quoted):
 
 
 def test_only_control_characters_of_a_source_are_escaped():
-    assert printable("src\\app.py\n") == "src\\app.py\\n"

@@ -350,7 +350,7 @@ def test_report_has_no_control_characters_and_counts_the_notes_that_it_leaves_ou
     report = run.judge(only_writer=True)
     report.notes = ["\a"] * 12
     lines = describe_run(report).splitlines()
-    assert all(line.isprintable() for line in lines) and "(line\\nbreak)" in lines[2] and "  and 2 more" in lines
+    assert all(line.isprintable() for line in lines) and "(line break)" in lines[2] and "  and 2 more" in lines
 
 
 def test_event_that_the_store_withholds_from_the_recorder_is_not_blamed_on_the_program():

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
 
 from minik8s.cluster.faults.fault_log import LoggedFault, read_faults
+from minik8s.kit.data.terminal_text import to_printable_line
 from minik8s.store.client.settings import File, StoreTarget
 from minik8s.tools.recording.call_wrappers import KINDS, RecordedObject, Wrapping
 from minik8s.tools.recording.cluster_faults import faults_of_store
@@ -18,7 +19,6 @@ from minik8s.tools.recording.etcd_messages import text_of
 from minik8s.tools.recording.python_calls import key_range_of
 from minik8s.tools.recording.run_file import RunFile
 from minik8s.tools.recording.watch_log import WatchLog, start_watch_log
-from minik8s.tools.verify.mistakes import printable
 from minik8s.tools.verify.run_format import read_run
 from minik8s.tools.verify.run_report import WATCH_TIMEOUT_S, judge_run
 from minik8s.tools.verify.run_text import describe_run
@@ -133,7 +133,7 @@ def verified_calls(
     if not report.has_passed:
         raise AssertionError(describe_run(report))
     for note in report.notes:
-        warnings.warn(printable(note), stacklevel=3)
+        warnings.warn(to_printable_line(note), stacklevel=3)
 
 
 def _locate(store: Any, credentials: StoreTarget) -> tuple[StoreTarget, Callable[[], Sequence[LoggedFault]]]:

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from enum import StrEnum
 from typing import Literal, NamedTuple, TypeAlias
 
+from minik8s.kit.data.terminal_text import to_printable_line
 from minik8s.tools.verify.history import Delete, KeyValue, Operation, Put, Txn
 from minik8s.tools.verify.run_format import Layer, ProgramCall, prefix_range
 
@@ -114,7 +115,7 @@ def describe_range(key: str, end: str) -> str:
 
 
 def describe_source(source: str) -> str:
-    return f" ({printable(source)})" if source else ""
+    return f" ({to_printable_line(source)})" if source else ""
 
 
 def describe_version(kv: KeyValue | None) -> str:
@@ -133,11 +134,6 @@ def describe_revisions(revisions: Sequence[int]) -> str:
 
 def shortened(items: Sequence[str]) -> str:
     return ", ".join([*items[:_ITEMS_MAX], "…"] if len(items) > _ITEMS_MAX else items)
-
-
-def printable(text: str) -> str:
-    """Return a text of the history with escapes in place of its control characters."""
-    return "".join(character if character.isprintable() else repr(character)[1:-1] for character in text)
 
 
 def quote(latin_1: str) -> str:

@@ -4,7 +4,8 @@ import textwrap
 from collections import defaultdict
 from collections.abc import Sequence
 
-from minik8s.tools.verify.mistakes import CURES, STORE_CURE, Culprit, Mistake, MistakeKind, printable
+from minik8s.kit.data.terminal_text import to_printable_line
+from minik8s.tools.verify.mistakes import CURES, STORE_CURE, Culprit, Mistake, MistakeKind
 from minik8s.tools.verify.run_format import RecordedFault
 from minik8s.tools.verify.run_report import RunReport
 
@@ -28,7 +29,9 @@ def describe_run(report: RunReport) -> str:
         lines.append(f"{kind}: a mistake of the {culprit}")
         for mistake in mistakes[:_EXAMPLES_MAX]:
             lines.append(f"  {mistake.text}")
-            lines += [f"    fault at that time: {printable(text)}" for text in faults_during(mistake, report.faults)]
+            lines += [
+                f"    fault at that time: {to_printable_line(text)}" for text in faults_during(mistake, report.faults)
+            ]
         if len(mistakes) > _EXAMPLES_MAX:
             lines.append(f"  and {len(mistakes) - _EXAMPLES_MAX} more")
         lines += textwrap.wrap(cure_of(mistakes[0]), _WIDTH, initial_indent="  cure: ", subsequent_indent=" " * 8)
@@ -61,7 +64,7 @@ def faults_during(mistake: Mistake, faults: Sequence[RecordedFault]) -> list[str
 
 
 def _remarks(label: str, texts: Sequence[str]) -> list[str]:
-    lines = [f"{label}: {printable(text)}" for text in texts[:_REMARKS_MAX]]
+    lines = [f"{label}: {to_printable_line(text)}" for text in texts[:_REMARKS_MAX]]
     if len(texts) > _REMARKS_MAX:
         lines.append(f"  and {len(texts) - _REMARKS_MAX} more")
     return lines

@@ -17,6 +17,7 @@ If an unrecorded method can have made a change that fits no call, the run is not
 from collections import defaultdict
 from collections.abc import Sequence
 
+from minik8s.kit.data.terminal_text import to_printable_line
 from minik8s.tools.verify.call_bounds import PlacedCall
 from minik8s.tools.verify.history import Delete, Put, Txn, in_range
 from minik8s.tools.verify.mistakes import (
@@ -26,7 +27,6 @@ from minik8s.tools.verify.mistakes import (
     call_mistake,
     describe_call,
     describe_revisions,
-    printable,
     quote,
     shortened,
 )
@@ -187,7 +187,7 @@ class SurplusVerdicts:
             kind = MistakeKind.WRONG_ANSWER
             text = f"was applied in part, or against its conditions, at revision {first.revision}."
         elif call.outcome == "failed":
-            error = f" ({printable(call.error)})" if call.error else ""
+            error = f" ({to_printable_line(call.error)})" if call.error else ""
             text += f", but its caller was told that it had failed{error}."
         elif is_answered_txn and not takes_reported_branches(self._account, call, first.revision - 1):
             outcome = "had failed" if call.answer.succeeded is False else "had chosen another branch"
