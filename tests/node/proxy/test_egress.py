@@ -1,4 +1,4 @@
-"""The relay for outgoing connections also takes clients that its caller has accepted."""
+"""The relay for outgoing connections serves only connections that were redirected to it."""
 
 import asyncio
 import socket
@@ -7,14 +7,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from minik8s.kit.net.relay import RelayConnection
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.proxy.egress import EgressRelay
 from tests.helpers.factories import scenario
+from tests.helpers.ports import free_port
 
 
 @scenario
-async def test_accept_resets_a_client_that_was_not_redirected(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_client_that_was_not_redirected_is_reset(monkeypatch: pytest.MonkeyPatch) -> None:
     # The real forwarder needs root, and would load its rules into the network of this machine.
     monkeypatch.setattr("minik8s.node.proxy.egress.UdpEgressForwarder", Mock())
     is_running = asyncio.Event()
@@ -23,16 +23,12 @@ async def test_accept_resets_a_client_that_was_not_redirected(monkeypatch: pytes
         is_running.set()
 
     gate = SimpleNamespace(nameservers=list)
-    relay = EgressRelay(0, gate, SimpleNamespace(supervise_program=supervise_program), clock=SystemClock())
+    port = free_port()
+    relay = EgressRelay(port, gate, SimpleNamespace(supervise_program=supervise_program), clock=SystemClock())
     async with asyncio.TaskGroup() as group:
         running = group.create_task(relay.run())
         await is_running.wait()
-        with socket.create_server(("127.0.0.1", 0)) as listener:
-            reader, writer = await asyncio.open_connection(*listener.getsockname())
-            _, client = await asyncio.get_running_loop().connect_accepted_socket(RelayConnection, listener.accept()[0])
-        relay.accept(client)
-        with pytest.raises(ConnectionResetError):
-            await reader.read()
-        writer.close()
+        with socket.create_connection(("127.0.0.1", port)) as client, pytest.raises(ConnectionResetError):
+            await asyncio.to_thread(client.recv, 1)
         running.cancel()
     assert relay.registry.get_sample_value("minik8s_egress_connections_total", {"result": "refused"}) == 1

@@ -33,6 +33,3 @@ def test_many_revisions_are_counted(count, text):
 )
 def test_value_is_readable_short_and_harmless_to_a_terminal(text, quoted):
     assert quote(text.encode().decode("latin-1")) == quoted
-
-
-def test_only_control_characters_of_a_source_are_escaped():

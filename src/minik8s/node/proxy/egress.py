@@ -15,7 +15,6 @@ from prometheus_client import CollectorRegistry, Counter
 from minik8s.kit.net.relay import (
     RelayConnection,
     connect_socket,
-    join_connections,
     parse_sockaddr,
     relay_accepted_socket,
 )
@@ -108,19 +107,6 @@ class EgressRelay:
             dns_forwarder.update(FrontendRule("names", servers))
             catch_all.close_unused_servers()
             await sleep(_NAMESERVER_REFRESH_S)
-
-    def accept(self, client: RelayConnection) -> None:
-        """Connects a client that the caller has accepted to its original destination, while `run` runs."""
-        self._tasks.create_task(self._relay_connection(client))
-
-    async def _relay_connection(self, client: RelayConnection) -> None:
-        assert client.transport is not None
-        try:
-            server = await self._connect_to_original_destination(client.transport.get_extra_info("socket"))
-        except OSError:
-            client.reset()
-        else:
-            join_connections(client, server)
 
     def _nameservers(self) -> list[str]:
         """Returns the machine's IPv4 name servers. They may change when the machine changes its network."""

@@ -3,7 +3,6 @@
 from typing import Any
 
 from minik8s.kit.data.json_tree import is_same_json
-from minik8s.tools.timeline.field_changes import field_path
 
 
 class NullNotPatchable(Exception):
@@ -24,15 +23,3 @@ def create_patch(old: dict[str, Any], new: dict[str, Any]) -> dict[str, Any]:
         else:
             patch[name] = value
     return patch
-
-
-def changed_field_paths(patch: dict[str, Any], above: str = "") -> list[str]:
-    """Return the paths of the fields that a patch changes, such as `spec.replicas`."""
-    paths = []
-    for name, value in patch.items():
-        path = field_path(above, name)
-        if isinstance(value, dict) and value:
-            paths += changed_field_paths(value, path)
-        else:
-            paths.append(path)
-    return paths
