@@ -123,7 +123,10 @@ class PageServer:
         except ValueError:
             return web.Response(status=400, text="`after` is not a number")
         response = web.StreamResponse(headers={**_SECURITY_HEADERS, "Content-Type": "text/event-stream"})
-        await response.prepare(request)
+        try:
+            await response.prepare(request)
+        except ConnectionResetError:  # The page was closed.
+            return response
         timeline = await self._recorder.wait_for_timeline()
         timeline.reader_count += 1
         try:
