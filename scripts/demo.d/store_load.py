@@ -26,7 +26,7 @@ import grpc.aio
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import load_cluster
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.wire.etcd import kv_pb2, rpc_pb2
 
 PREFIX, PREFIX_END = b"/demo/", b"/demo0"

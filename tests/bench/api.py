@@ -20,7 +20,8 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.bench import http1, large, scale
 from tests.bench.h2load import h2load, has_h2load

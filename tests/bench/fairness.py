@@ -20,7 +20,7 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any
 
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from tests.bench.api import SERVICE_ACCOUNTS, Api, files_of
 from tests.chaos.cluster import Cluster
 from tests.helpers.waiting import until

@@ -19,12 +19,12 @@ from minik8s.control.controllers.network.endpoints import EndpointsController
 from minik8s.control.controllers.network.endpointslice import EndpointSliceController
 from minik8s.control.controllers.shared.context import Config
 from minik8s.control.controllers.workloads.replicaset import ReplicaSetController
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
 from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
 from minik8s.node.proxy.rules import RuleRenderer
 from minik8s.node.proxy.traffic_policy import ProxyNodeSets
 from tests.bench.large_deployment import EXTRAS, PlainApi, Pods, node
+from tests.helpers.clocks import LoopClock
 from tests.sim.store.virtual_loop import run as run_virtual
 
 _CHANGES = 10

@@ -28,8 +28,8 @@ from minik8s.control.controllers.manager import make_manager
 from minik8s.control.controllers.shared.context import Config
 from minik8s.control.scheduler import scheduler
 from minik8s.kit.process import log
-from minik8s.kit.time.clock import LoopClock
 from tests.bench.scheduler import HOST, ZONE
+from tests.helpers.clocks import LoopClock
 from tests.sim.store.virtual_loop import run as run_virtual
 
 Document = dict[str, Any]

@@ -14,7 +14,8 @@ from typing import Any
 
 import grpc
 
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.ports import free_port
 from tests.helpers.waiting import until

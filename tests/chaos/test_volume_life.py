@@ -27,7 +27,7 @@ from minik8s.control.controllers.shared.volume_directories import LocalVolumeDir
 from minik8s.control.controllers.volumes.local_volumes import LocalVolumeProvisioner
 from minik8s.control.csi.manager import StorageControllers
 from minik8s.control.csi.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTS
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.disks.controller import ControllerService
 from minik8s.node.disks.driver import DisksDriver

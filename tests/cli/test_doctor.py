@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.doctor import command
-from minik8s.cli.engine_smoke_test import EngineTrial, run_engine_smoke_test
+from minik8s.cli.engine_smoke_test import EngineTrial, try_engine
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.teardown import stop_cluster
 from tests.helpers.waiting import wait_until
@@ -25,7 +25,7 @@ def test_engine_check_passes_for_the_process_engine_and_leaves_no_files(
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    assert run_engine_smoke_test("process") == ""
+    assert try_engine("process").failure == ""
     assert list(tmp_path.iterdir()) == []
 
 
@@ -35,7 +35,7 @@ def test_engine_check_reports_an_import_error_of_a_broken_python_installation(
 ) -> None:
     (tmp_path / "msgspec.py").write_text("raise ImportError('msgspec is damaged')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    assert run_engine_smoke_test("fake") == "minik8s up: ImportError: msgspec is damaged"
+    assert try_engine("fake").failure == "minik8s up: ImportError: msgspec is damaged"
 
 
 HANGING_CHECK = """
@@ -48,7 +48,7 @@ def run(command, *arguments, run=engine_smoke_test._run_minik8s_command, **optio
     signal.pause()
 
 engine_smoke_test._run_minik8s_command = run
-engine_smoke_test.run_engine_smoke_test("fake")
+engine_smoke_test.try_engine("fake").failure
 """
 
 

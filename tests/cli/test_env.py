@@ -10,7 +10,8 @@ from click.testing import CliRunner
 
 from minik8s.cli.env import cluster_env_variables, command, render_shell_exports
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ExternalStore, save_cluster
+from minik8s.cluster.directory.cluster import Cluster, save_cluster
+from minik8s.cluster.directory.record import ExternalStore
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.kubectl.connection import kubeconfig
 from tests.cluster.factories import running, wanted

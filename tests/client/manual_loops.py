@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 
 ROOT = Path(__file__).resolve().parents[2]
 NODE_MODULES = Path(sys.prefix) / "node/node_modules"

@@ -14,9 +14,9 @@ from minik8s.client.client import Client
 from minik8s.client.controller import Controller
 from minik8s.client.informer import Informer
 from minik8s.client.workqueue import WorkQueue
-from minik8s.kit.time.clock import LoopClock
 from tests.client.scripted_api import ScriptedApi, configmap
 from tests.control.apiserver.harness import ADMIN, local_api, running
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.faulty import Faults, FaultyTransport
 from tests.sim.store.virtual_loop import run
 

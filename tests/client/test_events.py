@@ -11,8 +11,8 @@ from minik8s.api.rbac_v1 import CLUSTERROLES
 from minik8s.client.client import Client
 from minik8s.client.event_correlator import EventCorrelator, EventKey
 from minik8s.client.events import NORMAL, QUEUE_MAX, WARNING, EventRecorder
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.faulty import Faults, FaultyTransport
 from tests.sim.store.virtual_loop import run
 

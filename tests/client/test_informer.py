@@ -14,9 +14,9 @@ from minik8s.api.request import APPLY_PATCH
 from minik8s.client.client import Client, ObjectList
 from minik8s.client.informer import Informer, Store, reach_all, stale_watches_error
 from minik8s.control.apiserver.reads.watch_cache import revision_too_large_error
-from minik8s.kit.time.clock import LoopClock
 from tests.client.scripted_api import ScriptedApi, configmap
 from tests.control.apiserver.harness import ADMIN, local_api, local_core, running
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.faulty import Faults, FaultyTransport
 from tests.sim.store.virtual_loop import run
 

@@ -11,9 +11,8 @@ from minik8s.api.coordination_v1 import LEASES, Lease, LeaseSpec
 from minik8s.client.client import Client
 from minik8s.client.leader import LeaderElection, LeaderElectionTiming, LeaseObservation, may_take
 from minik8s.kit.process.candidate_identity import CandidateIdentity
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
-from tests.helpers.clocks import HandClock
+from tests.helpers.clocks import HandClock, LoopClock
 from tests.helpers.waiting import until
 from tests.sim.control.faulty import CALM, Faults, FaultyTransport
 from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle

@@ -18,8 +18,9 @@ import pytest
 from minik8s.cluster.backups.contents import read_backup_contents
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import RECORD, load_cluster, save_cluster
+from minik8s.cluster.directory.cluster import load_cluster, save_cluster
 from minik8s.cluster.directory.known_members import with_known_members
+from minik8s.cluster.directory.record_files import RECORD
 from minik8s.cluster.loadbalancer.apiservers import SLICES
 from tests.chaos.machines import Load, Losses, judge
 from tests.cluster.writer import CONFIGMAPS, api_of

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import force_new_cluster
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.kit.process.errors import StartError
 from minik8s.store.backups import restore_member_data

@@ -13,9 +13,11 @@ import pytest
 
 from minik8s.cluster.directory import addresses
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import ClusterError, RemoteStoreMember, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.ownership import CLAIM, list_entries
+from minik8s.cluster.directory.record import RemoteStoreMember
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.launch import ClusterLauncher, start_cluster
 from minik8s.cluster.processes import supervisor_pool

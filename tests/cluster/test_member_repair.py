@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli import store_member
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.member_repair import MemberRepair
 from minik8s.cluster.status import collect_cluster_status

@@ -13,8 +13,9 @@ import pytest
 from minik8s.cluster import replicas
 from minik8s.cluster.clients.membership import StoreMembership
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster, save_cluster
+from minik8s.cluster.directory.cluster import load_cluster, save_cluster
 from minik8s.cluster.directory.known_members import members_file
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.processes.component_locks import is_locked, no_restart_lock_path
 from minik8s.cluster.processes.process_identity import find_process

@@ -12,8 +12,10 @@ from minik8s.cli.restore import command
 from minik8s.cluster import launch, store_restore
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.restore import RestoreOptions
-from minik8s.cluster.directory.cluster import ClusterError, RemoteStoreMember, load_cluster, save_cluster
+from minik8s.cluster.directory.cluster import load_cluster, save_cluster
 from minik8s.cluster.directory.identity import read_cluster_uid
+from minik8s.cluster.directory.record import RemoteStoreMember
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.force_new_cluster import rebuild_store_locally
 from minik8s.cluster.startup import own_membership

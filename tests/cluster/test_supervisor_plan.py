@@ -9,7 +9,8 @@ import pytest
 
 from minik8s.cluster import supervisor_plan
 from minik8s.cluster.directory import node_record as joined_record
-from minik8s.cluster.directory.cluster import ClusterError, save_cluster
+from minik8s.cluster.directory.cluster import save_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.processes.process_identity import Process, find_process

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.api.documents import Document
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.outdated_workloads import OutdatedWorkload
 from minik8s.cluster.workload_restart import WorkloadRestart
 

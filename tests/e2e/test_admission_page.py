@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.directory.cluster import list_cluster_names, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.directory.record_files import list_cluster_names
 from tests.e2e.harness import ROOT
 from tests.e2e.reader import READER_MARKS, README_UP, Shell, run_checked, shell_of_nobody
 from tests.helpers import tutorials

@@ -16,7 +16,8 @@ from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.processes.crashes import find_crashes
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity, unverified_context
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, unverified_context
 from tests.e2e.bad_clients import (
     HOST,
     HTTP1,

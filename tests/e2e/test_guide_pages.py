@@ -14,7 +14,7 @@ from textwrap import indent
 import pytest
 import yaml
 
-from minik8s.cluster.directory.cluster import list_cluster_names
+from minik8s.cluster.directory.record_files import list_cluster_names
 from tests.e2e.harness import ROOT
 from tests.e2e.reader import (
     READER_MARKS,

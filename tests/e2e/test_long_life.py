@@ -20,7 +20,7 @@ from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.cluster.status import collect_cluster_status
 from minik8s.cluster.teardown import stop_cluster
-from minik8s.kit.crypto.tls import write_private_file
+from minik8s.kit.linux.durable_files import write_private_file
 from tests.cluster.writer import CONFIGMAPS, Writer, api_of
 from tests.e2e.harness import Cluster
 from tests.helpers.thorough import IS_THOROUGH

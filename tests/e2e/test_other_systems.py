@@ -125,7 +125,7 @@ def test_doctor_fails_if_a_pod_cannot_read_its_volumes(system: System) -> None:
     script = (
         "from minik8s.cli import engine_smoke_test, trial_pod; objects = trial_pod.manifest(as_root=False);"
         "objects['items'][0]['data'].clear(); trial_pod.manifest = lambda as_root: objects;"
-        "print(engine_smoke_test.run_engine_smoke_test('process'))"
+        "print(engine_smoke_test.try_engine('process').failure)"
     )
     assert "it cannot read its ConfigMap" in system.run(f'{sys.executable} -c "{script}"', has_ids=False)
 

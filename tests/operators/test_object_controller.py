@@ -18,11 +18,11 @@ from minik8s.api.core_v1 import CONFIGMAPS, NAMESPACES, NODES, SECRETS, SERVICES
 from minik8s.api.request import Request
 from minik8s.client.client import Client
 from minik8s.client.leader import LeaderElection
-from minik8s.kit.time.clock import LoopClock
 from minik8s.operators import Kind, ObjectMeta
 from minik8s.operators.object_controller import ControllerDefinition, ObjectController
 from tests.control.apiserver.extensions.samples import define
 from tests.control.apiserver.harness import ADMIN, local_api, running
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle
 
 CRD = Path(minik8s.__file__).parent / "examples/fix-an-operator/crd.yaml"

@@ -8,7 +8,8 @@ from http.client import HTTPSConnection
 from pathlib import Path
 from typing import Any
 
-from minik8s.kit.crypto.tls import Identity, client_context
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import client_context
 from tests.conformance.kubectl.cluster import Cluster
 
 RBAC = "rbac.authorization.k8s.io"

@@ -13,7 +13,8 @@ from cryptography.x509.oid import NameOID
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.client.transport_grpc import GrpcTransport
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.helpers.factories import pod_document
 from tests.helpers.waiting import wait_until
 from tests.security.server import RBAC, Server, rule

@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.cluster_record import describe_override, read_cluster, write_cluster
 from minik8s.store.initial_cluster import parse_cluster
 from minik8s.store.services.membership import ClusterMembershipService

@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.errors import EtcdError
 from minik8s.store.raft.errors import MemberDataLost
 from minik8s.store.raft.life import CallKind

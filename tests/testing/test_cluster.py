@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.engine_choice import choose_engine
 from minik8s.kit.machine.facts import collect_machine_facts

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.testing.fault_injection import FaultInjection
 from tests.cluster.factories import wanted

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from minik8s.cluster.directory.cluster import image_pool_directory
+from minik8s.cluster.directory.record_files import image_pool_directory
 from minik8s.testing.cluster_directories import directory_for
 
 pytestmark = pytest.mark.long

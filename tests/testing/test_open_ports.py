@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.testing import Cluster
 from tests.helpers.ports import free_port
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.process.file_locks import is_locked

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.store.client import StoreClient, StoreUnavailable
 
 

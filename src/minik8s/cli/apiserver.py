@@ -28,7 +28,7 @@ from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.server import ApiServer, ApiServerConfig
 from minik8s.control.apiserver.storage.members_file import MembersFile
 from minik8s.control.apiserver.storage.store import EtcdConfig, EtcdStore, Store, parse_endpoints
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.net.proxies import settings_from_environment

@@ -21,9 +21,10 @@ from minik8s.cluster.backups.backup_folder import BackupFolder
 from minik8s.cluster.backups.progress import BackupProgress
 from minik8s.cluster.backups.tar_process import VolumesError
 from minik8s.cluster.clients.store_members import StoreCallError
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else
 from minik8s.cluster.directory.identity import read_cluster_uid
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.volume_inventory import list_volumes
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.supervisor_state import is_running

@@ -12,9 +12,10 @@ from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import certificate_renewal
 from minik8s.cluster.directory.certificate_renewal import LATE, CertificateFile, list_certificates, parse_certificate
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.other_users import check_user
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock, rfc3339
 from minik8s.kubectl.connection import kubeconfig

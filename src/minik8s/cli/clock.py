@@ -6,8 +6,8 @@ import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
-from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.time.clock import rfc3339
 
 _OTHER_COMMAND_S = 120.0

@@ -13,13 +13,12 @@ from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.access_errors import unreadable_cluster_errors
-from minik8s.cluster.directory.cluster import (
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
+from minik8s.cluster.directory.record_files import (
     JOINED_RECORD,
-    Cluster,
     ClusterError,
     default_data_directory,
     list_cluster_names,
-    load_cluster,
 )
 from minik8s.cluster.processes.other_machines import runs_elsewhere_error
 from minik8s.cluster.processes.supervisor_state import is_running

@@ -14,8 +14,9 @@ from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.progress_line import progress_line
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.access_errors import why_unreadable
-from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else, lock_cluster
+from minik8s.cluster.directory.record_files import ClusterError, default_data_directory
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods

@@ -35,11 +35,6 @@ class _SmokeTestStepFailed(Exception):
     """A command of the trial has failed."""
 
 
-def run_engine_smoke_test(engine: str) -> str:
-    """Returns what failed; "" if a pod has run."""
-    return try_engine(engine).failure
-
-
 def try_engine(engine: str, *, as_root: bool = False) -> EngineTrial:
     """Runs the pod of trial_pod.py. No cluster, file or kubeconfig of the user changes."""
     with (

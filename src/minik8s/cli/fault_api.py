@@ -12,7 +12,7 @@ from minik8s.cli.fault_announcement import announce
 from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cli.options.request import request_filter_flags
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 
 _DESCRIPTION = """Inject faults into selected API requests, and print which requests were hit.
 

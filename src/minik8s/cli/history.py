@@ -21,8 +21,9 @@ from minik8s.cluster.clients.api import admin_api
 from minik8s.cluster.clients.revisions import follow_object_versions
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.processes.other_machines import not_running_error
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.time.clock import rfc3339

@@ -12,8 +12,9 @@ from minik8s.cli.options.cluster_selection import current_context
 from minik8s.cli.options.image_store import selected_directory, warn_of_missing_users
 from minik8s.cli.options.progress_line import progress_line
 from minik8s.cluster.clients.api import admin_api
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.outdated_workloads import OutdatedWorkload
 from minik8s.cluster.workload_restart import WorkloadRestart, read_outdated_workloads
 from minik8s.kit.process.advice import advised_command

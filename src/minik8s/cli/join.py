@@ -20,10 +20,10 @@ from minik8s.cluster import control_plane_membership, doctor
 from minik8s.cluster.control_plane_membership import JoinRequest
 from minik8s.cluster.directory import certificate_renewal, deletion, node_record, ownership
 from minik8s.cluster.directory.addresses import is_local_address
-from minik8s.cluster.directory.cluster import RECORD, ClusterError, default_data_directory
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected
 from minik8s.cluster.directory.node_record import NodeRecord
+from minik8s.cluster.directory.record_files import RECORD, ClusterError, default_data_directory
 from minik8s.cluster.directory.relocation import adapt_to_place
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.machines.control_plane_bundle import BundleError

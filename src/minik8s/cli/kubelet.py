@@ -25,7 +25,7 @@ from minik8s.cli.options.node import (
 from minik8s.cli.options.node_mounts import machine_paths_flag, node_isolation, node_mounts_flag
 from minik8s.cli.options.option_types import PORT, POSITIVE_DURATION, parse_key_value_pairs
 from minik8s.cli.options.unsupported_flags import ComponentCommand
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.linux import kernel
 from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount

@@ -8,7 +8,7 @@ from minik8s.cli.options.component import as_component_command
 from minik8s.cli.options.option_types import FILE
 from minik8s.cluster.loadbalancer.apiservers import Address
 from minik8s.cluster.loadbalancer.balancer import ApiServerBalancer, LoadBalancerConfig
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.process.run import Component
 

@@ -8,7 +8,7 @@ import click
 from minik8s.cli.options.client import build_grpc_transport, client_flags
 from minik8s.cli.options.component import as_component_command
 from minik8s.cli.options.option_types import DURATION, FILE, PORT
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 

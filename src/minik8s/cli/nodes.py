@@ -33,7 +33,8 @@ from minik8s.cli.options.option_types import FILE, POSITIVE_DURATION, parse_key_
 from minik8s.cli.options.unsupported_flags import ComponentCommand
 from minik8s.client.in_flight import IN_FLIGHT_MAX
 from minik8s.cluster.directory.certificates import SIMULATION_USER
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.data import ids
 from minik8s.kit.net.ip_ranges import Network, parse_ranges
 from minik8s.kit.process.run import Component

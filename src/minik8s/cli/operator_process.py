@@ -17,7 +17,7 @@ from time import sleep
 import click
 import msgspec
 
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.processes import process_identity
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.process.python_command import PYTHON

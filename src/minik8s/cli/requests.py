@@ -11,7 +11,7 @@ from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.request import request_filter_flags
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.clients.request_log import LoggedRequest, read_logged_requests
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 
 
 @click.command()

@@ -17,9 +17,10 @@ from minik8s.cluster import force_new_cluster, launch
 from minik8s.cluster.backups import restore_notes
 from minik8s.cluster.backups.progress import BackupProgress
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
-from minik8s.cluster.directory.cluster import check_name_and_size, default_data_directory, load_cluster
+from minik8s.cluster.directory.cluster import check_name_and_size, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected
+from minik8s.cluster.directory.record_files import default_data_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError

@@ -19,20 +19,12 @@ from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import node_record, ownership
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import (
-    RECORD,
-    Cluster,
-    ClusterError,
-    check_name_and_size,
-    default_data_directory,
-    list_cluster_names,
-    load_cluster,
-    save_cluster,
-)
+from minik8s.cluster.directory.cluster import Cluster, check_name_and_size, load_cluster, save_cluster
 from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else, lock_cluster
 from minik8s.cluster.directory.deletion import delete_files
 from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected, kubeconfig_path
+from minik8s.cluster.directory.record_files import RECORD, ClusterError, default_data_directory, list_cluster_names
 from minik8s.cluster.faults.clock_skip import record_inherited_time
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.other_machines import runs_elsewhere_error

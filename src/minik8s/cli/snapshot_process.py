@@ -23,7 +23,7 @@ from minik8s.cluster.snapshots.snapshot import STORE
 from minik8s.control.apiserver.in_process import InProcessTransport
 from minik8s.control.apiserver.server import ApiServer
 from minik8s.control.apiserver.storage.store import InProcessStore
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.process import run
 from minik8s.kit.process.forkable_loop import ForkableLoop

@@ -15,7 +15,8 @@ from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.clients.store_members import StoreMemberStatus
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.status import ClusterStatus, ComponentStatus, collect_cluster_status, collect_joined_node_status
 
 _HEALTH_WIDTH = 60  # The lines below the tables, and --json, have the whole text.

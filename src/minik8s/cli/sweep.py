@@ -19,7 +19,7 @@ from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_w
 from minik8s.cli.sweep_config_file import SweepConfigFile
 from minik8s.cli.sweep_progress import current_progress, wrapped_errors
 from minik8s.cli.verdict_command import check_verdict_flags, exit_code, verdict_flags
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.tools.install.manifest_repair import ANY_VALUE
 from minik8s.tools.install.stream_copies import StreamCopies, is_stream
 from minik8s.tools.sweep.observation.check import CHECKS_VERSION
@@ -277,10 +277,11 @@ def command(
     from minik8s.tools.harness.secret_redaction import secrets_in
     from minik8s.tools.install.errors import InstallError
     from minik8s.tools.sweep import known_findings
+    from minik8s.tools.sweep.baseline_learning import SweepError
     from minik8s.tools.sweep.observation.differences import Exemptions
     from minik8s.tools.sweep.reports.pages import record_timeline
     from minik8s.tools.sweep.setup.scenario import Scenario
-    from minik8s.tools.sweep.sweep import Sweep, SweepError, parse_selection
+    from minik8s.tools.sweep.sweep import Sweep, parse_selection
     from minik8s.tools.sweep.verdict.schedule import Shard
 
     progress = current_progress()

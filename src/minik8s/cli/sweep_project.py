@@ -23,7 +23,7 @@ from minik8s.cli.sweep_trials import (
     with_provided_kinds,
     write_manifest,
 )
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.tools.install import manifest_discovery
 from minik8s.tools.install.container_replacement import WorkloadContainer, all_containers
 from minik8s.tools.install.errors import InstallError

@@ -13,7 +13,7 @@ from minik8s.api.documents import Document
 from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.cli.sweep_programs import ProjectUnderTest, add_project_programs, with_programs
 from minik8s.cli.sweep_progress import print_once
-from minik8s.kit.crypto.tls import write_private_file
+from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.tools.install import manifest_discovery
 from minik8s.tools.install.container_replacement import (
     all_containers,

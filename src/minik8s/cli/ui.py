@@ -11,8 +11,8 @@ import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
 from minik8s.cli.options.option_types import exit_with_message_on_error
-from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext

@@ -28,16 +28,11 @@ from minik8s.cli.options.option_types import PORT_OR_0, SIZE, exit_with_message_
 from minik8s.cli.options.published_ports import open_port_flag, publish_flag
 from minik8s.cli.options.source_limits import parse_source_limits, source_limit
 from minik8s.cli.up_engine import ENGINE_CHOICES, find_best_engine, requested_engine
-from minik8s.cluster.directory.cluster import (
-    Cluster,
-    ClusterError,
-    ExternalStore,
-    PublishedPort,
-    default_data_directory,
-    load_cluster,
-)
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected
+from minik8s.cluster.directory.record import ExternalStore, PublishedPort
+from minik8s.cluster.directory.record_files import ClusterError, default_data_directory
 from minik8s.cluster.directory.requested_settings import (
     IP_FAMILIES,
     POD_LIFECYCLES,

@@ -6,7 +6,8 @@ from urllib.parse import urlsplit
 
 import click
 
-from minik8s.cluster.directory.cluster import Cluster, ExternalStore
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record import ExternalStore
 from minik8s.cluster.directory.requested_settings import ENGINES
 from minik8s.cluster.engine_choice import AUTO, choose_engine
 from minik8s.kit.machine.facts import collect_machine_facts

@@ -6,8 +6,8 @@ import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
-from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.cluster.upgrade import upgrade_cluster

@@ -14,7 +14,8 @@ from minik8s.cli.options.json_output import output_flag
 from minik8s.cli.options.table import format_table
 from minik8s.cli.why_faults import describe_lasting_faults, find_lasting_faults, with_lasting_faults
 from minik8s.cli.why_images import with_older_image, with_older_images
-from minik8s.cluster.directory.cluster import ClusterError, list_cluster_names, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.directory.record_files import ClusterError, list_cluster_names
 from minik8s.kit.data.terminal_text import to_printable_line
 from minik8s.kit.process.advice import find_default_data_directory
 from minik8s.kubectl.connection.command_line import parse

@@ -4,7 +4,8 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import ClusterError, list_cluster_names, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.directory.record_files import ClusterError, list_cluster_names
 from minik8s.cluster.processes.lasting_faults import LastingFault, read_lasting_faults
 from minik8s.kit.process.advice import find_default_data_directory
 from minik8s.tools.why.diagnosis import DetailsTable, Diagnosis

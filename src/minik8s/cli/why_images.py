@@ -9,7 +9,8 @@ import msgspec
 from minik8s.api.apps_v1 import REPLICASETS
 from minik8s.api.core_v1 import PODS
 from minik8s.api.documents import Document, controller_of, labels_of, name_of, namespace_of, spec_of
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, list_cluster_names, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
+from minik8s.cluster.directory.record_files import ClusterError, list_cluster_names
 from minik8s.cluster.outdated_workloads import OutdatedWorkload, find_outdated_workloads
 from minik8s.kit.process.advice import find_default_data_directory
 from minik8s.kit.process.format_versions import DataFormatTooNewError

@@ -26,7 +26,7 @@ from minik8s.client.in_flight import InFlightLimit
 from minik8s.client.server_failover import ServerFailover
 from minik8s.client.stalled_servers import ServerResponsiveness
 from minik8s.client.transport import TIMEOUT_S
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.client_call import ClientCall
 from minik8s.kit.rpc.frames import WINDOW_MAX

@@ -27,8 +27,9 @@ from minik8s.cluster.clients.membership import StoreMembership
 from minik8s.cluster.clients.store_members import StoreCallError, fetch_member_status
 from minik8s.cluster.directory import deletion, node_record, ownership
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, save_cluster
+from minik8s.cluster.directory.cluster import Cluster, save_cluster
 from minik8s.cluster.directory.known_members import with_known_members
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import RequestedSettings, check_endpoint, resolve_settings
 from minik8s.cluster.directory.volume_inventory import VOLUME_FOLDERS, list_volumes
 from minik8s.cluster.launch import ClusterLauncher
@@ -45,7 +46,8 @@ from minik8s.cluster.startup.own_membership import removal_error
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.cluster.teardown import ClusterTeardown
-from minik8s.kit.crypto.tls import Identity, write_private_file
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2
 

@@ -18,9 +18,10 @@ from minik8s.cluster.backups.keys_dropped_on_restore import Selector
 from minik8s.cluster.clients.api import admin_api
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.addresses import is_local_address
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, new_store_token, save_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster, new_store_token, save_cluster
 from minik8s.cluster.directory.identity import read_cluster_uid
 from minik8s.cluster.directory.network_checks import check_advertise_address
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.processes.store_data_loss_guard import forget_member_data
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.startup.own_membership import refuse_second_store

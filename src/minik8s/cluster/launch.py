@@ -17,13 +17,14 @@ from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.certificate_renewal import clock_error, renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.context_namespace import add_context
 from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.relocation import adapt_to_place
 from minik8s.cluster.directory.requested_settings import (
     RequestedSettings,

@@ -18,7 +18,7 @@ import msgspec
 from minik8s.cluster.clients.membership import StoreMembership
 from minik8s.cluster.clients.store_login import StoreAccess
 from minik8s.cluster.clients.store_members import StoreAccessDenied, StoreCallError, call_any_member
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.process.file_locks import is_locked
 from minik8s.kit.time.polling import poll_until
 from minik8s.wire.etcd import rpc_pb2

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from minik8s.cluster import doctor
-from minik8s.cluster.directory.cluster import Cluster, PublishedPort
+from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.kubeconfig_files import requested_kubeconfig_path
+from minik8s.cluster.directory.record import PublishedPort
 from minik8s.cluster.directory.runtime_notes import isolation_warning
 from minik8s.cluster.startup import machine_network
 from minik8s.kit.net.own_address import MACHINE_HOST

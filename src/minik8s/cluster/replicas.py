@@ -21,15 +21,10 @@ from minik8s.cluster.clients.membership import StoreMembership
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory import ownership
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import (
-    STORES_MAX,
-    Cluster,
-    ClusterError,
-    RemoteStoreMember,
-    load_cluster,
-    save_cluster,
-)
+from minik8s.cluster.directory.cluster import STORES_MAX, Cluster, load_cluster, save_cluster
 from minik8s.cluster.directory.known_members import with_known_members
+from minik8s.cluster.directory.record import RemoteStoreMember
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member
 from minik8s.cluster.member_repair import MemberRepair
 from minik8s.cluster.processes import store_data_loss_guard

@@ -17,8 +17,9 @@ from minik8s.cluster.backups import contents, keys_dropped_on_restore
 from minik8s.cluster.backups.backup import BackupSummary, Check, verify_backup
 from minik8s.cluster.backups.keys_dropped_on_restore import Selector
 from minik8s.cluster.backups.restore import RestoreOptions
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, save_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster, save_cluster
 from minik8s.cluster.directory.known_members import with_known_members
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.force_new_cluster import ForceNewClusterResult, rebuild_store_locally, with_address
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.startup.own_membership import refuse_second_store

@@ -8,12 +8,13 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.cluster import RECORD, Cluster
+from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else
 from minik8s.cluster.directory.context_namespace import remember_namespace
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import unmount_custom_root_volumes
+from minik8s.cluster.directory.record_files import RECORD
 from minik8s.cluster.processes.component_locks import injected_faults_directory, lock_data_directory
 from minik8s.cluster.processes.lasting_faults import end_lasting_faults
 from minik8s.cluster.processes.leftover_resources import (
@@ -25,7 +26,7 @@ from minik8s.cluster.processes.process_identity import Process, is_paused, stop_
 from minik8s.cluster.processes.runtime_shutdown import forget_notes, skip_grace_periods, wait_and_report
 from minik8s.cluster.processes.supervisor import GRACE_S, RUNTIME_GRACE_S
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SUCCESSOR_FILE, is_running, read_state
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.linux import tcp_listeners
 from minik8s.kit.process.network_fault_files import remove_unused_pipes
 from minik8s.kit.rootless.id_mappings import add_sbin_to_path

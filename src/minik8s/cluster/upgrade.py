@@ -27,9 +27,10 @@ from minik8s.cluster.conversion.own_files import convert_to_own_files
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.certificate_renewal import renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.known_members import with_known_members
 from minik8s.cluster.directory.node_record import NodeRecord
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.cluster.launch import ClusterLauncher
 from minik8s.cluster.machines import node_components

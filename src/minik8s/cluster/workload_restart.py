@@ -7,7 +7,8 @@ from minik8s.api.apps_v1 import DAEMONSETS, DEPLOYMENTS, REPLICASETS, STATEFULSE
 from minik8s.api.core_v1 import PODS
 from minik8s.api.documents import Document, annotations_of, name_of, namespace_of, spec_of, status_of
 from minik8s.cluster.clients.api import API_FAILURES, ApiClient, admin_api
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.outdated_workloads import OutdatedWorkload, find_outdated_workloads
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.time.clock import MachineClock, micro_timestamp

@@ -10,7 +10,8 @@ from typing import Any
 from minik8s.api.kind import Kind, T
 from minik8s.client.leader import LeaderElection
 from minik8s.kit.data import ids
-from minik8s.kit.process.run import StartError, run_until_signalled
+from minik8s.kit.process.errors import StartError
+from minik8s.kit.process.run import run_until_signalled
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.api_client import connect
 from minik8s.kubectl.connection.clientconfig import resolve_server_access

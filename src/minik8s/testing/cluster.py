@@ -14,9 +14,10 @@ from typing import TYPE_CHECKING, Self
 import msgspec
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.mounts import parse_mount
 from minik8s.cluster.directory.published_ports import parse_port
+from minik8s.cluster.directory.record_files import ClusterError, default_data_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.cluster.launch import ClusterLauncher, start_cluster
 from minik8s.cluster.processes import supervisor_pool

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.cluster import ClusterError, image_pool_link
+from minik8s.cluster.directory.record_files import ClusterError, image_pool_link
 from minik8s.cluster.directory.requested_settings import lock_data_directory
 from minik8s.cluster.processes.component_locks import hold_shared_lock, is_locked
 from minik8s.cluster.processes.other_machines import runs_elsewhere_error

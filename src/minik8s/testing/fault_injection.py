@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.api.syntax.duration import parse_duration_s
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.testing.cluster_handle import ClusterHandle
 from minik8s.testing.request_lint import suspicious_requests
 

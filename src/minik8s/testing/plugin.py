@@ -209,7 +209,7 @@ def pytest_configure_node(node: Any) -> None:
     node.workerinput[_REMOVED_VARIABLES] = config.stash.get(_REMOVED, {})
     if config.getoption("--minik8s-share"):
         if _SHARED not in config.stash:
-            from minik8s.cluster.directory.cluster import ClusterError
+            from minik8s.cluster.directory.record_files import ClusterError
 
             stack = ExitStack()
             try:
@@ -466,7 +466,8 @@ def _isolate(config: pytest.Config, fixtures: set[str]) -> None:
 def _new_isolation(config: pytest.Config) -> "Isolation":
     from pathlib import Path
 
-    from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
+    from minik8s.cluster.directory.cluster import load_cluster
+    from minik8s.cluster.directory.record_files import ClusterError, default_data_directory
     from minik8s.testing.isolation import Isolation
 
     worker = getattr(config, "workerinput", {})
@@ -584,7 +585,7 @@ def _session_cluster(config: pytest.Config, stack: ExitStack) -> "FaultInjection
     is_new = not (config.getoption("--minik8s-use") or config.getoption("--minik8s-keep") or _DIRECTORY in worker)
     if is_new:
         supervisor_pool.prestart_supervisor()  # The supervisor loads its modules while this process loads its own.
-    from minik8s.cluster.directory.cluster import ClusterError, default_data_directory
+    from minik8s.cluster.directory.record_files import ClusterError, default_data_directory
     from minik8s.testing.cluster import existing
 
     try:

@@ -12,7 +12,8 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.clients.api import admin_api
-from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.process.error_text import describe_error
 from minik8s.testing import namespaces, report
 

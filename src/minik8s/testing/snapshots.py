@@ -11,7 +11,8 @@ from typing import Generic, Self, TypeVar
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster as Record
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.faults.clock_skip import record_inherited_time
 from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.processes.process_identity import stop_processes

@@ -13,7 +13,7 @@ from typing import Self, TypeVar
 
 from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.cluster.clients.store_members import StoreCallError, call_any_member
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.faults.fault_log import LoggedFault, new_fault
 from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.net.reserved_port import reserve_port

@@ -12,12 +12,13 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.processes.pod_cgroups import remove_cgroups
 from minik8s.cluster.processes.process_identity import is_paused
 from minik8s.cluster.processes.supervisor_state import is_running, read_state
 from minik8s.cluster.teardown import stop_cluster
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.linux import kernel
 from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kubectl.connection import kubeconfig

@@ -9,7 +9,8 @@ import pytest
 from minik8s.api import releases
 from minik8s.cli.kind.config_file import parse_config
 from minik8s.cli.kind.translation import KindClusterPlan, plan_cluster
-from minik8s.cluster.directory.cluster import ClusterError, check_name_and_size
+from minik8s.cluster.directory.cluster import check_name_and_size
+from minik8s.cluster.directory.record_files import ClusterError
 
 CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 _HEADER = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n"

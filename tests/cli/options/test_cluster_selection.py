@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from minik8s.cli.main import main
 from minik8s.cli.options.cluster_selection import select_cluster_directory
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 
 

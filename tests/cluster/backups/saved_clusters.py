@@ -12,7 +12,7 @@ from minik8s.api.volumes.volume_matching import PROVISIONED_BY
 from minik8s.cluster.backups import backup
 from minik8s.cluster.backups.tar_process import VolumesError
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.store.backups import restore_member_data

@@ -14,7 +14,9 @@ from minik8s.cluster.backups import backup
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster, restored_cluster_record
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.certificates import AUTHORITIES
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, RemoteStoreMember, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
+from minik8s.cluster.directory.record import RemoteStoreMember
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.kit.process.file_locks import hold_shared_lock
 from minik8s.node.kubelet.volumes.host_path_records import HostPathRecords

@@ -15,7 +15,8 @@ import pytest
 
 from minik8s.api import errors
 from minik8s.cluster.clients.api import ApiClient, ApiRefusal
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity, server_context
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, server_context
 
 SERVICES = "/api/v1/namespaces/kube-system/services"
 FORBIDDEN = errors.forbidden("pods", "", "web", "no role")

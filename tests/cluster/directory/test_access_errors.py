@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from tests.cluster.factories import wanted
 from tests.e2e.harness import NOBODY

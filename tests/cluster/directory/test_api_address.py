@@ -7,7 +7,8 @@ import pytest
 from cryptography import x509
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings, restore_settings
 from tests.cluster.factories import plan_of, wanted
 from tests.helpers.ports import free_port

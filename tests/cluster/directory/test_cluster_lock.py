@@ -6,8 +6,8 @@ from threading import Event
 
 import pytest
 
-from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 
 
 def test_holder_can_lock_again_and_others_are_refused(tmp_path: Path) -> None:

@@ -12,8 +12,9 @@ from click.testing import CliRunner
 
 from minik8s.cli.main import main
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.cluster import ClusterError, image_pool_directory, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.ownership import CLAIM, list_entries
+from minik8s.cluster.directory.record_files import ClusterError, image_pool_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.node.runtime.images.content_store import current_user_subdirectory
 from minik8s.node.runtime.images.image import ImageConfig

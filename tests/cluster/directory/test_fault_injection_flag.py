@@ -5,7 +5,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from minik8s.cluster.directory.cluster import ClusterError, ExternalStore, RemoteStoreMember, load_cluster, save_cluster
+from minik8s.cluster.directory.cluster import load_cluster, save_cluster
+from minik8s.cluster.directory.record import ExternalStore, RemoteStoreMember
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings, restore_settings
 from tests.cluster.factories import running, wanted
 

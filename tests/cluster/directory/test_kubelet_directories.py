@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from tests.cluster.factories import plan_of, wanted
 

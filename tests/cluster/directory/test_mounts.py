@@ -5,8 +5,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.mounts import parse_mount, with_mounts
+from minik8s.cluster.directory.record_files import ClusterError
 
 CLUSTER = Cluster(name="a", stores=1, apiservers=1, nodes=1, network=1, ports={})
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.node_record import RECORD, load, save, update_extra_config
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
 from tests.cluster.factories import joined

@@ -9,8 +9,8 @@ from click.testing import CliRunner, Result
 from minik8s.cli.main import main
 from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.ownership import CLAIM, list_entries
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from tests.cluster.factories import wanted
 

@@ -10,8 +10,10 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 from minik8s.cli import up
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, PublishedPort, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.published_ports import check_ports, listening_error, parse_published_port
+from minik8s.cluster.directory.record import PublishedPort
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings, restore_settings
 from tests.cluster.factories import recorded, wanted
 from tests.helpers.ports import free_port

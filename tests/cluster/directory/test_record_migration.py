@@ -5,7 +5,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from minik8s.cluster.directory.cluster import FORMAT, load_cluster, save_cluster
+from minik8s.cluster.directory.cluster import load_cluster, save_cluster
+from minik8s.cluster.directory.record_files import FORMAT
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from tests.cluster.factories import recorded, wanted
 

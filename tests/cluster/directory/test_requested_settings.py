@@ -15,7 +15,9 @@ import pytest
 
 from minik8s.cluster.directory import addresses, cluster
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import FORMAT, Cluster, ClusterError, ExternalStore
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record import ExternalStore
+from minik8s.cluster.directory.record_files import FORMAT, ClusterError
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState

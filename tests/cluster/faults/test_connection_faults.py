@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from minik8s import testing
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ExternalStore, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
+from minik8s.cluster.directory.record import ExternalStore
 from minik8s.cluster.faults.connection_faults import connections_between, default_peers, store_ends
 from minik8s.cluster.faults.faults import ClusterFaultInjector
 from minik8s.cluster.faults.outage import FaultError, OutageProbe

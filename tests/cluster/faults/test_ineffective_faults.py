@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from minik8s.cluster.directory.cluster import Cluster, RemoteStoreMember
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record import RemoteStoreMember
 from minik8s.cluster.faults.client_relay import named_client
 from minik8s.cluster.faults.faults import ClusterFaultInjector
 from minik8s.cluster.faults.ineffective_faults import why_ineffective

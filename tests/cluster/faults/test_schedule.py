@@ -4,7 +4,8 @@ from itertools import islice, pairwise
 
 import pytest
 
-from minik8s.cluster.directory.cluster import Cluster, ExternalStore
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record import ExternalStore
 from minik8s.cluster.faults.schedule import ScheduledFault, generate_schedule
 
 

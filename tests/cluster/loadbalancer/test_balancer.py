@@ -15,8 +15,9 @@ from aiohttp import web
 from minik8s.api.discovery_v1 import GRPC_PORT
 from minik8s.cluster.loadbalancer.apiservers import SELECTOR, SLICES
 from minik8s.cluster.loadbalancer.balancer import ApiServerBackends, ApiServerBalancer, LoadBalancerConfig
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity, client_context, server_context
-from minik8s.kit.process.run import StartError
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context, server_context
+from minik8s.kit.process.errors import StartError
 from tests.helpers.ports import free_port
 from tests.helpers.waiting import until
 

@@ -4,7 +4,7 @@ import base64
 
 import pytest
 
-from minik8s.cluster.directory.cluster import RemoteStoreMember
+from minik8s.cluster.directory.record import RemoteStoreMember
 from minik8s.cluster.machines.control_plane_bundle import (
     BundleError,
     ControlPlaneBundle,

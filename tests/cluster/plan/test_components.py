@@ -9,7 +9,8 @@ import pytest
 import yaml
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import ClusterError, ExternalStore
+from minik8s.cluster.directory.record import ExternalStore
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.plan import components, servers
 from minik8s.cluster.plan.tasks import COMMANDS, task_subcommand

@@ -11,12 +11,13 @@ from msgspec.structs import replace
 
 from minik8s.cluster.directory.addresses import find_free_network_number, has_ipv6, host_route_destinations
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.cluster.plan.network import plan_network_namespaces, pod_cni_config
 from minik8s.cluster.processes.namespaces import HOST, NetworkNamespace, NetworkNamespaces, call_in_network_namespace
 from minik8s.kit.crypto.csr_signing import certificate_alt_names
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 
 CLUSTER = Cluster(name="a", stores=1, apiservers=1, nodes=2, network=4, ports={}, engine="oci")
 

@@ -15,8 +15,8 @@ import pytest
 from click.testing import CliRunner, Result
 
 from minik8s.cli.main import main
-from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.cluster_lock import lock_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.processes import other_machines
 from minik8s.cluster.processes.process_identity import find_process

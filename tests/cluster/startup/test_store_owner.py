@@ -4,7 +4,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.main import main
-from minik8s.cluster.directory.cluster import ExternalStore
+from minik8s.cluster.directory.record import ExternalStore
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.startup.store_owner import StoreOccupancy, claim_store, other_owner
 from minik8s.cluster.startup.wait_until_ready import StartupError

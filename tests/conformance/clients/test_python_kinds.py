@@ -11,7 +11,7 @@ from kubernetes import client
 
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources import ALL
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from tests.conformance.answers import stories
 from tests.control.apiserver.seeds import SEEDS
 from tests.control.apiserver.serving import World

@@ -16,10 +16,10 @@ from minik8s.control.controllers.manager import make_manager
 from minik8s.control.controllers.shared.context import Config
 from minik8s.control.scheduler import scheduler
 from minik8s.control.scheduler.config.parsing import parse_configuration
-from minik8s.kit.time.clock import LoopClock
 from tests.conformance.controllers import recording
 from tests.conformance.controllers.player import SCHEDULER_CONFIGURATION, play
 from tests.control.apiserver.harness import ADMIN, local_api, running
+from tests.helpers.clocks import LoopClock
 from tests.helpers.thorough import IS_THOROUGH
 from tests.sim.store.virtual_loop import run
 

@@ -13,7 +13,7 @@ from typing import Any
 import grpc
 import pytest
 
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from tests.helpers.ports import free_port
 
 needs_etcd = pytest.mark.skipif(not shutil.which("etcd"), reason="Debian's etcd-server is not installed")

@@ -12,7 +12,9 @@ from pathlib import Path
 from threading import get_ident
 
 from minik8s.kit.crypto import jws
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity, client_context, write_private_file
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context
+from minik8s.kit.linux.durable_files import write_private_file
 from tests.helpers.ports import free_port
 from tests.helpers.thorough import IS_THOROUGH
 from tests.helpers.waiting import wait_until

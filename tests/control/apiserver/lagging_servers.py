@@ -8,11 +8,11 @@ import json
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.request.users import ADMIN
 from minik8s.control.apiserver.storage.stored_object import LAST_BYTE, ROOT
-from minik8s.kit.time.clock import LoopClock
 from minik8s.wire.etcd.rpc_pb2 import CompactionRequest
 from tests.control.apiserver.authn import tokens
 from tests.control.apiserver.faultystores import CuttableStore
 from tests.control.apiserver.harness import local_core, local_store
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.servers import Reply, request
 from tests.sim.control.steered import settle
 

@@ -14,7 +14,8 @@ from minik8s.client.transport_grpc import GrpcTransport
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.server import ApiServer, ApiServerConfig
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity, client_context, server_context
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context, server_context
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.harness import local_store, running
 from tests.helpers.waiting import until

@@ -30,7 +30,7 @@ from minik8s.control.apiserver.request_lifecycle import RequestLimitsConfig
 from minik8s.control.apiserver.server import ApiServer
 from minik8s.control.apiserver.storage.store import StoreError
 from minik8s.kit.crypto.tls import CertificateAuthority, unverified_context
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.control.apiserver.harness import local_core, local_store, scenario

@@ -12,10 +12,11 @@ from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resources.secret import SECRETS
 from minik8s.control.apiserver.server import ApiServer
-from minik8s.kit.time.clock import LoopClock, SystemClock
+from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.extensions.samples import define
 from tests.control.apiserver.harness import ADMIN, local_core, local_store, running, scenario
 from tests.control.apiserver.writes.client import refused
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.servers import named, request
 from tests.sim.control.steered import in_virtual_time
 from tests.sim.store.virtual_loop import run

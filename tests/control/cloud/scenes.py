@@ -12,10 +12,10 @@ from minik8s.control.cloud.nodelifecycle import CloudNodeLifecycleController
 from minik8s.control.cloud.provider import Provider
 from minik8s.control.cloud.route import RouteController
 from minik8s.control.cloud.service import ServiceController
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.control.cloud.world import CLOUD
 from tests.control.old_news import Scene
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import make_node
 from tests.sim.control.steered import SteeredTransport, settle
 

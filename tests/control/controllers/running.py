@@ -14,8 +14,9 @@ from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.controllers.manager import make_manager
 from minik8s.control.controllers.shared.context import Config
-from minik8s.kit.time.clock import Clock, LoopClock, SystemClock
+from minik8s.kit.time.clock import Clock, SystemClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
+from tests.helpers.clocks import LoopClock
 from tests.sim.store.virtual_loop import VirtualLoop
 
 

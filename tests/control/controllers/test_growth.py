@@ -11,11 +11,11 @@ from minik8s.control.controllers import ALL
 from minik8s.control.controllers.manager import make_manager
 from minik8s.control.controllers.network.endpointslice import EndpointSliceController
 from minik8s.control.controllers.shared.context import Config
-from minik8s.kit.time.clock import LoopClock
 from tests.bench.large_deployment import PlainApi, Pods, node
 from tests.bench.scheduler import ZONE
 from tests.control.apiserver.harness import running
 from tests.helpers.calls import counted_calls
+from tests.helpers.clocks import LoopClock
 from tests.sim.store.virtual_loop import run
 
 

@@ -20,10 +20,10 @@ from minik8s.control.controllers.workloads.deployment import DeploymentControlle
 from minik8s.control.controllers.workloads.job import JobController
 from minik8s.control.controllers.workloads.replicaset import ReplicaSetController
 from minik8s.control.controllers.workloads.statefulset import StatefulSetController
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, running
 from tests.control.controllers.running import admin_api, manager_of
 from tests.control.controllers.steered_objects import HERE, pods, workload
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import make_node, make_pod
 from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle, steered_controllers
 

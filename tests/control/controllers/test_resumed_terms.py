@@ -13,11 +13,11 @@ from minik8s.control.controllers.nodes.node_lifecycle import NodeLifecycleContro
 from minik8s.control.controllers.shared.context import Config
 from minik8s.control.controllers.workloads.statefulset import StatefulSetController
 from minik8s.control.scheduler import scheduler
-from minik8s.kit.time.clock import LoopClock
 from minik8s.wire.etcd import rpc_pb2
 from tests.control.apiserver.harness import ADMIN, local_core, local_store, running
 from tests.control.controllers.running import manager_of
 from tests.control.controllers.steered_objects import workload
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import make_node, make_pod
 from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle, steered_controllers
 

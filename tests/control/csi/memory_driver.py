@@ -13,9 +13,9 @@ from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.control.csi.context import Can, Config, CsiDriverInfo
 from minik8s.control.csi.manager import make_manager
 from minik8s.control.csi.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTS
-from minik8s.kit.time.clock import LoopClock
 from minik8s.wire.csi import csi_pb2 as csi
 from tests.control.storage_objects import DRIVER, create_claim, create_disk, set_phase
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import settle, steered_component
 
 _ABILITIES = (Can.CREATE_DELETE_VOLUME, Can.CREATE_DELETE_SNAPSHOT, Can.PUBLISH_UNPUBLISH_VOLUME, Can.GET_CAPACITY)

@@ -13,9 +13,9 @@ from minik8s.client.client import ObjectList
 from minik8s.control.metrics.scraper import GROWING_S, IDLE_PER_NODE_S, MANY_NODES, Scraper
 from minik8s.control.metrics.usage import ResourceUsageStore
 from minik8s.kit.time import cluster_timers
-from minik8s.kit.time.clock import LoopClock, SystemClock
+from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.harness import running
-from tests.helpers.clocks import SkippingClock
+from tests.helpers.clocks import LoopClock, SkippingClock
 from tests.sim.store.virtual_loop import run
 
 

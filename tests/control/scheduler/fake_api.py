@@ -20,10 +20,10 @@ from minik8s.control.apiserver.cel.device_selectors import compile_selector
 from minik8s.control.scheduler.config.parsing import parse_configuration
 from minik8s.control.scheduler.scheduler import Config, Scheduler
 from minik8s.kit.data.json_tree import apply_merge_patch
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import running
 from tests.control.scheduler.factories import DELETING, node
 from tests.control.scheduler.running import HEAD
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import SteeredTransport, settle
 
 MOMENT_S = 0.01  # The scheduler reacts within this time, but no back-off ends.

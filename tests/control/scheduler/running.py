@@ -13,8 +13,8 @@ from minik8s.control.apiserver.request.users import User
 from minik8s.control.scheduler.config.parsing import parse_configuration
 from minik8s.control.scheduler.scheduler import Config, Scheduler
 from minik8s.kit.linux.node_mounts import MachinePaths
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
+from tests.helpers.clocks import LoopClock
 from tests.helpers.waiting import until
 
 HEAD = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n"

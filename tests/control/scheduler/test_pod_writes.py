@@ -15,9 +15,9 @@ from minik8s.client.leader import LeaderElectionTiming
 from minik8s.control.apiserver.cel.device_selectors import compile_selector
 from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
 from minik8s.control.scheduler.scheduler import Config, Scheduler
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.control.scheduler.running import Cluster, scheduling
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import make_node
 from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle
 

@@ -5,8 +5,7 @@ import asyncio
 import pytest
 
 from minik8s.control.scheduler.queue import ANYTHING, SchedulingQueue
-from minik8s.kit.time.clock import LoopClock
-from tests.helpers.clocks import HandClock
+from tests.helpers.clocks import HandClock, LoopClock
 from tests.sim.store.virtual_loop import run
 
 FIT = frozenset({"NodeResourcesFit"})

@@ -4,9 +4,9 @@ import ssl
 
 import pytest
 
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.crypto.tls import (
     CertificateAuthority,
-    Identity,
     client_context,
     context_trusting_ca,
     lazy_server_context,

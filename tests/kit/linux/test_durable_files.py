@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.linux import durable_files
+from minik8s.kit.linux.durable_files import write_private_file
 
 
 def test_a_failed_replacement_leaves_only_the_old_file(tmp_path):

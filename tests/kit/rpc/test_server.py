@@ -8,7 +8,7 @@ import pytest
 from cryptography import x509
 
 from minik8s.kit.crypto import tls
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from tests.kit.rpc.peer import serving
 
 

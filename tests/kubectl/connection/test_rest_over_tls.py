@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 from aiohttp import web
 
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity, server_context
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, server_context
 from minik8s.kubectl.connection.clientconfig import ApiServerAccess
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.rest import RestClient

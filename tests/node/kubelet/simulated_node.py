@@ -14,7 +14,6 @@ from minik8s.client.client import Client
 from minik8s.client.informer import Informer
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.crypto.tls import CertificateAuthority
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.kubelet.config import Config
 from minik8s.node.kubelet.kubelet import Kubelet
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
@@ -22,6 +21,7 @@ from minik8s.node.kubelet.node.node_object import StaticNodeInfo
 from minik8s.node.runtime import server as runtime
 from tests.control.apiserver.authn import tokens
 from tests.control.apiserver.harness import ADMIN, local_api
+from tests.helpers.clocks import LoopClock
 from tests.helpers.ports import free_port
 from tests.helpers.waiting import until
 from tests.sim.store.virtual_loop import VirtualLoop

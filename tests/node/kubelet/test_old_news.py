@@ -17,7 +17,6 @@ from minik8s.api.resource_v1 import RESOURCESLICES
 from minik8s.api.storage_v1 import CSINODES
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.kubelet.devices.simulated_devices import SimulatedDevicePublisher
 from minik8s.node.kubelet.devices.slice_removal import ABSENCE_MAX_S, ResourceSliceCleaner
 from minik8s.node.kubelet.pods.copied_pods import CopiedPods
@@ -28,6 +27,7 @@ from minik8s.node.kubelet.volumes.csi.csi_node import CsiNodeWriter, DriverInfo
 from tests.control.apiserver.harness import ADMIN, local_api
 from tests.control.old_news import Scene, cases, play
 from tests.control.storage_objects import set_phase
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import make_pod
 from tests.node.kubelet.devices.resource_slices import slice_of
 from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle

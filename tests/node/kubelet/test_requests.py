@@ -13,7 +13,8 @@ from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod
 from minik8s.client.delegated_access import AuthenticatedUser
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity, client_context, server_context
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context, server_context
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 from minik8s.node.kubelet.server import http

@@ -7,7 +7,6 @@ from minik8s.api.core_v1 import NODES, PODS
 from minik8s.client.client import Client
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.crypto.tls import CertificateAuthority
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.kubelet.config import Config
 from minik8s.node.kubelet.kubelet import Kubelet
 from minik8s.node.kubelet.node.node_object import StaticNodeInfo
@@ -16,6 +15,7 @@ from minik8s.node.kubelet.runtime.cri import CriClient
 from minik8s.node.runtime import server as runtime
 from tests.control.apiserver.authn import tokens
 from tests.control.apiserver.harness import ADMIN, local_api, running
+from tests.helpers.clocks import LoopClock
 from tests.helpers.ports import free_port
 from tests.node.kubelet.simulated_node import SimulatedNode, summary
 from tests.sim.control.steered import SteeredTransport, settle

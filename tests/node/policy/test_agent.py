@@ -15,10 +15,10 @@ import pytest
 from minik8s.api.core_v1 import NAMESPACES, PODS
 from minik8s.api.networking_v1 import NETWORKPOLICIES
 from minik8s.client.client import Client
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.nftables import sync_state
 from minik8s.node.pod_links import POLICIES_FILE, pod_link_group
 from minik8s.node.policy.policy import Config, NetworkPolicyAgent
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import in_process_cluster, make_pod
 from tests.helpers.waiting import until
 from tests.node.networks import FIRST, OUTSIDE, SECOND, Networks, UserPlace, needs_networks

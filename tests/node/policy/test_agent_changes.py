@@ -11,10 +11,10 @@ import pytest
 from minik8s.api.core_v1 import NAMESPACES, PODS
 from minik8s.api.networking_v1 import NETWORKPOLICIES
 from minik8s.client.client import Client
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.nftables.loader import RuleLoadError
 from minik8s.node.pod_links import POLICIES_FILE
 from minik8s.node.policy.policy import Config, NetworkPolicyAgent
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import make_pod
 from tests.node.policy.factories import TEAM, WEB
 from tests.node.policy.tables import Tables

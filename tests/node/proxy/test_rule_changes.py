@@ -6,10 +6,10 @@ import sys
 
 import pytest
 
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.proxy.proxy import Config, ServiceProxy
 from minik8s.node.proxy.rules import RuleRenderer, apply_changes
 from tests.control.apiserver.harness import scenario
+from tests.helpers.clocks import LoopClock
 from tests.node.proxy.factories import HOST, endpoint, endpoint_slice, render_rules, service
 from tests.node.proxy.fake_kernel import replace_kernel
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.runtime.container_output import STALL_S, ContainerOutputCopier
 from minik8s.node.runtime.engines.pipes import PipeReader
 from minik8s.node.runtime.logs import BURST_S, LOG_BYTES_PER_S_MAX, LineSplitter, LogFile
+from tests.helpers.clocks import LoopClock
 from tests.sim.store.virtual_loop import run
 
 LINE = b"x" * 1023 + b"\n"

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from google.protobuf.message import Message
 
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.node.kubelet.config import Config
 from minik8s.node.kubelet.kubelet import Kubelet
 from minik8s.node.kubelet.node.node_object import StaticNodeInfo

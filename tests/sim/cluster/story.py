@@ -5,7 +5,7 @@ import math
 from functools import partial
 from random import Random
 
-from minik8s.kit.time.clock import LoopClock
+from tests.helpers.clocks import LoopClock
 from tests.sim.cluster.api.clients import STEPS, Clients
 from tests.sim.cluster.api.library import check_lease
 from tests.sim.cluster.api.lifecycle import check_lifecycle

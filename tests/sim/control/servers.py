@@ -21,9 +21,9 @@ from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
 from minik8s.control.apiserver.request.users import ADMIN, User
 from minik8s.control.apiserver.storage.store import Store, StoreError
 from minik8s.kit.crypto import jws
-from minik8s.kit.time.clock import LoopClock
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.control.apiserver.harness import local_store
+from tests.helpers.clocks import LoopClock
 from tests.helpers.waiting import until
 from tests.sim.control.unreliable_store import UnreliableStore
 

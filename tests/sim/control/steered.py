@@ -11,9 +11,9 @@ from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.client.client import Client
 from minik8s.client.transport import Transport, WatchStream
 from minik8s.control.controllers.shared.context import Config
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, running
 from tests.control.controllers.running import admin_api, manager_of
+from tests.helpers.clocks import LoopClock
 from tests.sim.store.virtual_loop import run
 
 

@@ -30,11 +30,12 @@ from minik8s.control.controllers import ALL
 from minik8s.control.controllers.shared.context import Config
 from minik8s.control.controllers.shared.controller_refs import owner_reference
 from minik8s.control.scheduler import scheduler
-from minik8s.kit.time.clock import LoopClock, timestamp
+from minik8s.kit.time.clock import timestamp
 from minik8s.wire.etcd import rpc_pb2
 from tests.control.apiserver.extensions.samples import GADGETS, call, definition, gadget, version
 from tests.control.apiserver.harness import ADMIN, local_core, local_store, running
 from tests.control.controllers.running import manager_of
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import make_node, make_pod
 from tests.helpers.waiting import until
 from tests.sim.control.steered import settle

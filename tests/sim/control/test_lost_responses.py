@@ -8,13 +8,13 @@ import random
 import pytest
 
 from minik8s.api.errors import StatusError
-from minik8s.kit.time.clock import LoopClock
 from minik8s.tools.verify import history as h
 from minik8s.tools.verify.report import verify
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.chaos.api_history import of_store
 from tests.control.apiserver.harness import local_core, local_store, running
 from tests.control.apiserver.writes.client import Client
+from tests.helpers.clocks import LoopClock
 from tests.helpers.thorough import seeds
 from tests.sim.control.unreliable_store import UnreliableStore
 from tests.sim.store.virtual_loop import run

@@ -24,8 +24,9 @@ from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Config as ControllersConfig
 from minik8s.control.scheduler.scheduler import Config as SchedulerConfig
 from minik8s.control.scheduler.scheduler import Scheduler
-from minik8s.kit.time.clock import LoopClock, timestamp
+from minik8s.kit.time.clock import timestamp
 from tests.control.apiserver.harness import ADMIN, local_api
+from tests.helpers.clocks import LoopClock
 from tests.helpers.waiting import until
 from tests.sim.control.faulty import CALM, Faults, FaultyTransport
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec.msgpack import decode
 from msgspec.structs import replace
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.initial_cluster import InitialCluster
 from minik8s.store.member import Config, Member
 from minik8s.store.raft.errors import LeaderLacksEntries, MemberDataLost, MemberRemoved

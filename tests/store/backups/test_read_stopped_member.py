@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.backups import restore_member_data
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress, encode_entry
 from minik8s.store.raft.journal import Journal

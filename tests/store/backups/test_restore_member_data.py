@@ -4,7 +4,7 @@ import io
 
 import pytest
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.backups import backup, restore_member_data
 from minik8s.store.state import commands
 from minik8s.store.state.state_machine import StoreStateMachine

@@ -6,8 +6,8 @@ from collections import defaultdict
 
 import msgspec
 
-from minik8s.kit.time.clock import LoopClock
 from minik8s.store.raft.node import RaftNode
+from tests.helpers.clocks import LoopClock
 from tests.store.raft.members import Ledger, Members, config_of_a
 from tests.store.raft.storages import MemoryStorage
 

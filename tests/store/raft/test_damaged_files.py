@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from tests.helpers.factories import scenario
 from tests.helpers.waiting import until
 from tests.store.raft.members import QUICK, Members, configs

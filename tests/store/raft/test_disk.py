@@ -10,7 +10,7 @@ import threading
 import msgspec
 import pytest
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.backups.restore_member_data import write_member_data
 from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.errors import LogWriteFailed, MemberDataDamaged

@@ -5,10 +5,10 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from minik8s.kit.time.clock import LoopClock
 from minik8s.store.raft import errors
 from minik8s.store.raft.membership import RaftMembership
 from minik8s.store.raft.messages import AppendEntries, MembershipChange, MembershipChangeReply, StaleTerm, TimeoutNow
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import in_virtual_time
 from tests.store.raft.cores import configuration_of, led_cluster
 

@@ -7,7 +7,7 @@ import random
 import pytest
 import uvloop
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.errors import (

@@ -6,8 +6,7 @@ import random
 import msgspec
 import pytest
 
-from minik8s.kit.process.run import StartError
-from minik8s.kit.time.clock import LoopClock
+from minik8s.kit.process.errors import StartError
 from minik8s.store.raft.cluster_configuration import encode_entry
 from minik8s.store.raft.errors import (
     MemberDataDamaged,
@@ -39,6 +38,7 @@ from minik8s.store.raft.messages import (
 from minik8s.store.raft.node import RaftNode
 from minik8s.store.raft.snapshots import SnapshotHeader, make_header
 from minik8s.store.raft.transport import UNNAMED
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import in_virtual_time
 from tests.store.raft.links import Wire, without_sockets
 from tests.store.raft.members import Ledger, config_of_a

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.raft.messages import AppendEntries, SnapshotChunk
 from minik8s.store.raft.snapshot_installer import SnapshotInstaller
 from minik8s.store.raft.snapshots import SnapshotHeader

@@ -7,7 +7,6 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from minik8s.kit.time.clock import LoopClock
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.frames import HEAD_BYTES
@@ -15,6 +14,7 @@ from minik8s.store.raft.life import CATCH_UP, MemberLife
 from minik8s.store.raft.messages import SnapshotChunk, SnapshotChunkAck
 from minik8s.store.raft.snapshot_transfer import SnapshotReceiver, SnapshotSender
 from minik8s.store.raft.snapshots import SnapshotHeader, read_header, read_payloads
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import scenario
 from tests.helpers.waiting import until
 from tests.sim.control.steered import in_virtual_time

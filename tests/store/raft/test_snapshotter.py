@@ -6,12 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kit.time.clock import LoopClock, SystemClock
+from minik8s.kit.time.clock import SystemClock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import LogWriteFailed
 from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.snapshotter import RaftSnapshotter
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import in_virtual_time
 from tests.sim.store.virtual_loop import run
 from tests.store.raft.members import Ledger, config_of_a, configs

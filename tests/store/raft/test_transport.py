@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from minik8s.kit.crypto import tls
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.raft import messages
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.messages import ConfirmLeadership, PeerHandshake, encode

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.format_versions import DataFormatTooNewError
-from minik8s.kit.process.run import StartError
 from minik8s.store.raft.errors import LogCorrupt, LogWriteFailed
 from minik8s.store.raft.frames import encode_frame
 from minik8s.store.raft.journal import Journal, RecoveredLogState

@@ -7,8 +7,9 @@ import grpc
 import pytest
 from google.protobuf.descriptor_pool import DescriptorPool
 
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity
-from minik8s.kit.process.run import StartError
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.consensus import SingleMemberConsensus
 from minik8s.store.servers.grpc_server import Server, ServerConfig

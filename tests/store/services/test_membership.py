@@ -9,7 +9,7 @@ import grpc
 import pytest
 
 from minik8s.kit.crypto import tls
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.helpers.waiting import until
 from tests.store.replicas import Replicas

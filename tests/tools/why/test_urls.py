@@ -13,7 +13,9 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 from minik8s.cli.why import command
-from minik8s.cluster.directory.cluster import PublishedPort, default_data_directory, save_cluster
+from minik8s.cluster.directory.cluster import save_cluster
+from minik8s.cluster.directory.record import PublishedPort
+from minik8s.cluster.directory.record_files import default_data_directory
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.kubectl.connection.command_line import parse as parse_flags
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext

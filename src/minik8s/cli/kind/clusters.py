@@ -16,18 +16,13 @@ from minik8s.cli.kind.node_plans import KindNodePlan
 from minik8s.cli.kind.translation import KindClusterPlan, check_name
 from minik8s.cluster.clients.api import ApiClient, ApiRefusal, admin_api
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import (
-    Cluster,
-    ClusterError,
-    default_data_directory,
-    list_cluster_names,
-    load_cluster,
-)
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.cluster_context import ClusterContext
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kind_names import cluster_name_for_kind
 from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected
 from minik8s.cluster.directory.ownership import read_deleted_record
+from minik8s.cluster.directory.record_files import ClusterError, default_data_directory, list_cluster_names
 from minik8s.cluster.launch import start_cluster
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.teardown import ClusterTeardown

@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 import msgspec
 
 from minik8s.cli.kind.yaml_fields import KindSection, convert_document, read_documents
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 
 _PortOrAny = Annotated[int, msgspec.Meta(ge=-1, le=65535)]  # With 0 or -1, kind or Docker chooses one.
 

@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 import msgspec
 
 from minik8s.cli.kind.yaml_fields import KindSection, convert_document, read_documents
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 
 _ORIGIN = "--config: kubeadmConfigPatches"
 _APISERVER_FLAGS = ("enable-admission-plugins", "disable-admission-plugins", "service-node-port-range")

@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 
 from minik8s.api import releases
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 
 # For example kindest/node:v1.33.1, also from a mirror and with a digest.
 _NODE_IMAGE = re.compile(r"(.+/)?kindest/node:v1\.(?P<minor>\d{1,3})(\.\d+)?(@sha256:[0-9a-f]+)?")

@@ -14,7 +14,8 @@ from minik8s.cli.kind import kubeadm_patches
 from minik8s.cli.kind.config_file import KindMount, KindNode, KindPortMapping
 from minik8s.cli.kind.kubeadm_patches import KubeadmPatch, KubeadmTaint
 from minik8s.cli.kind.yaml_fields import parse_boolean
-from minik8s.cluster.directory.cluster import ClusterError, PublishedPort
+from minik8s.cluster.directory.record import PublishedPort
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.linux.node_mounts import NodeMount
 
 CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"

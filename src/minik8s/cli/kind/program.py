@@ -18,7 +18,7 @@ from minik8s.cli.kind.logs import copy_logs
 from minik8s.cli.kind.translation import DEFAULT_NAME, plan_cluster
 from minik8s.cli.options.exit_codes import INTERRUPTED
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.kit.linux.platforms import machine_architecture
 from minik8s.kit.process.errors import StartError

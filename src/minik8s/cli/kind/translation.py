@@ -18,8 +18,9 @@ from minik8s.cli.kind.node_images import choose_release
 from minik8s.cli.kind.node_plans import KindNodePlan
 from minik8s.cli.kind.yaml_fields import parse_boolean
 from minik8s.cli.options.runtime_config import check_runtime_config
-from minik8s.cluster.directory.cluster import ClusterError, KindNodeRecord, PublishedPort
 from minik8s.cluster.directory.kind_names import cluster_name_for_kind
+from minik8s.cluster.directory.record import KindNodeRecord, PublishedPort
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 
 DEFAULT_NAME = "kind"

@@ -6,7 +6,7 @@ import msgspec
 import yaml
 
 from minik8s.api.encoding.yaml_body import decode_documents, duplicate_key_errors
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.data.settings_yaml import parse_documents
 
 T = TypeVar("T")

@@ -9,7 +9,7 @@ import click
 
 from minik8s.cli.options.option_types import FILE, option_group
 from minik8s.cluster.directory.certificates import METRICS_SERVER_NAME
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.net.canonical_address import split_host_port
 
 if TYPE_CHECKING:

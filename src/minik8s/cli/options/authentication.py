@@ -20,7 +20,7 @@ from minik8s.control.apiserver.authn.service_account_tokens import ServiceAccoun
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
 from minik8s.kit.crypto import jws
 from minik8s.kit.crypto.tls import context_trusting_ca
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 
 if TYPE_CHECKING:
     from minik8s.control.apiserver.authn.configuration import AnonymousAuthConfig

@@ -14,16 +14,15 @@ from click.core import ParameterSource
 from minik8s.cli.options.command_words import command_words_without
 from minik8s.cli.options.empty_selection import DATA_DIRECTORY, refuse_empty_selection
 from minik8s.cluster.directory.access_errors import unreadable_cluster_errors, why_unreadable
-from minik8s.cluster.directory.cluster import (
-    CONTEXT_PREFIX,
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
+from minik8s.cluster.directory.kind_names import KIND_PREFIX, cluster_name_for_kind
+from minik8s.cluster.directory.record import CONTEXT_PREFIX
+from minik8s.cluster.directory.record_files import (
     JOINED_RECORD,
-    Cluster,
     ClusterError,
     default_data_directory,
     list_cluster_names,
-    load_cluster,
 )
-from minik8s.cluster.directory.kind_names import KIND_PREFIX, cluster_name_for_kind
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.process.advice import advised_command
 from minik8s.kubectl.connection import kubeconfig

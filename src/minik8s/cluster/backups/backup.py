@@ -32,8 +32,9 @@ from minik8s.cluster.backups.read_ahead import Piece, read_ahead
 from minik8s.cluster.backups.tar_process import VolumesError
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
-from minik8s.cluster.directory.cluster import RECORD, Cluster, ClusterError
+from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.known_members import with_known_members
+from minik8s.cluster.directory.record_files import RECORD, ClusterError
 from minik8s.kit.linux import durable_files
 from minik8s.kit.process.file_locks import is_locked
 from minik8s.kit.time.clock import SystemClock, rfc3339

@@ -16,7 +16,8 @@ from minik8s.api.volumes.host_path_ties import TIED_NODE
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.clients.api import API_FAILURES, admin_api
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS
 from minik8s.kit.linux.node_mounts import is_always_on_machine, normalized_path
 from minik8s.wire.etcd import rpc_pb2

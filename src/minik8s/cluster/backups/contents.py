@@ -8,7 +8,8 @@ import msgspec
 
 from minik8s.cluster.backups.archive import ArchiveError, ArchiveReader
 from minik8s.cluster.backups.iterable_file import IterableFile
-from minik8s.cluster.directory.cluster import RECORD, Cluster
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record_files import RECORD
 from minik8s.cluster.directory.record_migration import migrate_record
 
 # The names of the parts. KEYS is a prefix, which the name of a file follows.

@@ -19,7 +19,7 @@ from typing import Any
 
 from minik8s.cluster.backups import sparse_tar, tar_process, volumes
 from minik8s.cluster.backups.tar_process import TarSource, VolumesError
-from minik8s.cluster.directory.cluster import image_pool_directory
+from minik8s.cluster.directory.record_files import image_pool_directory
 from minik8s.kit.linux.tree_walk import walk_tree
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.content_store import current_user_subdirectory

@@ -13,7 +13,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.linux.proc_files import ProcessStat, read_process_stat
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity

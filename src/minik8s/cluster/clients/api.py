@@ -15,7 +15,8 @@ from minik8s.api.encoding.go_strings import format_json
 from minik8s.api.errors import StatusError, from_status
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.kit.crypto.tls import Identity, client_context
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import client_context
 from minik8s.kit.net.blocking_client import BlockingClient
 
 P = ParamSpec("P")

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from minik8s.cluster.clients.store_login import StoreAccess
 from minik8s.cluster.clients.store_members import StoreCallError, call_any_member
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.wire.etcd import rpc_pb2
 
 # Part of the store's refusal of a new member whose id is taken: a member that has moved keeps the id of its first URL.

@@ -4,8 +4,9 @@ from pathlib import Path
 
 from minik8s.api.core_v1 import PODS
 from minik8s.cluster.clients.api import API_FAILURES, admin_api
-from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.processes.supervisor_state import is_running
 
 

@@ -26,7 +26,8 @@ from minik8s.api.query import parse_query_string
 from minik8s.api.request import Request
 from minik8s.cluster.clients.api import API_FAILURES, ApiClient
 from minik8s.cluster.directory.certificates import ClusterCertificates, is_component_user
-from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.processes.component_locks import audit_log_path
 from minik8s.kit.data import ids
 from minik8s.kit.process.advice import advised_command

@@ -7,7 +7,7 @@ import msgspec
 
 from minik8s.api.encoding.store_values import decompress
 from minik8s.cluster.clients.store_members import StoreCallError, call_any_member, watch_key_range
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from minik8s.wire.etcd.kv_pb2 import KeyValue
 

@@ -10,7 +10,7 @@ import grpc
 import msgspec
 
 from minik8s.cluster.clients.store_login import StoreAccess, StoreLogin
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.wire.etcd import rpc_pb2
 
 _RECONNECT_MS = 100  # the least that gRPC accepts

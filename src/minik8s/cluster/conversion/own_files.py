@@ -21,8 +21,8 @@ from minik8s.cluster.clients.api import API_FAILURES, ApiClient, admin_api
 from minik8s.cluster.conversion.stored_mounts import stored_machine_paths
 from minik8s.cluster.conversion.stored_ties import stored_annotations
 from minik8s.cluster.conversion.used_paths import used_paths
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, save_cluster
-from minik8s.cluster.directory.record_files import FORMAT
+from minik8s.cluster.directory.cluster import Cluster, load_cluster, save_cluster
+from minik8s.cluster.directory.record_files import FORMAT, ClusterError
 from minik8s.kit.linux.node_mounts import MachinePaths
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 

@@ -5,7 +5,8 @@ from ipaddress import ip_address
 
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.cluster.directory.addresses import has_permission_to_listen, is_port_free
-from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record_files import ClusterError
 
 _LISTENER = "loadbalancer"
 

@@ -18,7 +18,9 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.private_file_batch import private_file_batch
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.kit.crypto import jws
-from minik8s.kit.crypto.tls import CertificateAuthority, Identity, write_private_file
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.kit.linux.durable_files import write_private_file
 
 ADMINISTRATOR = "kubernetes-admin"
 """The user of the kubeconfig that `up` writes."""

@@ -11,33 +11,17 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.address_plan import (  # noqa: F401
-    IPV6_NODES_MAX,
+from minik8s.cluster.directory.address_plan import (
     NODES_MAX,
     AddressPlan,
-    count_pod_networks,
-    max_nodes,
 )
-from minik8s.cluster.directory.record import (  # noqa: F401
-    CONTEXT_PREFIX,
-    HISTORY_BYTES,
+from minik8s.cluster.directory.record import (
     INGRESS_LISTENERS,
-    NODES_PER_PROCESS,
-    ExternalStore,
-    KindNodeRecord,
-    PublishedPort,
-    RemoteStoreMember,
 )
-from minik8s.cluster.directory.record_files import (  # noqa: F401
-    FORMAT,
-    JOINED_RECORD,
+from minik8s.cluster.directory.record_files import (
     RECORD,
     ClusterError,
-    T,
     default_data_directory,
-    image_pool_directory,
-    image_pool_link,
-    list_cluster_names,
     read_versioned_record,
 )
 from minik8s.cluster.directory.record_migration import migrate_record

@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.directory.other_users import check_user
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.other_machines import runs_elsewhere_error
 from minik8s.kit.process.file_locks import try_to_lock

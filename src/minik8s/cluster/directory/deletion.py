@@ -16,10 +16,11 @@ import msgspec
 
 from minik8s.cluster.directory import ownership
 from minik8s.cluster.directory.added_files import set_added_files_aside
-from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, image_pool_directory
+from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kubelet_directories import delete_custom_root_directory
 from minik8s.cluster.directory.ownership import CLAIM, DELETED_RECORD, has_only_leftovers, read_deleted_record
+from minik8s.cluster.directory.record_files import JOINED_RECORD, RECORD, image_pool_directory
 from minik8s.cluster.directory.volume_inventory import list_volumes
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.kit.linux.file_trees import Leftover, delete_tree

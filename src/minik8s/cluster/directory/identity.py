@@ -8,7 +8,8 @@ The record contains the UID only if that rule does not hold: after the store was
 import hashlib
 from pathlib import Path
 
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 
 
 def cluster_uid(cluster: Cluster, ca_certificate: bytes) -> str:

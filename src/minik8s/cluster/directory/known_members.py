@@ -8,7 +8,8 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import Cluster, RemoteStoreMember
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record import RemoteStoreMember
 
 
 def members_file(cluster: Cluster, directory: Path) -> Path:

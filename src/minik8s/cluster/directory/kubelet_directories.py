@@ -11,8 +11,9 @@ from itertools import chain
 from pathlib import Path
 
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.ownership import read_claim, read_deleted_record
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.linux import kernel, mount_propagation
 from minik8s.kit.linux.file_trees import Leftover, delete_tree
 

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.linux.node_mounts import NodeMount, normalized_path
 
 _MODES = {"ro": True, "rw": False}

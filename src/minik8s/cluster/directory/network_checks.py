@@ -3,8 +3,10 @@
 import re
 from ipaddress import IPv4Address
 
+from minik8s.cluster.directory.address_plan import IPV6_NODES_MAX
 from minik8s.cluster.directory.addresses import has_ipv6
-from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, IPV6_NODES_MAX, Cluster, ClusterError
+from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, Cluster
+from minik8s.cluster.directory.record_files import ClusterError
 
 
 def check_advertise_address(cluster: Cluster, nodes: int) -> None:

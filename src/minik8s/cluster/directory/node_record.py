@@ -4,7 +4,7 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import JOINED_RECORD, ClusterError, read_versioned_record
+from minik8s.cluster.directory.record_files import JOINED_RECORD, ClusterError, read_versioned_record
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.linux.durable_files import write_private_file

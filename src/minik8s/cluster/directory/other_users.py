@@ -7,8 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.cluster.directory.certificate_names import is_own_pki_file
-from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, ClusterError
 from minik8s.cluster.directory.ownership import DELETED_RECORD, is_name_of_clusters
+from minik8s.cluster.directory.record_files import JOINED_RECORD, RECORD, ClusterError
 from minik8s.cluster.processes.supervisor_state import STATE_FILE
 from minik8s.kit.process.advice import advised_command
 from minik8s.kit.rootless.id_mappings import user_name_of

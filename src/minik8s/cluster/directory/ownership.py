@@ -14,8 +14,9 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, ClusterError, read_versioned_record
+from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.node_record import NodeRecord
+from minik8s.cluster.directory.record_files import JOINED_RECORD, RECORD, ClusterError, read_versioned_record
 from minik8s.kit.linux.default_acls import drop_default_acl
 from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.kit.process import format_versions

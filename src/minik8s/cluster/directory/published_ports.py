@@ -5,7 +5,9 @@ import socket
 from collections.abc import Iterable
 from ipaddress import IPv4Address
 
-from minik8s.cluster.directory.cluster import INGRESS_LISTENERS, Cluster, ClusterError, PublishedPort
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record import INGRESS_LISTENERS, PublishedPort
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.net.own_address import EVERY_ADDRESS
 from minik8s.kit.rootless.port_owners import ipv6_loopback_port_owner, port_owner
 

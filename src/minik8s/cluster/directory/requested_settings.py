@@ -12,6 +12,7 @@ import msgspec
 from minik8s.api import releases
 from minik8s.cluster.directory import api_address, deletion, node_record, ownership, published_ports
 from minik8s.cluster.directory.access_errors import why_unwritable
+from minik8s.cluster.directory.address_plan import count_pod_networks, max_nodes
 from minik8s.cluster.directory.addresses import (
     NoFreeAddressError,
     find_free_network_number,
@@ -23,20 +24,11 @@ from minik8s.cluster.directory.addresses import (
     preferred_or_free_port,
 )
 from minik8s.cluster.directory.cluster import (
-    FORMAT,
     KUBELET_PORT,
     KUBELETS,
-    NODES_PER_PROCESS,
     Cluster,
-    ClusterError,
-    ExternalStore,
-    KindNodeRecord,
-    PublishedPort,
     check_name_and_size,
-    count_pod_networks,
-    list_cluster_names,
     load_cluster,
-    max_nodes,
     save_cluster,
 )
 from minik8s.cluster.directory.cluster_lock import lock_cluster
@@ -44,6 +36,8 @@ from minik8s.cluster.directory.fault_injection_flag import why_flag_is_refused
 from minik8s.cluster.directory.kubelet_directories import check_kubelet_directory
 from minik8s.cluster.directory.mounts import with_mounts
 from minik8s.cluster.directory.network_checks import check_advertise_address, check_endpoint, check_ip_families
+from minik8s.cluster.directory.record import NODES_PER_PROCESS, ExternalStore, KindNodeRecord, PublishedPort
+from minik8s.cluster.directory.record_files import FORMAT, ClusterError, list_cluster_names
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import is_running, read_state, reserve_host_wide_name
 from minik8s.kit.data import ids

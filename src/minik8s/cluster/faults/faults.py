@@ -30,13 +30,11 @@ from minik8s.cluster.faults.outage import FaultError, Outage, OutageProbe, wait_
 from minik8s.cluster.faults.recovery import RecoveryWaiter
 from minik8s.cluster.faults.schedule import ScheduledFault, generate_schedule
 from minik8s.cluster.faults.target_resolver import AffectedComponents, TargetResolver, require_single_machine
-from minik8s.cluster.faults.targets import (  # noqa: F401
+from minik8s.cluster.faults.targets import (
     FOLLOWER,
     KINDS_OF_LEADERS,
     LEADER,
     LINKS,
-    can_be_healthy_despite_faults,
-    needs_separate_processes,
     target_components,
 )
 from minik8s.cluster.processes.component_locks import (

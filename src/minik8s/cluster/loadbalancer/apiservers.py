@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, GRPC_PORT
-from minik8s.kit.crypto.tls import write_private_file
+from minik8s.kit.linux.durable_files import write_private_file
 
 Address = tuple[str, int]
 

@@ -42,12 +42,13 @@ from minik8s.cluster.loadbalancer.stalled_backends import (
     StalledBackendDetector,
     is_apiserver_working,
 )
-from minik8s.kit.crypto.tls import Identity, client_context, context_trusting_ca
+from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.crypto.tls import client_context, context_trusting_ca
 from minik8s.kit.net.http_client import open_session
 from minik8s.kit.process import health
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.listener import BACKLOG, ConnectionTasks, close_servers
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 
 log = get_logger(__name__)
 

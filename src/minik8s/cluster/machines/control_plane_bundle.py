@@ -15,7 +15,8 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from minik8s.cluster.directory.certificates import AUTHORITIES
-from minik8s.cluster.directory.cluster import Cluster, RemoteStoreMember
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record import RemoteStoreMember
 from minik8s.kit.process import format_versions
 
 FORMAT = 1

@@ -29,7 +29,7 @@ from minik8s.cluster.processes.supervisor_state import SupervisedTask, Superviso
 from minik8s.cluster.startup.machine_network import overlap_error
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.cluster.teardown import KUBELET_HEALTH_PORT, remove_routes_and_rules, stop_cluster
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.routes import PROTOCOL
 

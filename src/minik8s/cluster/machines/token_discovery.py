@@ -38,7 +38,8 @@ from minik8s.cluster.loadbalancer.apiservers import SELECTOR, addresses_from_sli
 from minik8s.cluster.machines.control_plane_bundle import ControlPlaneBundle, decrypt_bundle
 from minik8s.cluster.machines.tokens import bundle_secret_name, ca_fingerprint
 from minik8s.kit.crypto.jws import sign_detached
-from minik8s.kit.crypto.tls import client_context, context_trusting_ca, write_private_file
+from minik8s.kit.crypto.tls import client_context, context_trusting_ca
+from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.kit.time.clock import SystemClock
 
 _TOKEN = re.compile(r"([a-z0-9]{6})\.([a-z0-9]{16})")  # abcdef.0123456789abcdef

@@ -12,8 +12,9 @@ import msgspec
 
 from minik8s.cluster.directory.addresses import network_lock_names
 from minik8s.cluster.directory.certificates import FRONT_PROXY, ClusterCertificates
-from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, KUBELETS, NODES_PER_PROCESS, Cluster
+from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, KUBELETS, Cluster
 from minik8s.cluster.directory.kubelet_directories import kubelet_directory
+from minik8s.cluster.directory.record import NODES_PER_PROCESS
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS, claim_records_directory
 from minik8s.cluster.plan import copies, network_components, nodes, servers
 from minik8s.cluster.plan.network import egress_link_addresses, ingress_source_addresses, plan_network_namespaces

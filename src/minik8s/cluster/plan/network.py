@@ -15,7 +15,8 @@ from ipaddress import IPv4Network, IPv6Address
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster.directory.cluster import INGRESS_HOST, INGRESS_LISTENERS, Cluster
+from minik8s.cluster.directory.cluster import INGRESS_HOST, Cluster
+from minik8s.cluster.directory.record import INGRESS_LISTENERS
 from minik8s.cluster.processes.namespaces import HOST, OUTSIDE, NetworkNamespace
 from minik8s.kit.machine.routes import LINK_PREFIX
 from minik8s.kit.net.own_address import MACHINE_HOST

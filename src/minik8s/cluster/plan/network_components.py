@@ -4,7 +4,8 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import INGRESS_HOST, INGRESS_LISTENERS, Cluster, PublishedPort
+from minik8s.cluster.directory.cluster import INGRESS_HOST, Cluster
+from minik8s.cluster.directory.record import INGRESS_LISTENERS, PublishedPort
 from minik8s.cluster.plan import nodes
 from minik8s.cluster.plan.network import (
     egress_link_addresses,

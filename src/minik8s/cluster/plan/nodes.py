@@ -10,10 +10,10 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import image_pool_directory
+from minik8s.cluster.directory.record_files import image_pool_directory
 from minik8s.cluster.plan.tasks import STAGE_CLIENT, STAGE_KUBELET, STAGE_RUNTIME, Flags, build_task
 from minik8s.cluster.processes.supervisor_state import SupervisedTask
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 
 HOST_COMPONENTS = "minik8s.cluster.processes.host_components"  # Kubelets import it at their start.
 # The Service `kubernetes` has the first address of the range, and `kube-dns` the tenth. A joined node knows only that.

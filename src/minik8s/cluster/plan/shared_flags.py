@@ -8,7 +8,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.plan.tasks import Flags
 from minik8s.cluster.processes.component_locks import leader_identity_path
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 
 # Shorter than upstream's 15/10/2 s, so that users wait less if a leader hangs. Nobody waits for one that has ended.
 _LEASE: dict[str, object] = {

@@ -32,7 +32,6 @@ from minik8s.cluster.processes.child import (
 )
 from minik8s.cluster.processes.component_locks import health_mark_path, is_locked, no_restart_lock_path
 from minik8s.cluster.processes.component_process import ComponentProcess
-from minik8s.cluster.processes.component_process import restart_delay_s as restart_delay_s
 from minik8s.cluster.processes.fork_server import ForkServer, can_use_fork_server
 from minik8s.cluster.processes.logs import LOG_BYTES_MAX, prepare_log, rotate_large_logs
 from minik8s.cluster.processes.namespaces import OUTSIDE, NetworkNamespaces

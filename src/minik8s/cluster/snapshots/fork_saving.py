@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from minik8s.cluster.directory.cluster import ClusterError, list_cluster_names
+from minik8s.cluster.directory.record_files import ClusterError, list_cluster_names
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.process_identity import parent_pid, wait_for_exit
 from minik8s.cluster.processes.store_data_loss_guard import marker_file, unsaved_fork_error

@@ -10,14 +10,9 @@ import msgspec
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.directory.certificate_renewal import renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import (
-    FORMAT,
-    NODES_PER_PROCESS,
-    Cluster,
-    ClusterError,
-    new_store_token,
-    save_cluster,
-)
+from minik8s.cluster.directory.cluster import Cluster, new_store_token, save_cluster
+from minik8s.cluster.directory.record import NODES_PER_PROCESS
+from minik8s.cluster.directory.record_files import FORMAT, ClusterError
 from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.processes.component_locks import clock_offset_directory
 from minik8s.cluster.snapshots.fork_requests import SOCKET

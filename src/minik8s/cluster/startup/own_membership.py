@@ -7,8 +7,9 @@ from urllib.parse import urlsplit
 
 from minik8s.cluster.clients.store_members import StoreCallError, call_any_member
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.known_members import with_known_members
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.process.advice import advised_leave
 from minik8s.wire.etcd import rpc_pb2
 

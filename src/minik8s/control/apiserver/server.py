@@ -48,9 +48,9 @@ from minik8s.control.apiserver.streams.kubelet_lookup import KubeletTls
 from minik8s.control.apiserver.streams.kubelet_stream_proxy import KubeletStreamProxy
 from minik8s.kit.crypto import tls
 from minik8s.kit.process import descriptor_reserve, health
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
 
 log = get_logger(__name__)

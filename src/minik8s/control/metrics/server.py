@@ -27,10 +27,11 @@ from minik8s.client.unstructured import PartialObject, metadata_kind
 from minik8s.control.metrics import metrics_objects
 from minik8s.control.metrics.scraper import Scraper
 from minik8s.control.metrics.usage import ResourceUsageStore
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.crypto.subject import identity_of_peer
-from minik8s.kit.crypto.tls import Identity, client_context, server_context
+from minik8s.kit.crypto.tls import client_context, server_context
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.health import Check
-from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
 
 _ROOT = f"/apis/{metrics_objects.API_VERSION}"

@@ -23,10 +23,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from minik8s.kit.crypto.identity import Identity as Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.crypto.presented_certificate import record_certificate
 from minik8s.kit.crypto.subject import identity_of
-from minik8s.kit.linux.durable_files import write_private_file as write_private_file
+from minik8s.kit.linux.durable_files import write_private_file
 
 _MACHINE_BUNDLES = (
     "/etc/ssl/certs/ca-certificates.crt",  # Debian, Ubuntu, Arch and Alpine

@@ -14,7 +14,7 @@ from aiohttp import web
 from prometheus_client import CollectorRegistry
 
 from minik8s.kit.process import health, memory
-from minik8s.kit.process.errors import StartError as StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.health_mark import set_health_mark
 from minik8s.kit.process.injected_faults import ProcessFaults
 from minik8s.kit.process.log import get_logger

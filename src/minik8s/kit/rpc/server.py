@@ -11,8 +11,8 @@ from socket import AF_UNIX, socket
 
 from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.process import descriptor_reserve
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.listener import close_servers
-from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.call_statistics import CallStatistics
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.methods import Resolve

@@ -65,22 +65,6 @@ def clock_without_offset(clock: Clock) -> Clock:
     return MachineClock() if isinstance(clock, SystemClock) else clock
 
 
-class LoopClock:
-    """The clock of the running event loop. Its time is virtual if that of the loop is."""
-
-    def __init__(self, epoch_s: float = 1_700_000_000.0) -> None:
-        from asyncio import get_running_loop  # Imported late: commands need clocks, but no event loop.
-
-        self._epoch_s = epoch_s
-        self._loop = get_running_loop
-
-    def now_s(self) -> float:
-        return self._epoch_s + self.monotonic_s()
-
-    def monotonic_s(self) -> float:
-        return self._loop().time()
-
-
 def timestamp(clock: Clock) -> str:
     """Returns the time in the format of metav1.Time, in whole seconds: `2026-11-20T18:33:03Z`."""
     return _format_timestamp(int(clock.now_s()))

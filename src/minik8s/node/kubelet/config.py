@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.client.certificates import CertificateSpec
-from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.crypto.identity import Identity
 from minik8s.node.kubelet.images.image_gc import ImageGcPolicy
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.logs.log_rotation import LogRotationPolicy

@@ -32,9 +32,9 @@ from minik8s.client.unstructured import PartialObject
 from minik8s.kit.crypto.tls import lazy_server_context, server_context
 from minik8s.kit.linux.default_acls import drop_default_acl
 from minik8s.kit.process import subprocess_limits
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.protobuf_calls import ProtobufRpcConnection
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.config import Config

@@ -19,9 +19,9 @@ from minik8s.api.pod_phases import has_ended
 from minik8s.client.client import Client
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.informer import Informer, stale_watches_error
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.process.run_command import run
 from minik8s.kit.time.clock import Clock
 from minik8s.node.nftables.loader import NftLoader, RuleLoadError

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.process.run_command import run
 from minik8s.node.nftables.loader import NftLoader, RuleLoadError, run_rule_program
 from minik8s.node.nftables.sync_state import RuleSyncState

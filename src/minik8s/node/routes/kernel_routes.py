@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.process.run_command import run
 from minik8s.node.nftables.loader import RuleLoadError, run_rule_program
 from minik8s.node.routes import PROTOCOL

@@ -24,9 +24,9 @@ from prometheus_client import CollectorRegistry, Counter
 from minik8s.kit.data.lazy_mapping import LazyMapping
 from minik8s.kit.linux.default_acls import drop_default_acl
 from minik8s.kit.net.long_socket_paths import short_path
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.in_process import InProcessConnection
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.methods import Method, StreamingMethod

@@ -24,8 +24,8 @@ from minik8s.api.nodes import simulation
 from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.informer import Informer
-from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.net.ip_ranges import Network
 from minik8s.kit.process.health import Check

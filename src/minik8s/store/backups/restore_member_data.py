@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.backups import backup
 from minik8s.store.predecessors import LogSummary, Predecessor, encode_origin, summarize_log
 from minik8s.store.raft.journal import Journal

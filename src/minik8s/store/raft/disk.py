@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Protocol
 
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import LogWriteFailed, MemberDataDamaged
 from minik8s.store.raft.frames import sync_directory

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from minik8s.kit.process.advice import advised_member_recovery, advised_member_repair
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 
 
 class RaftError(Exception):

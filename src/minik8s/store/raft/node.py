@@ -16,8 +16,8 @@ from typing import Any
 
 import msgspec
 
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft import missed_removal
 from minik8s.store.raft.catch_up import CatchUpTracker

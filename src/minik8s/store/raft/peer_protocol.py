@@ -11,7 +11,7 @@ import asyncio
 import ssl
 
 from minik8s.kit.crypto import tls
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.messages import (
     Message,

@@ -25,9 +25,9 @@ from minik8s.kit.crypto.subject import identity_of_peer
 from minik8s.kit.crypto.tls_policy import names_address
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process import descriptor_reserve
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.life import CATCH_UP
 from minik8s.store.raft.measurements import PeerTraffic, RaftMeasurements

@@ -29,8 +29,8 @@ from pathlib import Path
 import msgspec
 
 from minik8s.kit.process import format_versions
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.store.raft.errors import LogCorrupt, LogWriteFailed
 from minik8s.store.raft.frames import (
     HEAD_BYTES,

@@ -14,7 +14,7 @@ import msgspec
 
 from minik8s.kit.crypto import tls
 from minik8s.kit.crypto.tls_policy import TlsPolicy
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.rpc.call_statistics import CallStatistics
 from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.limits import RpcLimits

@@ -17,8 +17,8 @@ from prometheus_client import CollectorRegistry
 from minik8s.kit.crypto import tls
 from minik8s.kit.crypto.tls_policy import TlsPolicy
 from minik8s.kit.process import descriptor_reserve, health
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.listener import close_servers
-from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.header_cache import HEADER_LIST_BYTES_MAX
 from minik8s.store.initial_cluster import parse_url
 from minik8s.store.services.service import VERSION, KvWatchLeaseService

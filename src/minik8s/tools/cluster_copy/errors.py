@@ -1,6 +1,6 @@
 """The error with which copying a cluster ends without a copy."""
 
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 
 
 class CopyError(ClusterError):

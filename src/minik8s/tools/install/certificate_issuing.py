@@ -13,7 +13,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from minik8s.api.documents import Document
-from minik8s.kit.crypto.tls import CertificateAuthority, write_private_file
+from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.kit.linux.durable_files import write_private_file
 
 _PrivateKey = rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey
 _CURVES = {256: ec.SECP256R1(), 384: ec.SECP384R1(), 521: ec.SECP521R1()}

@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from minik8s.api.documents import Document
-from minik8s.cluster.directory.cluster import ClusterError, default_data_directory
+from minik8s.cluster.directory.record_files import ClusterError, default_data_directory
 from minik8s.tools.install.container_replacement import all_containers
 from minik8s.tools.install.dockerfile import ImageContent, image_that_runs, ko_image
 from minik8s.tools.install.errors import InstallError

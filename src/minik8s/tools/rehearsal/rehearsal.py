@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from minik8s.api.documents import Document
 from minik8s.cluster.clients.api import API_FAILURES
 from minik8s.cluster.clients.store_members import StoreCallError
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.testing.cluster_handle import ClusterHandle, KubectlError

@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 from pathlib import Path
 
-from minik8s.cluster.directory.cluster import default_data_directory
+from minik8s.cluster.directory.record_files import default_data_directory
 from minik8s.tools.sweep.disturbances.catalog import parse_disturbance
 from minik8s.tools.sweep.disturbances.disturbance import Disturbance
 from minik8s.tools.sweep.setup.scenario import Scenario

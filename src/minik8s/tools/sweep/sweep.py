@@ -19,8 +19,13 @@ from minik8s.tools.harness.finding_ids import WILDCARD, id_matches
 from minik8s.tools.harness.secret_redaction import SharedSecretRedactor
 from minik8s.tools.harness.skipped_checks import describe_error
 from minik8s.tools.sweep import baseline_cache
-from minik8s.tools.sweep.baseline_learning import HURRIED_WAIT_S, BaselineLearner, LearnedBaseline, RecoveryCheck
-from minik8s.tools.sweep.baseline_learning import SweepError as SweepError
+from minik8s.tools.sweep.baseline_learning import (
+    HURRIED_WAIT_S,
+    BaselineLearner,
+    LearnedBaseline,
+    RecoveryCheck,
+    SweepError,
+)
 from minik8s.tools.sweep.disturbance_runner import DisturbanceRunner
 from minik8s.tools.sweep.disturbances.catalog import (
     ALL_KINDS,

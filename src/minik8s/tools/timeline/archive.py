@@ -14,7 +14,7 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange
-from minik8s.kit.crypto.tls import write_private_file
+from minik8s.kit.linux.durable_files import write_private_file
 
 FORMAT = 1  # of the files. Those of other formats are left alone.
 # For example, 00000000000000000120-00000000000000000450-00000000000000000000.1.jsonl.gz

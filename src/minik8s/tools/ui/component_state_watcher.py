@@ -9,7 +9,8 @@ import msgspec
 
 from minik8s.cluster.clients.store_members import MemberConnection
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.faults import fault_log
 from minik8s.cluster.processes.component_locks import injected_faults_directory
 from minik8s.cluster.processes.process_identity import is_paused

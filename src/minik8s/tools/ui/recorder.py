@@ -10,7 +10,8 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.cluster.clients.store_members import StoreCallError
-from minik8s.cluster.directory.cluster import Cluster, ClusterError
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.faults import clock_skip
 from minik8s.cluster.quorum import check_quorum
 from minik8s.kit.process.log import get_logger

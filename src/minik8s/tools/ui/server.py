@@ -15,7 +15,7 @@ from functools import partial
 from aiohttp import web
 
 from minik8s.api.core_v1 import PODS
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.faults.outage import FaultError
 from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.tools.timeline.document import ObjectChecks

@@ -15,7 +15,7 @@ from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.request_lifecycle import RequestLifecycle, RequestLimitsConfig
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.audit.samples import BOB, ORIGIN, asked, lines, parsed
 from tests.control.apiserver.harness import scenario

@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.control.apiserver.authn import token_file
 from minik8s.control.apiserver.request.users import User
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from tests.control.apiserver.harness import scenario
 
 

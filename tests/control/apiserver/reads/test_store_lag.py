@@ -9,8 +9,8 @@ from minik8s.api.core_v1 import CONFIGMAPS
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.control.apiserver.reads.store_lag import StoreLag, StoreLagMonitor
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_core, running
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import in_virtual_time
 
 

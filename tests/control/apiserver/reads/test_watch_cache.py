@@ -10,11 +10,11 @@ from minik8s.api.request import Request
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.reads.history import StoreHistoryReader
 from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
-from minik8s.kit.time.clock import LoopClock
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.control.apiserver.faultystores import CuttableStore
 from tests.control.apiserver.harness import local_api, local_core, local_store, scenario
 from tests.control.apiserver.reads.clients import Client, take
+from tests.helpers.clocks import LoopClock
 from tests.helpers.waiting import until
 from tests.sim.control.steered import in_virtual_time
 

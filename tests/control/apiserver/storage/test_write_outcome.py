@@ -6,10 +6,10 @@ import pytest
 
 from minik8s.api.request import MERGE_PATCH, Request
 from minik8s.control.apiserver.storage.store import StoreError
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.aggregation.scene import Scene
 from tests.control.apiserver.harness import ADMIN, local_core, local_store, scenario
 from tests.control.apiserver.writes.client import POD, Client, refused
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import in_virtual_time
 
 LOST = StoreError("UNAVAILABLE", "connection reset")

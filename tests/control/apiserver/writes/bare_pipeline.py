@@ -22,10 +22,10 @@ from minik8s.control.apiserver.storage.stored_object import object_key
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.pipeline import WritePipeline
 from minik8s.control.apiserver.writes.subresources import SCALE, STATUS
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.admission_attributes import EveryNamespace
 from tests.control.apiserver.extensions.samples import definition, version
 from tests.control.apiserver.harness import local_store
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import in_virtual_time
 
 OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "o", "uid": "u"}

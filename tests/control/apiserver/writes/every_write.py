@@ -23,7 +23,6 @@ from minik8s.control.apiserver.storage.store import InProcessStore
 from minik8s.control.apiserver.storage.stored_object import insert_resource_version, object_key
 from minik8s.control.apiserver.version_conversion import stored_version
 from minik8s.kit.data.json_tree import apply_merge_patch
-from minik8s.kit.time.clock import LoopClock
 from minik8s.store.errors import EtcdError
 from minik8s.store.in_process_store import LocalStore
 from tests.control.apiserver.authn import tokens
@@ -32,6 +31,7 @@ from tests.control.apiserver.faultystores import CuttableStore, FaultyStore
 from tests.control.apiserver.harness import ADMIN, local_core, policy_snapshot
 from tests.control.apiserver.seeds import FULL, SEEDS
 from tests.control.apiserver.writes.valid_documents import DOCUMENTS, OVERRIDES
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import settle
 from tests.store.state.machines import delete, put
 

@@ -11,7 +11,6 @@ from minik8s.api.request import MERGE_PATCH, Response
 from minik8s.client.client import Client
 from minik8s.control.controllers.autoscaling.horizontalpodautoscaler import HorizontalPodAutoscalerController
 from minik8s.control.controllers.shared.context import Config
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.extensions.samples import call
 from tests.control.apiserver.harness import ADMIN, local_api, running, scenario
 from tests.control.controllers.autoscalers import (
@@ -30,6 +29,7 @@ from tests.control.controllers.autoscalers import (
 from tests.control.controllers.factories import at, changed, deployment, pod
 from tests.control.controllers.running import manager_of
 from tests.control.controllers.single_steps import SteppedCluster
+from tests.helpers.clocks import LoopClock
 from tests.helpers.waiting import until
 from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle
 

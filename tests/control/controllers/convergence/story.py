@@ -5,7 +5,8 @@ import json
 
 from minik8s.api.request import MERGE_PATCH, Request
 from minik8s.control.controllers.shared.builtin_kinds import KINDS
-from minik8s.kit.time.clock import LoopClock, timestamp
+from minik8s.kit.time.clock import timestamp
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import node_document, pod_document
 
 STEP_S = 5

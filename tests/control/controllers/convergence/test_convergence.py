@@ -11,11 +11,11 @@ import traceback
 from minik8s.client.client import Client
 from minik8s.control.controllers import ALL
 from minik8s.control.controllers.shared.context import Config
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import running
 from tests.control.controllers.convergence import cluster_stories, workload_stories
 from tests.control.controllers.convergence.story import STEP_S, Story, next_step
 from tests.control.controllers.running import manager_of
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle, steered_controllers
 
 CONFIG = Config(leader_elect=False, node_monitor_grace_s=3600, cluster_cidr="10.244.0.0/16", root_ca="a certificate")

@@ -18,7 +18,6 @@ from minik8s.control.apiserver.bodies import background_processing
 from minik8s.control.controllers.garbage_collection.garbage_collector import GarbageCollector
 from minik8s.control.controllers.garbage_collection.uncached_dependents import list_dependents
 from minik8s.control.controllers.shared.controller_refs import owner_reference
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.extensions.samples import define, definition
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.control.controllers.garbage_collection.owners import (
@@ -29,6 +28,7 @@ from tests.control.controllers.garbage_collection.owners import (
     left,
 )
 from tests.control.controllers.running import manager_of
+from tests.helpers.clocks import LoopClock
 from tests.helpers.factories import in_process_cluster, scenario
 from tests.helpers.waiting import until
 from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle

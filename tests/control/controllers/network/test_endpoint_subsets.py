@@ -12,11 +12,11 @@ from minik8s.control.controllers.network import endpoint_subsets
 from minik8s.control.controllers.network.endpoint_subsets import ServiceAddresses
 from minik8s.control.controllers.network.endpoints import EndpointsController
 from minik8s.control.controllers.network.service_selectors import selects_pod
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api
 from tests.control.controllers.factories import at, pod, service
 from tests.control.controllers.network.whole_subsets import subsets_of, truncate_addresses
 from tests.control.controllers.running import Recorder, controllers
+from tests.helpers.clocks import LoopClock
 from tests.helpers.large_clusters import paths_of_large_clusters
 from tests.sim.store.virtual_loop import run
 

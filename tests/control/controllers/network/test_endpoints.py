@@ -8,11 +8,11 @@ from minik8s.api.core_v1 import ENDPOINTS, PODS, SERVICES, ContainerPort
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.control.controllers.network.endpoints import EndpointsController
-from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.factories import at, pod, service
 from tests.control.controllers.network.whole_subsets import subsets_of, truncate_addresses
 from tests.control.controllers.running import Recorder, controllers
+from tests.helpers.clocks import LoopClock
 from tests.helpers.waiting import until
 from tests.sim.store.virtual_loop import run
 

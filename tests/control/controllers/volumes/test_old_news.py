@@ -16,7 +16,6 @@ from minik8s.control.controllers.volumes.attach_detach import AttachDetachContro
 from minik8s.control.controllers.volumes.local_volumes import FINALIZER, PROVISIONER, LocalVolumeProvisioner
 from minik8s.control.controllers.volumes.recycler import VolumeRecycler
 from minik8s.control.controllers.volumes.volume_binder import VolumeBinder
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.simulation.storage import make_storage_manager
 from tests.control.old_news import Scene, cases, play
 from tests.control.storage_objects import (
@@ -28,6 +27,7 @@ from tests.control.storage_objects import (
     report_node,
     set_phase,
 )
+from tests.helpers.clocks import LoopClock
 from tests.sim.control.steered import in_virtual_time, steered_component, steered_controllers
 
 GONE = {"namespace": "default", "name": "gone", "uid": "u1"}

@@ -9,10 +9,10 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import NODES, Node
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.kubelet.node import heartbeat
 from minik8s.node.kubelet.runtime.runtime_view import RuntimeStatusView
 from tests.control.apiserver.harness import running
+from tests.helpers.clocks import LoopClock
 from tests.node.kubelet.node.machine import MACHINE, ReadyRuntime
 from tests.sim.store.virtual_loop import run
 

@@ -8,7 +8,6 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.lifecycle.rejections import DEADLINE_EXCEEDED, PodRejection
 from minik8s.node.kubelet.pods.pod_worker import RUNTIME_RETRY_S, SEEN_S, UNEXPECTED_RETRY_S
@@ -16,6 +15,7 @@ from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
 from minik8s.node.kubelet.probes.handlers import HandlerResult
 from minik8s.node.kubelet.runtime.cri import CriError
 from minik8s.node.kubelet.runtime.runtime_view import PodView
+from tests.helpers.clocks import LoopClock
 from tests.node.kubelet.factories import api_pod, ended, running, sandbox, view
 from tests.node.kubelet.pods.workers import Runtime, StatusRecorder, WorkerBench, worker_of
 from tests.sim.control.steered import in_virtual_time, settle

@@ -7,12 +7,12 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.kit.rpc.status import StatusCode
-from minik8s.kit.time.clock import LoopClock
 from minik8s.node.kubelet.lifecycle.plan import KillContainer
 from minik8s.node.kubelet.pods.termination import PodTerminator
 from minik8s.node.kubelet.probes.handlers import HookError
 from minik8s.node.kubelet.probes.probes import ContainerHealth
 from minik8s.node.kubelet.runtime.cri import CriError
+from tests.helpers.clocks import LoopClock
 from tests.node.kubelet.factories import api_pod, view
 from tests.node.kubelet.pods.workers import RecordingRuntime
 from tests.node.kubelet.scripted_pods import (

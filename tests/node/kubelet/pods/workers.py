@@ -9,12 +9,13 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Container, Pod
-from minik8s.kit.time.clock import LoopClock, SystemClock
+from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.pods.pod_worker import PodWorker
 from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
 from minik8s.node.kubelet.runtime.runtime_view import PodView, RuntimeStatusView
 from minik8s.node.kubelet.spec.resources import HostResources
+from tests.helpers.clocks import LoopClock
 from tests.node.kubelet.factories import ended, running, sandbox, view
 
 

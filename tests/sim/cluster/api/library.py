@@ -18,7 +18,7 @@ from minik8s.client.controller import Writes
 from minik8s.client.informer import Informer
 from minik8s.client.leader import LeaderElection, LeaderElectionTiming
 from minik8s.client.victims import catch_up
-from minik8s.kit.time.clock import LoopClock
+from tests.helpers.clocks import LoopClock
 from tests.sim.cluster.api import reads
 from tests.sim.cluster.api.calls import Call
 from tests.sim.cluster.api.judge import CALLS

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from minik8s.api.documents import Document
-from minik8s.control.apiserver.bodies.validation_causes import not_supported
+from minik8s.api.validation_causes import not_supported
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 
 _CONTAINER_FIELDS = ("initContainers", "containers", "ephemeralContainers")

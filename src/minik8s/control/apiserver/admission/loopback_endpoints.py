@@ -10,9 +10,8 @@ from functools import partial
 from minik8s.api import errors
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.api.validation_causes import validate_until_cause_limit
+from minik8s.api.validation_causes import invalid, validate_until_cause_limit
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
-from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.rules.endpoint_ip import LOOPBACK_WRONG, is_loopback
 

@@ -17,8 +17,9 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.documents import Document, controller_of, name_of, spec_of
 from minik8s.api.errors import Cause
+from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.admission.pod_security_standards import LATEST, find_pod_violations
-from minik8s.control.apiserver.bodies.validation_causes import duplicate_indices, invalid
+from minik8s.control.apiserver.bodies.validation_causes import duplicate_indices
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 
 PREFIX = "pod-security.kubernetes.io/"

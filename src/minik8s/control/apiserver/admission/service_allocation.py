@@ -14,9 +14,8 @@ from random import Random
 from minik8s.api import errors
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause, StatusError
-from minik8s.api.validation_causes import validate_until_cause_limit
+from minik8s.api.validation_causes import invalid, validate_until_cause_limit
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
-from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resources.servicecidr import is_allocatable_address, service_networks
 from minik8s.control.apiserver.rules.clusterips import (

@@ -23,8 +23,8 @@ from minik8s.control.apiserver.audit.webhook import AuditWebhook
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import KubeconfigWebhook, WebhookConfig
 from minik8s.kit.data import ids
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock, micro_timestamp
 
 log = get_logger(__name__)

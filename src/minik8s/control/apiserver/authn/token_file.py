@@ -12,8 +12,8 @@ import msgspec
 
 from minik8s.control.apiserver.authn.authentication_methods import VerifiedToken
 from minik8s.control.apiserver.request.users import User
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 
 log = get_logger(__name__)
 

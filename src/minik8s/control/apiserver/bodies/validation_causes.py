@@ -8,9 +8,7 @@ from typing import Any
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.api.validation_causes import (  # noqa: F401
-    duplicate,
-    forbidden,
+from minik8s.api.validation_causes import (
     format_field_value,
     invalid,
     new_cause,

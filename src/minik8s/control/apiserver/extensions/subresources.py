@@ -10,7 +10,7 @@ from minik8s.api import errors
 from minik8s.api.documents import Document
 from minik8s.api.encoding.go_format import format_go_value, go_type_name
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid
+from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.scale import SCALES, build_scale

@@ -12,8 +12,8 @@ from minik8s.api import errors
 from minik8s.api.query import QueryOptions
 from minik8s.api.request import JSON, Request
 from minik8s.api.syntax.go_values import INT64
+from minik8s.api.validation_causes import invalid, not_supported
 from minik8s.control.apiserver.bodies import decoding
-from minik8s.control.apiserver.bodies.validation_causes import invalid, not_supported
 from minik8s.control.apiserver.request.options import validate_dry_run
 
 # The finalizers by which the garbage collector handles the dependents of an object.

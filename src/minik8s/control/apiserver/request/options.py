@@ -5,14 +5,8 @@ from collections.abc import Sequence
 from minik8s.api import errors
 from minik8s.api.errors import Cause
 from minik8s.api.request import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, Request, media_type
-from minik8s.control.apiserver.bodies.validation_causes import (
-    forbidden,
-    invalid,
-    not_supported,
-    required,
-    too_long,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import forbidden, invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import too_long, validate_one_of
 
 MANAGER_LENGTH_MAX = 128
 _VALIDATIONS = ("", "Ignore", "Strict", "Warn")

@@ -11,12 +11,8 @@ from minik8s.api import apiregistration_v1
 from minik8s.api.documents import Document, find_condition
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors, path_segment_name_error
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    invalid,
-    required,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_one_of
 from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 

@@ -19,14 +19,8 @@ from minik8s.api.syntax.names import (
     dns_subdomain_errors,
     path_segment_name_error,
 )
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    duplicate_indices,
-    invalid,
-    required,
-    too_long,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import duplicate, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import duplicate_indices, too_long, validate_one_of
 from minik8s.control.apiserver.resource import Resource, default_empty_spec
 from minik8s.control.apiserver.rules.csr_status import (
     keep_approval_conditions,

@@ -7,7 +7,7 @@ from minik8s.api import rbac_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import path_segment_name_error
-from minik8s.control.apiserver.bodies.validation_causes import invalid, required
+from minik8s.api.validation_causes import invalid, required
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.policyrule import validate_rules

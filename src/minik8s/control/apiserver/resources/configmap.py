@@ -6,7 +6,8 @@ from minik8s.api import core_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import config_key_errors
-from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, forbidden, invalid, too_long
+from minik8s.api.validation_causes import forbidden, invalid
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, too_long
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 

@@ -6,7 +6,8 @@ Defines its validation and table columns.
 from minik8s.api import apps_v1
 from minik8s.api.documents import Document, controller_of
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import required, validate_immutable, validate_non_negative
+from minik8s.api.validation_causes import required
+from minik8s.control.apiserver.bodies.validation_causes import validate_immutable, validate_non_negative
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 

@@ -10,7 +10,8 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.cron_schedule import parse_schedule, parse_time_zone
 from minik8s.api.syntax.duration import format_time_since
-from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_non_negative, validate_one_of
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_non_negative, validate_one_of
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.jobspec import forbid_job_template_selector, validate_job_spec
 from minik8s.control.apiserver.rules.podtemplate import default_template

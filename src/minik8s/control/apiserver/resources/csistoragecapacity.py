@@ -5,7 +5,8 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, validate_immutable
+from minik8s.api.validation_causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_immutable
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.nodelabels import selector_warnings

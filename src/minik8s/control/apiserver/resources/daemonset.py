@@ -6,7 +6,8 @@ from minik8s.api import apps_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import format_labels
-from minik8s.control.apiserver.bodies.validation_causes import invalid, not_supported, required, validate_non_negative
+from minik8s.api.validation_causes import invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_non_negative
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_int_or_percent
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector

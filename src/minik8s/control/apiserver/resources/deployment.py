@@ -8,7 +8,8 @@ from typing import Any
 from minik8s.api import apps_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, not_supported, validate_non_negative
+from minik8s.api.validation_causes import forbidden, invalid, not_supported
+from minik8s.control.apiserver.bodies.validation_causes import validate_non_negative
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_int_or_percent
 from minik8s.control.apiserver.rules.podtemplate import default_template, validate_selector_unchanged, validate_workload

@@ -6,7 +6,7 @@ Defines its defaults, validation and table columns.
 from minik8s.api import resource_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid
+from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.resource import Resource, default_empty_spec
 from minik8s.control.apiserver.rules.deviceclaim import ITEMS_MAX, validate_configuration, validate_selectors
 from minik8s.control.apiserver.rules.devicenames import validate_unique_items

@@ -9,15 +9,14 @@ from minik8s.api import core_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
+from minik8s.api.validation_causes import invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
-    invalid,
-    required,
     validate_one_of,
     validate_port_number,
 )
 from minik8s.control.apiserver.resource import Resource
-from minik8s.control.apiserver.rules.container import PROTOCOLS
+from minik8s.control.apiserver.rules.containerport import PROTOCOLS
 from minik8s.control.apiserver.rules.endpoint_ip import special_ip_errors
 from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings, parse_address
 from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column

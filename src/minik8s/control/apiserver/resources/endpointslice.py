@@ -8,17 +8,15 @@ from minik8s.api import discovery_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors, label_value_errors
+from minik8s.api.validation_causes import duplicate, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
     errors_to_invalid_causes,
-    invalid,
-    required,
     too_many,
     validate_immutable,
     validate_one_of,
 )
 from minik8s.control.apiserver.resource import Resource
-from minik8s.control.apiserver.rules.container import PROTOCOLS
+from minik8s.control.apiserver.rules.containerport import PROTOCOLS
 from minik8s.control.apiserver.rules.endpoint_ip import special_ip_errors
 from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings, strict_address_errors
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column, join_with_limit

@@ -12,7 +12,8 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import format_time_since
 from minik8s.api.syntax.names import label_key_errors
-from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, required
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import NAME, Column
 

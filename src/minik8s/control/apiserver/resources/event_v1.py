@@ -6,7 +6,8 @@ Defines its validation and table columns.
 from minik8s.api import events_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_immutable
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_immutable
 from minik8s.control.apiserver.resource import Resource, VersionConversion
 from minik8s.control.apiserver.resources.event import EVENTS, INVOLVED, validate_event
 

@@ -9,14 +9,8 @@ from minik8s.api import flowcontrol_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    not_supported,
-    required,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import forbidden, invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_one_of
 from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.rules.conditions import validate_condition_types
 from minik8s.control.apiserver.rules.webhookrule import validate_wildcard_alone

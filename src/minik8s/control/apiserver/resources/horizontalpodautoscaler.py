@@ -9,7 +9,8 @@ from minik8s.api import autoscaling_v2
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required, validate_one_of
+from minik8s.api.validation_causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_one_of
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.autoscalermetrics import (
     has_invalid_object_api_version,

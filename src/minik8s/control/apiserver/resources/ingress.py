@@ -9,11 +9,9 @@ from minik8s.api import networking_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, port_name_errors, wildcard_dns_errors
+from minik8s.api.validation_causes import invalid, not_supported, required
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
-    invalid,
-    not_supported,
-    required,
     validate_port_number,
     validate_required_text,
 )

@@ -9,10 +9,9 @@ from minik8s.api import networking_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
+from minik8s.api.validation_causes import forbidden, required
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
-    forbidden,
-    required,
     too_long,
     validate_immutable,
     validate_one_of,

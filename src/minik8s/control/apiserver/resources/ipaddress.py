@@ -10,12 +10,8 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import format_object_age
 from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name_error
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    invalid,
-    required,
-    validate_immutable,
-)
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_immutable
 from minik8s.control.apiserver.resource import Resource, default_empty_spec
 from minik8s.control.apiserver.rules.clusterips import ip_family
 from minik8s.control.apiserver.rules.ip_addresses import parse_address, strict_address_errors

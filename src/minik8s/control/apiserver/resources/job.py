@@ -8,7 +8,8 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import human_duration, timestamp_to_epoch_s
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_immutable
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_immutable
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.jobspec import validate_job_spec
 from minik8s.control.apiserver.rules.jobstatus import validate_job_status

@@ -6,7 +6,8 @@ Defines its validation and table columns.
 from minik8s.api import coordination_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid, validate_non_negative
+from minik8s.api.validation_causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import validate_non_negative
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 

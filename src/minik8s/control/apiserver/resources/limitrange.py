@@ -8,13 +8,8 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
-)
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.resourcenames import (
     is_overcommit_allowed,

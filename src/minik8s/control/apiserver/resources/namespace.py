@@ -7,7 +7,7 @@ from minik8s.api import core_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_name_error
-from minik8s.control.apiserver.bodies.validation_causes import invalid
+from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.objectmeta import validate_finalizer
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column

@@ -10,11 +10,9 @@ from minik8s.api import networking_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import format_label_selector
+from minik8s.api.validation_causes import forbidden, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
     validate_one_of,
     validate_port_number,
 )

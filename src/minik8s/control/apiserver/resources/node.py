@@ -7,18 +7,12 @@ from minik8s.api.documents import Document, condition_status
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import UNKNOWN
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_one_of
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.ip_addresses import network_errors, network_warnings, parse_network
-from minik8s.control.apiserver.rules.podspec import EFFECTS
 from minik8s.control.apiserver.rules.resourcenames import validate_quantity
+from minik8s.control.apiserver.rules.toleration import EFFECTS
 from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 _ROLE_PREFIX = "node-role.kubernetes.io/"

@@ -11,12 +11,9 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
+from minik8s.api.validation_causes import forbidden, invalid, not_supported, required
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    not_supported,
-    required,
     validate_immutable,
     validate_one_of,
 )

@@ -10,7 +10,7 @@ from minik8s.api import core_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, not_supported
+from minik8s.api.validation_causes import forbidden, invalid, not_supported
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.access_modes import access_modes_cell
 from minik8s.control.apiserver.rules.claimspec import default_claim_spec, validate_claim_spec

@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.api import core_v1
 from minik8s.api.documents import FINAL_PHASES, Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden
+from minik8s.api.validation_causes import forbidden
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.affinity import merge_label_keys
 from minik8s.control.apiserver.rules.ephemeralcontainers import validate_ephemeral_create

@@ -8,7 +8,8 @@ from typing import Any
 from minik8s.api import policy_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid, validate_one_of
+from minik8s.api.validation_causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import validate_one_of
 from minik8s.control.apiserver.resource import Resource, default_empty_spec
 from minik8s.control.apiserver.rules.conditions import validate_conditions
 from minik8s.control.apiserver.rules.int_or_percent import validate_int_or_percent

@@ -5,7 +5,8 @@ from typing import Any
 from minik8s.api import scheduling_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, required, validate_immutable, validate_one_of
+from minik8s.api.validation_causes import forbidden, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_immutable, validate_one_of
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 

@@ -9,7 +9,8 @@ from typing import Any
 from minik8s.api import flowcontrol_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required, validate_one_of
+from minik8s.api.validation_causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_one_of
 from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.rules.conditions import validate_condition_types
 from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column

@@ -3,7 +3,8 @@
 from minik8s.api import core_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_non_negative
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_non_negative
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.replicaset import COLUMNS, PARTS, replica_table_cells
 from minik8s.control.apiserver.rules.podtemplate import (

@@ -9,10 +9,8 @@ from typing import Any
 from minik8s.api import resource_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
+from minik8s.api.validation_causes import forbidden, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    forbidden,
-    invalid,
-    required,
     validate_immutable,
     validate_immutable_spec,
     validate_one_of,

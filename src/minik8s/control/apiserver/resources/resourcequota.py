@@ -8,7 +8,7 @@ from typing import Any
 from minik8s.api import core_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid, required
+from minik8s.api.validation_causes import invalid, required
 from minik8s.control.apiserver.resource import Resource, default_empty_spec
 from minik8s.control.apiserver.rules.resourcenames import (
     is_quota_resource,

@@ -9,7 +9,8 @@ from typing import Any
 from minik8s.api import resource_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_immutable
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_immutable
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.affinity import validate_node_selector
 from minik8s.control.apiserver.rules.devicenames import validate_driver_name, validate_pool_name, validate_unique_items

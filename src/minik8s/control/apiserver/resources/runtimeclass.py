@@ -4,11 +4,8 @@ from minik8s.api import node_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    validate_immutable,
-    validate_required_text,
-)
+from minik8s.api.validation_causes import duplicate
+from minik8s.control.apiserver.bodies.validation_causes import validate_immutable, validate_required_text
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.nodelabels import DEPRECATED
 from minik8s.control.apiserver.rules.objectmeta import validate_labels

@@ -9,14 +9,8 @@ from minik8s.api import core_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import config_key_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
-    too_long,
-    validate_immutable,
-)
+from minik8s.api.validation_causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, too_long, validate_immutable
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 from minik8s.kit.crypto.keypair import key_pair_error

@@ -10,7 +10,7 @@ from minik8s.api import core_v1
 from minik8s.api.documents import Document
 from minik8s.api.syntax.duration import UNKNOWN
 from minik8s.api.syntax.names import dns_label_name_error
-from minik8s.control.apiserver.bodies.validation_causes import invalid
+from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.resource import ClusterUniqueValue, Resource
 from minik8s.control.apiserver.resources.ipaddress import IPADDRESSES, ip_address_for_service
 from minik8s.control.apiserver.rules.clusterips import cluster_ips

@@ -8,12 +8,8 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_net
 from minik8s.api import networking_v1
 from minik8s.api.documents import Document, condition_status
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    invalid,
-    required,
-    validate_immutable,
-)
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_immutable
 from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource, default_empty_spec
 from minik8s.control.apiserver.rules.ip_addresses import parse_network, strict_network_errors
 from minik8s.control.apiserver.rules.status import accept_any_status

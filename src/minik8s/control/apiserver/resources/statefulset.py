@@ -10,10 +10,9 @@ from minik8s.api import apps_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_label_name_error
+from minik8s.api.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
-    forbidden,
-    invalid,
     validate_non_negative,
     validate_one_of,
 )

@@ -8,11 +8,9 @@ from minik8s.api import storage_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
+from minik8s.api.validation_causes import duplicate, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
     errors_to_invalid_causes,
-    invalid,
-    required,
     too_long,
     validate_immutable,
     validate_one_of,

@@ -9,12 +9,10 @@ from minik8s.api import admissionregistration_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
+from minik8s.api.validation_causes import duplicate, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
     duplicate_indices,
     errors_to_invalid_causes,
-    invalid,
-    required,
     validate_one_of,
 )
 from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource

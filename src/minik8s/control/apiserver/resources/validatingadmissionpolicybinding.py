@@ -6,13 +6,8 @@ Defines its defaults, validation and table columns.
 from minik8s.api import admissionregistration_v1
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    duplicate_indices,
-    invalid,
-    required,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import duplicate, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import duplicate_indices, validate_one_of
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.admission_policy_spec import BINDING_COLUMNS, default_binding, validate_binding
 

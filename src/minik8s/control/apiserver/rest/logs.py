@@ -13,7 +13,7 @@ from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.query import QueryOptions
 from minik8s.api.request import Request
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
+from minik8s.api.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.handler import UserRequestHandler
 from minik8s.control.apiserver.streams.kubelet_lookup import (
     CONNECT_TIMEOUT_S,

@@ -1,7 +1,8 @@
 """Access modes of volumes: validation and table column."""
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, validate_one_of
+from minik8s.api.validation_causes import forbidden
+from minik8s.control.apiserver.bodies.validation_causes import validate_one_of
 
 ACCESS_MODES = {"ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX", "ReadWriteOncePod": "RWOP"}
 VOLUME_MODES = ("Block", "Filesystem")

@@ -12,12 +12,9 @@ from minik8s.api.syntax.names import (
     parse_api_group,
     path_segment_name_error,
 )
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
     duplicate_indices,
-    forbidden,
-    invalid,
-    required,
     validate_one_of,
     validate_required_text,
 )

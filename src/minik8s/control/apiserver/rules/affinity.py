@@ -5,14 +5,8 @@ from collections import Counter
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors, label_value_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_one_of
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

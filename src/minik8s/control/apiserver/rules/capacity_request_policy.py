@@ -6,7 +6,8 @@ from typing import Any
 
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.quantity import format_quantity, notation_of, parse
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required, too_many
+from minik8s.api.validation_causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import too_many
 from minik8s.control.apiserver.rules.devicenames import validate_unique_keys
 
 _VALUES_MAX = 10

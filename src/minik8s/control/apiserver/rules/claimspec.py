@@ -4,12 +4,8 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    invalid,
-    required,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_one_of
 from minik8s.control.apiserver.rules.access_modes import VOLUME_MODES, validate_access_modes
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 

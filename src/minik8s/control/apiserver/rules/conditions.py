@@ -6,14 +6,8 @@ from collections.abc import Sequence
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    errors_to_invalid_causes,
-    invalid,
-    required,
-    too_long,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import duplicate, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, too_long, validate_one_of
 
 STATUSES = ("False", "True", "Unknown")
 _REASON = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?"

@@ -7,19 +7,16 @@ from collections.abc import Sequence
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import required
+from minik8s.api.validation_causes import required
 from minik8s.control.apiserver.rules.container_env import default_env
-from minik8s.control.apiserver.rules.container_roles import validate_image as validate_image
 from minik8s.control.apiserver.rules.container_roles import (
     validate_init_list,
     validate_regular_list,
 )
-from minik8s.control.apiserver.rules.containerport import PROTOCOLS as PROTOCOLS
 from minik8s.control.apiserver.rules.containerport import validate_host_ports
 from minik8s.control.apiserver.rules.image_pull_policy import default_pull_policy
 from minik8s.control.apiserver.rules.podcontext import ContainerValidationContext
 from minik8s.control.apiserver.rules.probe import HOOKS, PROBES, default_probe, set_probe_handler_defaults
-from minik8s.control.apiserver.rules.resource_requirements import validate_resources as validate_resources
 
 
 def default_container(container: Document) -> None:

@@ -12,12 +12,10 @@ from minik8s.api.syntax.names import (
     env_name_errors,
     label_key_errors,
 )
+from minik8s.api.validation_causes import invalid, not_supported, required
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
-    invalid,
     not_found,
-    not_supported,
-    required,
     validate_required_text,
 )
 from minik8s.control.apiserver.rules.podcontext import each_container

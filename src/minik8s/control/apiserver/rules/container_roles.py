@@ -8,15 +8,8 @@ from collections.abc import Sequence
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    forbidden,
-    invalid,
-    not_found,
-    required,
-    validate_one_of,
-    validate_required_text,
-)
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import not_found, validate_one_of, validate_required_text
 from minik8s.control.apiserver.rules.container_env import validate_env, validate_env_from
 from minik8s.control.apiserver.rules.containerport import validate_host_ports, validate_ports
 from minik8s.control.apiserver.rules.podcontext import ContainerValidationContext, is_sidecar

@@ -5,11 +5,9 @@ from collections.abc import Iterator, Sequence
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import port_name_errors
+from minik8s.api.validation_causes import duplicate, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
     errors_to_invalid_causes,
-    invalid,
-    required,
     validate_one_of,
     validate_port_number,
 )

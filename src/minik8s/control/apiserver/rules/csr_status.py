@@ -11,14 +11,8 @@ from collections.abc import Sequence
 from minik8s.api.conditions import transition_time
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    duplicate_indices,
-    forbidden,
-    invalid,
-    required,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import duplicate_indices, validate_one_of
 from minik8s.control.apiserver.rules.conditions import STATUSES
 
 _VERDICTS = ("Approved", "Denied")

@@ -6,10 +6,9 @@ from functools import partial
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors, label_value_errors
+from minik8s.api.validation_causes import invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
-    invalid,
-    required,
     too_long,
     validate_one_of,
     validate_required_text,

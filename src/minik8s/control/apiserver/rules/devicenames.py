@@ -5,12 +5,10 @@ from typing import TypeVar
 
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import c_identifier_errors, dns_label_errors, dns_subdomain_errors, label_key_errors
+from minik8s.api.validation_causes import duplicate, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
     duplicate_indices,
     errors_to_invalid_causes,
-    invalid,
-    required,
     too_long,
     too_many,
 )

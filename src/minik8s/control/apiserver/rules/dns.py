@@ -3,13 +3,8 @@
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, search_domain_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
-    too_long,
-)
+from minik8s.api.validation_causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, too_long
 from minik8s.control.apiserver.rules.ip_addresses import address_errors
 
 # The limits of Linux's resolver.

@@ -4,7 +4,8 @@ import re
 
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid
+from minik8s.api.validation_causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes
 
 _PATH = r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"
 

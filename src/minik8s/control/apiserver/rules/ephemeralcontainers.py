@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden
+from minik8s.api.validation_causes import forbidden
 from minik8s.control.apiserver.rules.container import default_container
 from minik8s.control.apiserver.rules.container_roles import validate_ephemeral_list
 from minik8s.control.apiserver.rules.podcontext import MIRROR, ContainerValidationContext

@@ -3,7 +3,8 @@
 import re
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid, validate_non_negative
+from minik8s.api.validation_causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import validate_non_negative
 
 _PERCENT_WRONG = (
     "a valid percent string must be a numeric string followed by an ending '%' "

@@ -5,13 +5,11 @@ from collections.abc import Sequence
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
+from minik8s.api.validation_causes import duplicate, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
     duplicate_indices,
     errors_to_invalid_causes,
     inconsistent_field,
-    invalid,
-    required,
     too_long,
     too_many,
     validate_non_negative,

@@ -2,14 +2,8 @@
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import (
-    invalid,
-    not_supported,
-    required,
-    too_long,
-    validate_non_negative,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import too_long, validate_non_negative, validate_one_of
 from minik8s.control.apiserver.rules.domain_prefixed_path import validate_domain_path
 from minik8s.control.apiserver.rules.jobpolicies import validate_failure_policy, validate_success_policy
 from minik8s.control.apiserver.rules.podtemplate import validate_template

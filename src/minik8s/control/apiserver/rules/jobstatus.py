@@ -6,7 +6,8 @@ spec never blocks the next update by the controller.
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import duplicate, inconsistent_field, invalid, required
+from minik8s.api.validation_causes import duplicate, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import inconsistent_field
 from minik8s.control.apiserver.rules.jobindexes import count_indexes, first_common_index
 from minik8s.control.apiserver.rules.replicastatus import validate_counts
 

@@ -3,7 +3,8 @@
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
-from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, forbidden, invalid, required
+from minik8s.api.validation_causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes
 from minik8s.control.apiserver.rules.objectmeta import validate_labels
 
 

@@ -3,7 +3,8 @@
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name_error
-from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, required
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes
 
 
 def validate_reference(reference: Document, path: str) -> list[Cause]:

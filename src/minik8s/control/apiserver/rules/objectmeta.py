@@ -6,7 +6,8 @@ Labels and annotations of pod templates follow the same rules, so functions take
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
-from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, forbidden, invalid, too_long
+from minik8s.api.validation_causes import forbidden, invalid
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, too_long
 
 ANNOTATIONS_BYTES_MAX = 256 * 1024
 STANDARD_FINALIZERS = frozenset({"kubernetes", "orphan", "foregroundDeletion"})

@@ -7,13 +7,8 @@ which mostly exist because these have no namespace in which to look up Secrets.
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
-    validate_required_text,
-)
+from minik8s.api.validation_causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_required_text
 from minik8s.control.apiserver.rules.storagesource import validate_csi_driver_name
 from minik8s.control.apiserver.rules.volumesource import validate_source
 

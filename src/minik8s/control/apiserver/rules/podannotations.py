@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
+from minik8s.api.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.rules.podcontext import MIRROR, each_container
 from minik8s.control.apiserver.rules.relative_paths import validate_descending_path
 from minik8s.control.apiserver.rules.securitycontext import validate_apparmor

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
+from minik8s.api.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.rules.podcontext import MIRROR, is_sidecar
 from minik8s.control.apiserver.rules.poddefaults import default_pod
 from minik8s.control.apiserver.rules.qos import qos_class

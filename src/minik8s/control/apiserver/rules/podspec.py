@@ -10,23 +10,16 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
 from minik8s.api.syntax.quantity import parse
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
     duplicate_indices,
     errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
     validate_one_of,
 )
 from minik8s.control.apiserver.rules.affinity import validate_affinity, validate_topology_spread
-from minik8s.control.apiserver.rules.container import (
-    default_container,
-    validate_containers,
-    validate_image,
-    validate_init_containers,
-)
+from minik8s.control.apiserver.rules.container import default_container, validate_containers, validate_init_containers
 from minik8s.control.apiserver.rules.container_env import validate_env_file_volumes
+from minik8s.control.apiserver.rules.container_roles import validate_image
 from minik8s.control.apiserver.rules.containerport import validate_host_network_ports
 from minik8s.control.apiserver.rules.dns import validate_dns, validate_host_aliases, validate_hostname_override
 from minik8s.control.apiserver.rules.ephemeralcontainers import validate_ephemeral_containers
@@ -35,8 +28,7 @@ from minik8s.control.apiserver.rules.podcontext import ContainerValidationContex
 from minik8s.control.apiserver.rules.resource_requirements import validate_pod_level_resources, validate_resources
 from minik8s.control.apiserver.rules.resourcenames import HUGE_PAGES
 from minik8s.control.apiserver.rules.securitycontext import validate_host_users_conflicts, validate_pod_security
-from minik8s.control.apiserver.rules.toleration import EFFECTS as EFFECTS
-from minik8s.control.apiserver.rules.toleration import validate_tolerations as validate_tolerations
+from minik8s.control.apiserver.rules.toleration import validate_tolerations
 from minik8s.control.apiserver.rules.volume import default_volume, validate_volumes
 from minik8s.control.apiserver.rules.windowsoptions import validate_host_processes, validate_os
 from minik8s.kit.data.document_result_cache import DocumentResultCache

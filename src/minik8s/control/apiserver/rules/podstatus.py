@@ -6,12 +6,9 @@ from ipaddress import ip_address
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
     errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
     too_long,
     validate_immutable,
     validate_one_of,

@@ -5,15 +5,8 @@ from functools import partial
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.api.validation_causes import validate_until_cause_limit
-from minik8s.control.apiserver.bodies.validation_causes import (
-    forbidden,
-    invalid,
-    not_supported,
-    required,
-    validate_immutable,
-    validate_non_negative,
-)
+from minik8s.api.validation_causes import forbidden, invalid, not_supported, required, validate_until_cause_limit
+from minik8s.control.apiserver.bodies.validation_causes import validate_immutable, validate_non_negative
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.objectmeta import validate_annotations, validate_labels
 from minik8s.control.apiserver.rules.podannotations import (

@@ -5,8 +5,9 @@ from typing import Any
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required
-from minik8s.control.apiserver.rules.container import default_container, validate_image
+from minik8s.api.validation_causes import forbidden, invalid, required
+from minik8s.control.apiserver.rules.container import default_container
+from minik8s.control.apiserver.rules.container_roles import validate_image
 from minik8s.control.apiserver.rules.podannotations import validate_annotation_changes
 from minik8s.kit.data.json_tree import deep_copy
 

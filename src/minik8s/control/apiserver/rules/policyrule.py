@@ -5,12 +5,8 @@ from collections.abc import Callable
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name_error
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    invalid,
-    not_supported,
-    required,
-)
+from minik8s.api.validation_causes import invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 GROUP = "rbac.authorization.k8s.io"

@@ -6,11 +6,9 @@ from typing import Any
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import port_name_errors
+from minik8s.api.validation_causes import forbidden, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
     validate_non_negative,
     validate_one_of,
     validate_port_number,

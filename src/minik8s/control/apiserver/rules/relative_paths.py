@@ -1,7 +1,7 @@
 """Validation of relative file paths, such as subPath: they must not be absolute or contain `..`."""
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid
+from minik8s.api.validation_causes import invalid
 
 
 def has_dot_dot_segment(text: str) -> bool:

@@ -4,7 +4,8 @@ from collections.abc import Callable, Sequence
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid, validate_non_negative
+from minik8s.api.validation_causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import validate_non_negative
 
 
 def validate_counts(status: Document, counts: Sequence[str]) -> list[Cause]:

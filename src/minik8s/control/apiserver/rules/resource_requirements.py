@@ -7,14 +7,8 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.api.syntax.quantity import integer_value, parse
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    not_found,
-    required,
-)
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, not_found
 from minik8s.control.apiserver.rules.resourcenames import (
     COMPUTE,
     HUGE_PAGES,

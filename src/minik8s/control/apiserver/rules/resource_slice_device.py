@@ -8,11 +8,9 @@ from typing import Any
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors, label_value_errors
+from minik8s.api.validation_causes import forbidden, invalid, required
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
     too_long,
     too_many,
     validate_one_of,

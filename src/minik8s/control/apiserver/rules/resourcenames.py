@@ -6,7 +6,8 @@ A name without a domain must be a standard resource. One with a domain is an ext
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, not_supported
+from minik8s.api.validation_causes import invalid, not_supported
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes
 
 HUGE_PAGES = "hugepages-"
 COMPUTE = ("cpu", "memory")

@@ -4,14 +4,8 @@ from typing import Any
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    invalid,
-    not_supported,
-    required,
-    too_many,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import duplicate, invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import too_many, validate_one_of
 from minik8s.control.apiserver.rules.podcontext import is_sidecar
 
 _POLICIES = ("Always", "Never", "OnFailure")

@@ -5,15 +5,8 @@ import re
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.nodes.sysctls import kernel_namespace
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    forbidden,
-    invalid,
-    not_supported,
-    required,
-    too_long,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import too_long, validate_one_of
 from minik8s.control.apiserver.rules.podcontext import each_container
 from minik8s.control.apiserver.rules.relative_paths import validate_descending_path
 from minik8s.control.apiserver.rules.windowsoptions import validate_windows_options

@@ -5,15 +5,13 @@ from typing import Any
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, label_key_errors
+from minik8s.api.validation_causes import duplicate, forbidden, required
 from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
     errors_to_invalid_causes,
-    forbidden,
-    required,
     validate_one_of,
     validate_port_number,
 )
-from minik8s.control.apiserver.rules.container import PROTOCOLS
+from minik8s.control.apiserver.rules.containerport import PROTOCOLS
 from minik8s.control.apiserver.rules.probe import validate_port_reference
 
 

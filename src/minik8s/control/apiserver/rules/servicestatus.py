@@ -6,12 +6,8 @@ It has the addresses of the load balancer. An Ingress has the same fields, excep
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import forbidden, invalid
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_one_of
 from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings, parse_address
 
 _PATH = "status.loadBalancer.ingress"

@@ -10,14 +10,8 @@ from typing import Any
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    invalid,
-    not_supported,
-    required,
-    too_long,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, too_long, validate_one_of
 from minik8s.control.apiserver.rules.relative_paths import validate_descending_path
 
 _DEFAULTS: Mapping[str, Mapping[str, Any]] = {

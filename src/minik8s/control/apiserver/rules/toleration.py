@@ -5,12 +5,8 @@ from collections.abc import Sequence
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    invalid,
-    not_supported,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import invalid, not_supported
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_one_of
 
 # In the order of upstream's error message.
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")

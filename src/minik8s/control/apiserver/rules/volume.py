@@ -5,14 +5,8 @@ from collections.abc import Sequence
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    required,
-    validate_required_text,
-)
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, validate_required_text
 from minik8s.control.apiserver.rules.claimspec import default_claim_spec, validate_claim_spec
 from minik8s.control.apiserver.rules.container_env import default_downward_api_refs
 from minik8s.control.apiserver.rules.image_pull_policy import default_pull_policy

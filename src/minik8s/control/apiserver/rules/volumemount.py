@@ -4,7 +4,8 @@ from collections.abc import Sequence
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, not_found, required, validate_one_of
+from minik8s.api.validation_causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import not_found, validate_one_of
 from minik8s.control.apiserver.rules.podcontext import ContainerValidationContext
 from minik8s.control.apiserver.rules.relative_paths import has_dot_dot_segment, validate_descending_path
 

@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required, validate_one_of
+from minik8s.api.validation_causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_one_of
 from minik8s.control.apiserver.rules.container_env import validate_field_ref, validate_resource_field_ref
 from minik8s.control.apiserver.rules.relative_paths import validate_no_dot_dot_segment, validate_volume_file_path
 from minik8s.control.apiserver.rules.storagesource import validate_storage_source

@@ -7,12 +7,8 @@ from urllib.parse import urlsplit
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate_indices,
-    errors_to_invalid_causes,
-    invalid,
-    required,
-)
+from minik8s.api.validation_causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import duplicate_indices, errors_to_invalid_causes
 from minik8s.kit.crypto.tls import context_trusting_ca
 
 _FORMAT_HINT = "; desired format: https://host[/path]"

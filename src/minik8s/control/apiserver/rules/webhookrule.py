@@ -3,14 +3,8 @@
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    invalid,
-    required,
-    too_many,
-    validate_one_of,
-    validate_required_text,
-)
+from minik8s.api.validation_causes import duplicate, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import too_many, validate_one_of, validate_required_text
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.webhookclient import validate_client_config, validate_review_versions
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column

@@ -6,13 +6,8 @@ from collections.abc import Iterator
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    errors_to_invalid_causes,
-    forbidden,
-    invalid,
-    not_supported,
-    required,
-)
+from minik8s.api.validation_causes import forbidden, invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes
 from minik8s.control.apiserver.rules.podcontext import each_container
 
 _SYSTEMS = ("linux", "windows")

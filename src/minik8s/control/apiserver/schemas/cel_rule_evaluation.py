@@ -13,8 +13,8 @@ from typing import Any
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, required
 from minik8s.control.apiserver import cel
-from minik8s.control.apiserver.bodies.validation_causes import duplicate, forbidden, invalid, required
 from minik8s.control.apiserver.cel.errors import CelError, CostBudget, CostExceeded
 from minik8s.control.apiserver.cel.values import NONE, Optional
 from minik8s.control.apiserver.schemas import field_paths

@@ -8,7 +8,7 @@ from copy import deepcopy
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid
+from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, CelError, CostBudget
 from minik8s.control.apiserver.schemas.cel_rule_evaluation import compile_rules, evaluate_rules
 from minik8s.control.apiserver.schemas.embedded_objects import embedded_object_errors, find_embedded_objects

@@ -13,15 +13,8 @@ from urllib.parse import urlsplit
 from minik8s.api.documents import Document, is_condition_true
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    forbidden,
-    invalid,
-    not_supported,
-    required,
-    too_many,
-    validate_immutable,
-)
+from minik8s.api.validation_causes import duplicate, forbidden, invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import too_many, validate_immutable
 from minik8s.control.apiserver.rules.webhookclient import (
     validate_ca_bundle,
     validate_client_config,

@@ -14,7 +14,7 @@ from minik8s.api.syntax.names import (
     parse_api_group,
     path_segment_name_error,
 )
-from minik8s.control.apiserver.bodies.validation_causes import invalid, required
+from minik8s.api.validation_causes import invalid, required
 from minik8s.control.apiserver.rules.objectmeta import validate_metadata
 from minik8s.control.apiserver.schemas.structural import SchemaNode
 from minik8s.kit.data.json_tree import is_same_json

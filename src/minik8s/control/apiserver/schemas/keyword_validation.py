@@ -9,14 +9,8 @@ from typing import Any
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import (
-    forbidden,
-    format_field_value,
-    invalid,
-    new_cause,
-    required,
-    validate_one_of,
-)
+from minik8s.api.validation_causes import forbidden, format_field_value, invalid, new_cause, required
+from minik8s.control.apiserver.bodies.validation_causes import validate_one_of
 from minik8s.control.apiserver.schemas.field_paths import InvalidFieldPath, resolve_field_path
 from minik8s.control.apiserver.schemas.schema_encoding import has_keyword
 from minik8s.control.apiserver.schemas.subschemas import (

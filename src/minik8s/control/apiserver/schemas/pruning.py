@@ -14,6 +14,7 @@ from lightkube.models.meta_v1 import ObjectMeta
 from minik8s.api.documents import Document
 from minik8s.api.encoding.duplicate_keys import REPORTED_MAX, ObjectWithDuplicateKeys
 from minik8s.api.encoding.go_numbers import convert_number
+from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.bodies.strict_decoding import (
     Place,
     StrictDecodingErrors,
@@ -21,7 +22,6 @@ from minik8s.control.apiserver.bodies.strict_decoding import (
     conforms_to_model,
     format_place,
 )
-from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.schemas.custom_object import CustomObject
 from minik8s.control.apiserver.schemas.structural import OBJECT_META, SchemaNode
 

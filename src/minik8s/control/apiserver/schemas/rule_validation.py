@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, new_cause
+from minik8s.api.validation_causes import forbidden, invalid, new_cause
 from minik8s.control.apiserver.cel.checker import CheckedExpression, check_expression
 from minik8s.control.apiserver.cel.cost_estimation import estimate_max_cost
 from minik8s.control.apiserver.cel.cost_ranges import UNBOUNDED

@@ -9,7 +9,7 @@ from typing import Any
 from minik8s.api.documents import Document
 from minik8s.api.encoding.limits import exceeds_max_depth
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
+from minik8s.api.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.schemas.default_validation import default_errors
 from minik8s.control.apiserver.schemas.internal_version import schema_for_error_message
 from minik8s.control.apiserver.schemas.keyword_validation import is_foreign, keyword_errors

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required
+from minik8s.api.validation_causes import forbidden, invalid, required
 from minik8s.control.apiserver.schemas.patterns import compile_pattern
 from minik8s.control.apiserver.schemas.schema_encoding import has_keyword
 from minik8s.control.apiserver.schemas.subschemas import (

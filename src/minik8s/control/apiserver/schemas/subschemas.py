@@ -10,7 +10,7 @@ from typing import Any
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid, required
+from minik8s.api.validation_causes import invalid, required
 from minik8s.control.apiserver.schemas.schema_encoding import has_keyword
 from minik8s.control.apiserver.schemas.structural import OBJECT_META
 

@@ -16,14 +16,8 @@ from msgspec.structs import replace
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.go_values import go_quote
-from minik8s.control.apiserver.bodies.validation_causes import (
-    duplicate,
-    invalid,
-    not_supported,
-    required,
-    too_long,
-    too_many,
-)
+from minik8s.api.validation_causes import duplicate, invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import too_long, too_many
 from minik8s.control.apiserver.schemas.formats import has_format, is_known_format
 from minik8s.control.apiserver.schemas.number_validation import add_number_errors, as_go_number, is_whole_number
 from minik8s.control.apiserver.schemas.patterns import compile_pattern

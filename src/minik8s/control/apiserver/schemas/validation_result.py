@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import invalid
+from minik8s.api.validation_causes import invalid
 
 
 class ValidationResult:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.kit.crypto.tls import write_private_file
+from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.kit.process.log import get_logger
 from minik8s.wire.etcd import rpc_pb2 as rpc
 

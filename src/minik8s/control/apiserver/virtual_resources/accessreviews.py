@@ -13,8 +13,8 @@ from minik8s.api import errors
 from minik8s.api import rbac_rules as rules
 from minik8s.api.documents import Document
 from minik8s.api.request import Response
+from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.authz.chain import AuthorizerChain
-from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.authorization import Attributes, Decision
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.virtual_resources.request_objects import decode_request_object

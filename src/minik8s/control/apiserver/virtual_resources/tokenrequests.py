@@ -13,13 +13,13 @@ from minik8s.api import errors
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Response
+from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.admission.node_restriction import check_token_request
 from minik8s.control.apiserver.authn.service_account_tokens import (
     ObjectGetter,
     ServiceAccountTokenConfig,
     bound_token_claims,
 )
-from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.authorization import Authorizer
 from minik8s.control.apiserver.resources.tokenrequest import TOKENREQUESTS
 from minik8s.control.apiserver.virtual_resources.request_objects import decode_request_object

@@ -9,7 +9,8 @@ import random
 from minik8s.api import errors
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.validation_causes import duplicate_indices, invalid
+from minik8s.api.validation_causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import duplicate_indices
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.objectmeta import validate_metadata
 from minik8s.control.apiserver.storage.stored_object import object_key

@@ -14,7 +14,8 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.conditions import set_condition
 from minik8s.api.documents import Document
-from minik8s.control.apiserver.bodies.validation_causes import required, validate_one_of
+from minik8s.api.validation_causes import required
+from minik8s.control.apiserver.bodies.validation_causes import validate_one_of
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
 from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.resources.namespace import NAME_LABEL

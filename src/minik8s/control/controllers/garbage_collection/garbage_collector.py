@@ -35,7 +35,6 @@ from minik8s.client.unstructured import PartialObject, list_metadata
 from minik8s.client.victims import Victim
 from minik8s.control.controllers.garbage_collection.object_graph import Dependents, ObjectGraph
 from minik8s.control.controllers.garbage_collection.owner_states import UNSERVED, OwnerStates
-from minik8s.control.controllers.garbage_collection.ownership import ABSENT as ABSENT
 from minik8s.control.controllers.garbage_collection.ownership import (
     FOREGROUND,
     ORPHAN,

@@ -8,8 +8,8 @@ import ssl
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 
 from minik8s.kit.net.bytestream import enable_tcp_keepalive
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.listener import close_servers
-from minik8s.kit.process.run import StartError
 from minik8s.node.ingress.http.connection import IDLE_S, IdleClosingConnection
 from minik8s.node.ingress.http.exchange import ClientConnection, Serve
 from minik8s.node.ingress.reverse_proxy.certificates import SERVER_NAME

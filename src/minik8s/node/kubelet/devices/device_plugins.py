@@ -22,8 +22,8 @@ from minik8s.api.compute_resources import extended_resources, resource_lists
 from minik8s.api.core_v1 import Container, Pod
 from minik8s.api.documents import Document
 from minik8s.api.syntax import quantity
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.protobuf_calls import (
     ProtobufServiceClient,

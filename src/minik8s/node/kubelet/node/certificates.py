@@ -13,8 +13,8 @@ from cryptography import x509
 from minik8s.api.errors import StatusError
 from minik8s.client.certificates import CertificateRefusedError, CertificateSpec, request_certificate
 from minik8s.client.client import Client
-from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, clock_without_offset
 

@@ -20,8 +20,8 @@ from minik8s.api.core_v1 import Pod
 from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.query import QueryOptions, RequestQuery
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.logs.pod_logs import LogOptions, stream_log, stream_simulated_log
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError

@@ -12,9 +12,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from minik8s.kit.machine.facts import collect_user_facts
 from minik8s.kit.machine.namespaces_remedy import namespaces_remedy
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.python_command import BARE_PYTHON
-from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines import recursive_readonly
 from minik8s.node.runtime.engines.confined import system_calls

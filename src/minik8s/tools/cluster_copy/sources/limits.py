@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from minik8s.cluster.directory.cluster import NODES_PER_PROCESS
+from minik8s.cluster.directory.record import NODES_PER_PROCESS
 from minik8s.tools.cluster_copy.errors import CopyError
 
 _MIB = 1024**2

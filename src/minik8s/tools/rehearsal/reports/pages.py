@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.testing.cluster_handle import ClusterHandle
 from minik8s.tools.harness.pages import numbered_page, write_finding_page
 from minik8s.tools.rehearsal.reports.text import RepeatCommand, format_finding, format_report, summary_lines

@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.faults import fault_log
 from minik8s.testing.fault_injection import FaultInjection
 from minik8s.tools.harness.pages import numbered_page, write_finding_page

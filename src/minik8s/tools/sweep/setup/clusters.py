@@ -6,7 +6,7 @@ from functools import partial
 
 from minik8s.cluster.clients.api import API_FAILURES
 from minik8s.cluster.clients.store_members import StoreCallError
-from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.fault_injection import FaultInjection, Fork
 from minik8s.testing.snapshots import ClusterSnapshot

@@ -24,8 +24,8 @@ from msgspec.structs import replace
 from minik8s.kit.linux import kernel
 from minik8s.kit.linux.search_paths import TOOL_PATH
 from minik8s.kit.machine.cgroups import describe_limits_without_cgroups, read_cgroup_facts
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines import recursive_readonly, shim, uncancellable_threads, unenforced_security
 from minik8s.node.runtime.engines.engine import (

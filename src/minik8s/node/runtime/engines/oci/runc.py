@@ -9,7 +9,7 @@ from typing import Any
 
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.kit.linux.search_paths import TOOL_PATH
-from minik8s.kit.process.run import StartError
+from minik8s.kit.process.errors import StartError
 from minik8s.node.runtime.errors import operation_failed
 
 CALL_TIMEOUT_S = 60.0
