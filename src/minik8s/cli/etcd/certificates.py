@@ -11,6 +11,7 @@ import msgspec
 from minik8s.cli.etcd.settings import FlagValues
 from minik8s.kit.crypto import tls
 from minik8s.kit.crypto.tls_policy import TlsPolicy
+from minik8s.kit.linux.durable_files import write_private_file
 from minik8s.kit.process.log import get_logger
 from minik8s.store.initial_cluster import parse_url
 
@@ -100,8 +101,8 @@ def _generate_key_pair(data_dir: Path, side: str, hosts: Sequence[str], *, years
     folder = data_dir / "fixtures" / side
     identity = tls.CertificateAuthority(folder).issue(side, user="etcd", hosts=hosts, days=365 * years)
     certificate, key, authority = identity.read()
-    tls.write_private_file(folder / "key.pem", key)
-    tls.write_private_file(folder / "cert.pem", certificate + authority)
+    write_private_file(folder / "key.pem", key)
+    write_private_file(folder / "cert.pem", certificate + authority)
     return folder / "cert.pem", folder / "key.pem"
 
 

@@ -17,6 +17,7 @@ from minik8s.cli.options.component import raise_open_files_limit
 from minik8s.cli.store import tune_garbage_collector
 from minik8s.kit.data import ids
 from minik8s.kit.process import run
+from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.member import Config, Member
@@ -40,7 +41,7 @@ def serve(settings: EtcdSettings, listeners: Mapping[str, socket.socket]) -> int
         if listeners:
             config = msgspec.structs.replace(config, listen_client_urls=list(listeners), client_listeners=listeners)
         member = _AnnouncedMember(config, os.environ.get("NOTIFY_SOCKET", ""))
-    except (ValueError, run.StartError, click.UsageError) as error:
+    except (ValueError, StartError, click.UsageError) as error:
         sys.exit(f"etcd: {error}")
     raise_open_files_limit()  # as every Go program does
     tune_garbage_collector()

@@ -11,13 +11,13 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api import kinds
+from minik8s.api import kinds, validation_causes
 from minik8s.api.documents import Document
 from minik8s.api.encoding import json_text
 from minik8s.api.encoding.limits import DEPTH_MAX, NestedTooDeeply, depth_of
 from minik8s.api.errors import StatusError, bad_request, invalid
 from minik8s.api.request import media_type
-from minik8s.control.apiserver.bodies import null_handling, stored_values, validation_causes
+from minik8s.control.apiserver.bodies import null_handling, stored_values
 from minik8s.control.apiserver.bodies.normalization import canonicalize
 from minik8s.control.apiserver.bodies.strict_decoding import (
     StrictDecodingErrors,
