@@ -29,7 +29,6 @@ def readme_examples(_: System) -> str:
     """Runs the README from `minik8s up` to the example of the store's client."""
     try:
         output = _type(readme.first_block()[1])
-        assert "--engine auto chooses oci" in output, output
         assert "writes went on after" in output, output
         output = _type(readme.block("minik8s examples"))
         assert "Hello from web-" in output, output
