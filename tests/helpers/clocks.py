@@ -2,7 +2,20 @@
 
 import asyncio
 
-from minik8s.kit.time.clock import LoopClock, SystemClock
+from minik8s.kit.time.clock import SystemClock
+
+
+class LoopClock:
+    """The clock of the running event loop. Its time is virtual if that of the loop is."""
+
+    def __init__(self, epoch_s: float = 1_700_000_000.0) -> None:
+        self._epoch_s = epoch_s
+
+    def now_s(self) -> float:
+        return self._epoch_s + self.monotonic_s()
+
+    def monotonic_s(self) -> float:
+        return asyncio.get_running_loop().time()
 
 
 class HandClock:
@@ -55,16 +68,3 @@ class SkippingClock(LoopClock):
 
     def monotonic_s(self) -> float:
         return super().monotonic_s() + SystemClock.moved_s
-
-
-class LoopClock:
-    """The clock of the running event loop. Its time is virtual if that of the loop is."""
-
-    def __init__(self, epoch_s: float = 1_700_000_000.0) -> None:
-        self._epoch_s = epoch_s
-
-    def now_s(self) -> float:
-        return self._epoch_s + self.monotonic_s()
-
-    def monotonic_s(self) -> float:
-        return asyncio.get_running_loop().time()
