@@ -62,7 +62,7 @@ class DescriptorReserve:
 def _has_free_descriptors(count: int, limit: int) -> bool:
     try:
         # The kernel assigns the lowest free number. That is quick to learn, and only close to the limit too inexact.
-        lowest_free = os.eventfd(0)
+        lowest_free = os.open("/", os.O_PATH)
         os.close(lowest_free)
         if lowest_free < limit - 2 * count:
             return True
