@@ -49,9 +49,10 @@ def test_policy_is_a_problem_if_it_does_not_select_the_controller(peer: str, is_
     assert diagnosis.is_problem == ("does not admit the ingress controller" in diagnosis.cause) == is_refused
 
 
-def test_policy_is_not_blamed_with_the_engine_that_ignores_it() -> None:
+def test_policy_is_not_blamed_where_pods_have_no_networks() -> None:
     spec = "spec: {podSelector: {}, policyTypes: [Ingress], ingress: [{from: [{podSelector: {}}]}]}"
-    assert not diagnosis_of(document(f"{GROUP}/NetworkPolicy", "p", spec), runs="programs.images").is_problem
+    assert not diagnosis_of(document(f"{GROUP}/NetworkPolicy", "p", spec), runs="programs").is_problem
+    assert diagnosis_of(document(f"{GROUP}/NetworkPolicy", "p", spec), runs="programs.images").is_problem
 
 
 @pytest.mark.parametrize("name", ["localhost", "localhost.", "127.0.0.1"])

@@ -199,9 +199,9 @@ def _has_reached_spec(owner: Document) -> bool:
 
 def _missing_objects(document: Document) -> Iterator[tuple[str, str]]:
     """Yield the kind and the name of each object whose absence would be the error that a pod or an Event reports."""
-    if document["kind"] == "Event":
+    if document.get("kind") == "Event":
         yield from _NOT_FOUND.findall(document.get("message") or "")
-    elif document["kind"] == "Pod" and document["apiVersion"] == "v1":
+    elif document.get("kind") == "Pod" and document.get("apiVersion") == "v1":
         status = status_of(document)
         for condition in status.get("conditions") or ():
             yield from _NOT_FOUND.findall(condition.get("message") or "")
