@@ -98,25 +98,37 @@ def _is_for_users(owner: type, method: str) -> bool:
 
 def python_api() -> str:
     sections = [f"# Python API\n{_GENERATED} [python-api.md](../python-api.md) says what each name is for.\n"]
+    described: dict[tuple[str, str], str] = {}
     for name in listed_names():
         target = pkgutil.resolve_name(name)
         if inspect.ismodule(target):
             sections.append(f"## {name}\n{inspect.getdoc(target)}\n")
         else:
-            sections.append(f"## {name}\n```python\n{_declaration(target)}\n```\n")
+            sections.append(f"## {name}\n```python\n{_declaration(target, described)}\n```\n")
     formatter = [sys.executable, "-m", "ruff", "format", "--stdin-filename", str(DOCS / "reference/python.md")]
     return subprocess.check_output(formatter, input="\n".join(sections), text=True)
 
 
-def _declaration(target: object) -> str:
+def _declaration(target: object, described: dict[tuple[str, str], str]) -> str:
     """The signature and docstring of a function; for a class, also its public fields and methods."""
     node = _parse(target)
     if not isinstance(node, ast.ClassDef):
         return _without_body(node, "")
-    methods = (_without_body(method, "    ") for method in shown_members(target))
+    members = [_without_repeated_docstring(node.name, method, described) for method in shown_members(target)]
+    methods = (_without_body(method, "    ") for method in members)
     fields = [f"    {ast.unparse(each)}" for each in node.body if isinstance(each, ast.AnnAssign)]
     public_fields = "\n".join(field for field in fields if not field.startswith("    _"))
     return "\n\n".join([f"class {node.name}:\n{_docstring(node, '    ')}", public_fields, *methods])
+
+
+def _without_repeated_docstring(
+    owner: str, method: ast.FunctionDef | ast.AsyncFunctionDef, described: dict[tuple[str, str], str]
+) -> ast.FunctionDef | ast.AsyncFunctionDef:
+    """The method, with a reference in place of a docstring that an earlier class in `described` has."""
+    text = ast.get_docstring(method)
+    if text and (first := described.setdefault((method.name, text), owner)) != owner:
+        method.body[0] = ast.Expr(ast.Constant(f"As in `{first}`."))
+    return method
 
 
 def _parse(target: object) -> ast.stmt:

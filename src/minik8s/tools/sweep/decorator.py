@@ -50,7 +50,8 @@ def sweep(
     they must be as in undisturbed runs. `only` repeats single disturbances, as a report names them. `ignore`
     is as `--ignore` of the command. `accepted` has the ID of each finding that does not fail the test, with the reason.
     With `strict`, questions fail the test, too. `checks` is the version of the checks, which can only be 3.
-    With `host_network`, the program shares the network of this machine. Otherwise it reaches only the API server.
+    The program reaches only the API server, unless you set `host_network`, pods really run, or the machine has no
+    user namespaces.
     """
     if checks != CHECKS_VERSION:
         raise ValueError(f"checks must be {CHECKS_VERSION}, and not {checks}: remove the argument")
