@@ -215,9 +215,9 @@ Example:
     "--image-cluster-dns",
     default="",
     metavar="IP,…",
-    help="Like --cluster-dns, but only for containers that `minik8s runtime --engine process` runs from images. They "
-    "reach these servers even if the user may not listen on port 53. Other runtimes ignore it.  [default: these "
-    "containers have the same servers as all others]",
+    help="Like --cluster-dns, but only for pods of `minik8s runtime --engine process` with their own network. "
+    "They reach these servers even if the user may not listen on port 53. Other runtimes ignore it.  [default: "
+    "these pods have the same servers as all others]",
 )
 @click.option(
     "--extra-hosts",
