@@ -43,6 +43,11 @@ _TUNING_STATEMENT = re.compile(
     """,
     re.VERBOSE | re.IGNORECASE,
 )
+# A redirect for only some clients or paths can be a gate, such as one to a login. Hosts and schemes select no client.
+_REDIRECT = re.compile(r"(?:return|rewrite)\b")
+_SELECTION = re.compile(
+    r"if\b(?! ?\( ?\$(?:host|http_host|scheme|http_x_forwarded_proto)\b)|location\b(?!.*\.well-known)"
+)
 _SNIPPET_PART = re.compile(r"""("[^"]*"|'[^']*'|\$\{\w+\})|(?<!\S)#[^\n]*|([;{}])""")
 
 
@@ -76,5 +81,7 @@ def _only_tunes(snippet: str) -> bool:
         quoted, separator = part.groups()
         return quoted or ("\0" if separator else "")  # The rest is a comment.
 
-    statements = (" ".join(text.split()) for text in _SNIPPET_PART.sub(simplified, snippet).split("\0"))
-    return all(_TUNING_STATEMENT.match(statement) for statement in statements if statement)
+    texts = (" ".join(text.split()) for text in _SNIPPET_PART.sub(simplified, snippet).split("\0"))
+    statements = list(filter(None, texts))
+    may_be_gate = any(map(_REDIRECT.match, statements)) and any(map(_SELECTION.match, statements))
+    return not may_be_gate and all(map(_TUNING_STATEMENT.match, statements))
