@@ -134,7 +134,8 @@ def test_admission_sees_each_write_once_with_its_operation_and_the_old_object(tr
                 assert (seen.operation, seen.subresource, seen.name) == (operation, write.subresource, write.name), (
                     write
                 )
-                assert (seen.dry_run, seen.old and seen.old["metadata"]) == (result is dry, old_metadata), write
+                is_marked = result is dry and write.subresource != "eviction"  # Its dryRun is only in its body.
+                assert (seen.dry_run, seen.old and seen.old["metadata"]) == (is_marked, old_metadata), write
                 assert bool(seen.delete_options) is write.deletes, write
 
 

@@ -15,7 +15,7 @@ from minik8s.node.runtime.engines.process_records import read_process_identity
 from minik8s.node.runtime.engines.rootless_images import engine as rooted
 from tests.helpers.waiting import until
 
-AROUND: Any = SimpleNamespace(ip="127.0.1.1")
+AROUND: Any = SimpleNamespace(ip="127.0.1.1", own_ip="127.0.1.1")
 
 
 def engine_in(home: Path, monkeypatch: pytest.MonkeyPatch, *program: str) -> rooted.RootlessImageEngine:
