@@ -65,7 +65,7 @@ def test_plan_is_refused_for_a_supervisor_that_would_start_another_release(
     ("release", "component", "reason"),
     [
         ("0.9.0", "dns", "runs minik8s 0.9.0"),
-        ("", "dns", "a release that is too old"),
+        ("", "dns", "an unknown release"),
         ("0.10.0", "links", "runs the relay"),
     ],
 )

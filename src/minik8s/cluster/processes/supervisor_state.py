@@ -120,7 +120,7 @@ def restart_needed_error(state: SupervisorState, directory: Path) -> str:
     """Return the error if the components of this release cannot run beside those of a cluster; otherwise ""."""
     release = tuple(int(number) for number in state.release.split(".")[:2] if number)
     if release < _OLDEST_RUNNING_RELEASE:
-        reason = f"runs {f'minik8s {state.release}' if release else 'a release'} that is too old for {own_release()}"
+        reason = f"runs minik8s {state.release or 'of an unknown release'}, which is too old for {own_release()}"
     elif any(task.name == "links" for task in state.tasks):
         reason = f"runs the relay `links`, which minik8s {own_release()} does not have"
     else:
