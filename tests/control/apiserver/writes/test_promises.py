@@ -136,7 +136,7 @@ def test_admission_sees_each_write_once_with_its_operation_and_the_old_object(tr
                 )
                 is_marked = result is dry and write.subresource != "eviction"  # Its dryRun is only in its body.
                 assert (seen.dry_run, seen.old and seen.old["metadata"]) == (is_marked, old_metadata), write
-                assert bool(seen.delete_options) is write.deletes, write
+                assert bool(seen.delete_options) is (operation == "DELETE"), write
 
 
 def test_the_warnings_of_admission_reach_the_client_whatever_the_outcome(trials):
