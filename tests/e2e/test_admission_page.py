@@ -22,7 +22,7 @@ def test_commands_print_what_the_page_shows(directory: Path, requested: str, eng
     shell = shell_of_nobody(directory, {_WEBHOOK: (ROOT / _WEBHOOK).read_text()})
     port = str(free_port())
     try:
-        run_checked(shell, README_UP.replace("auto", requested))
+        run_checked(shell, f"{README_UP} --engine {requested}")
         for _, block, shown in tutorials.steps_of(ROOT / "docs/admission.md"):
             follow_step(shell, commands=block.replace("9443", port), shown=shown)
         data = directory / ".local/share/minik8s"
