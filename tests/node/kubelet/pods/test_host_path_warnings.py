@@ -54,3 +54,14 @@ async def test_new_volume_is_warned_of_the_files_that_a_deleted_one_has_left_on_
     (tmp_path / "volumes/host-paths-node-1/no/disk/rows").mkdir(parents=True)
     await start(machine, "data", "node-0")
     assert warnings(machine) == ["HostPathHidden"]
+
+
+@pytest.mark.parametrize(("claim", "is_running"), [("data", True), ("data", False), ("same", False)])
+@in_virtual_time
+async def test_links_of_its_own_or_an_ended_pod_do_not_silence_the_warning_of_an_untied_volume(
+    machine, claim, is_running
+):
+    (await start(machine, claim, "node-1") / "rows").touch()
+    machine.writers[0].is_running = is_running
+    await start(machine, "data", "node-0")
+    assert warnings(machine) == ["HostPathHidden"]

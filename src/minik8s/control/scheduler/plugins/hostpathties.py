@@ -61,6 +61,17 @@ def names_its_node(pod: Pod) -> bool:
     return any(rule.key in HOST_KEYS and rule.operator == "In" and len(rule.values or ()) == 1 for rule in rules)
 
 
+def holds_ties(pod: Pod, node: Node) -> bool:
+    """Returns whether a pod keeps its volumes tied to a node: it is there, and that is neither lost nor drained."""
+    if pod.spec.nodeName != key_of(node):
+        return False
+    conditions = (node.status and node.status.conditions) or ()
+    if any(condition.type == "Ready" and condition.status != "True" for condition in conditions):
+        return False
+    is_left_by_drain = any(owner.kind == "DaemonSet" for owner in pod.metadata.ownerReferences or ())
+    return not (node.spec.unschedulable and is_left_by_drain)
+
+
 def needs_tie(volume: PersistentVolume, paths: MachinePaths) -> bool:
     """Returns whether a volume has other files on each node, and its spec does not say which."""
     source = volume.spec.hostPath

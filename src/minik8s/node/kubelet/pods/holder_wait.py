@@ -70,7 +70,7 @@ async def check_holders(node: LaunchContext, pod: Pod, container: Container) -> 
         if holder.user.node and not holder.key:
             raise _wait_for_start(node, pod, holder.user)
         if holder.user.node:
-            state, claims = await _read_pod(node, holder.key, holder.user.uid)
+            state, claims = await read_pod(node, holder.key, holder.user.uid)
             holder = msgspec.structs.replace(holder, claims=claims)
         else:
             state = _state_on_own_node(pod, node.find_pod(holder.user.uid))
@@ -85,7 +85,7 @@ async def check_holders(node: LaunchContext, pod: Pod, container: Container) -> 
     # A kubelet that was frozen or cut off may not know yet that its own pod is the outdated one.
     if any(holder.user.node for holder in holders):
         own_key = f"{pod.metadata.namespace}/{pod.metadata.name}"
-        state, _ = await _read_pod(node, own_key, pod.metadata.uid)
+        state, _ = await read_pod(node, own_key, pod.metadata.uid)
         if state is not HolderState.LIVING:
             raise _try_again()
     if ready := node.ready.get(pod.metadata.uid):
@@ -151,7 +151,7 @@ def _guarded_volumes(node: LaunchContext, pod: Pod, container: Container) -> lis
     return sorted(written_volumes(pod, [container]) & ready.for_one_node)
 
 
-async def _read_pod(node: LaunchContext, key: str, uid: str) -> tuple[HolderState, frozenset[str]]:
+async def read_pod(node: LaunchContext, key: str, uid: str) -> tuple[HolderState, frozenset[str]]:
     """Returns the state of a pod, and its claims."""
     namespace, _, name = key.partition("/")
     try:

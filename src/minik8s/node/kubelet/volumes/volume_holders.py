@@ -46,13 +46,15 @@ def find_volume_users(home: Path, volumes: Collection[str]) -> list[VolumeUser]:
     return users
 
 
-def files_on_other_nodes(root: Path) -> list[Path]:
-    """Returns the files of the claims that the peers of the kubelet with the directory `root` have set up."""
-    files = []
-    for peer in peer_roots(root):
-        for home in peer.glob("pods/*"):
-            files += _files_of_pod(home, with_read_only=True)
-    return files
+def pods_on_other_nodes(root: Path, place: Path) -> list[tuple[str, str]]:
+    """Returns the node and UID of each pod for which a kubelet's peer has set up a claim at, in or around a place."""
+    files = Path(os.path.realpath(place))
+    return [
+        (peer.name.removeprefix("kubelet-"), home.name)
+        for peer in peer_roots(root)
+        for home in peer.glob("pods/*")
+        if any(overlap(files, other) for other in _files_of_pod(home, with_read_only=True))
+    ]
 
 
 def claims_with_files(root: Path, place: Path) -> list[tuple[str, str]]:
