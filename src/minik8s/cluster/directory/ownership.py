@@ -24,6 +24,7 @@ from minik8s.kit.process.advice import advised_deletion
 
 FORMAT = 1
 CLAIM = ".minik8s-claim"
+POLICY_TABLE = ".minik8s-policy-table"  # No file of the user has such a name, whichever release wrote the claim.
 DELETED_RECORD = "deleted.json"
 """The name of a cluster's record while the cluster is being deleted."""
 
@@ -32,6 +33,7 @@ _STORE_MEMBER_NAME = r"store-([-a-z0-9]+-)?\d+"  # store-0, or store-MACHINE-0
 _DISTINCTIVE_NAME = re.compile(
     rf"{_STORE_MEMBER_NAME}(\.repair|\.replaced|\.damaged-\d+)?|runtime-node(-\d+)?|kubelet-node-\d+|supervisor\.lock"
     r"|test\.kubeconfig|\.?state\.json|\.((cluster|node|state)\.json|(test\.)?kubeconfig|\.minik8s-claim)\.\d+"
+    rf"|{re.escape(POLICY_TABLE)}|\.{re.escape(POLICY_TABLE)}\.\d+"
 )
 # Names that other programs use, too.
 _COMMON_NAMES = frozenset(

@@ -5,6 +5,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.directory.cluster import INGRESS_HOST, Cluster
+from minik8s.cluster.directory.ownership import POLICY_TABLE
 from minik8s.cluster.directory.record import INGRESS_LISTENERS, PublishedPort
 from minik8s.cluster.plan import nodes
 from minik8s.cluster.plan.network import (
@@ -28,7 +29,7 @@ def egress_socket_path(directory: Path) -> Path:
 
 def policy_table_path(directory: Path) -> Path:
     """Return the path of the file in which the proxy tells the runtimes of `process` what NetworkPolicies allow."""
-    return directory / "network-policies.json"
+    return directory / POLICY_TABLE
 
 
 def machine_route_flags(site: SharedFlagBuilder) -> Flags:
