@@ -53,10 +53,10 @@ def _mount_notes(cluster: Cluster) -> Iterator[str]:
 def withheld_path_warnings(cluster: Cluster) -> Iterator[str]:
     """Yield a line for each path of the machine for which pods wait."""
     for path in cluster.withheld_paths:
-        quoted = shlex.quote(path)
+        mount = shlex.quote(str(cluster.machine_paths.advised_mount(path)))
         yield (
             f"warning: pods with the hostPath {path} do not start, as it is too wide to stay mounted unasked. Start "
-            f"the cluster with --mount {quoted} for the machine's, or with --unmount {quoted} for the node's"
+            f"the cluster with --mount {mount} for the machine's, or with --unmount {shlex.quote(path)} for the node's"
         )
 
 

@@ -71,13 +71,13 @@ def test_wide_paths_are_withheld_also_behind_a_link_unless_the_user_has_chosen(h
     assert (paths.mounts, paths.withheld) == ([], sorted(set(wide)))
     mounts = [NodeMount(node_path="/tmp", machine_path="/tmp")]
     assert converted(home, user_of("/"), user_of("/tmp"), mounts=mounts, own=["/"]) == MachinePaths(
-        mounts=mounts, own=["/"], withheld=[]
+        mounts=mounts, own=["/"], withheld=[], only_read=[]
     )
 
 
 def test_paths_that_stay_where_they_are_get_no_mount(home):
     paths = ["/proc", "/etc/passwd", "/var/log/pods", "/var/lib/kubelet/plugins", home / "cluster", "/no/disk"]
-    assert converted(home, *map(user_of, paths)) == MachinePaths(mounts=[], own=[], withheld=[])
+    assert converted(home, *map(user_of, paths)) == MachinePaths(mounts=[], own=[], withheld=[], only_read=[])
 
 
 def test_mount_does_not_cover_the_files_of_a_node_within_it(home):
@@ -90,3 +90,15 @@ def test_volume_on_a_disk_that_is_missing_stays_the_machines(home):
     HostPathRecords(started(home / "cluster").root).add("machine", [home / "disk"])
     assert flags(converted(home, volumes=[volume_at(home / "disk")])) == [f"{home}/disk"]
     assert flags(converted(home, user_of(home / "disk"))) == []
+
+
+def test_wide_path_that_is_only_read_is_advised_for_reading(home):
+    paths = converted(home, user_of("/", readOnly=True), user_of("/tmp"), user_of("/tmp", readOnly=True))
+    assert [str(paths.advised_mount(path)) for path in paths.withheld] == ["/:ro", "/tmp"]
+
+
+def test_advised_mount_leaves_the_paths_of_nodes_and_drivers_as_they_are(home):
+    kept = ["/no/disk", "/var/lib/kubelet/plugins"]
+    paths = converted(home, user_of("/", readOnly=True), *map(user_of, kept))
+    followed = MachinePaths(mounts=[paths.advised_mount("/")], own=paths.own)
+    assert [followed.mount_around(Path(path)) for path in kept] == [None, None]

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.mounts import parse_mount, with_mounts
 from minik8s.cluster.directory.record_files import ClusterError
+from minik8s.cluster.ready_report import withheld_path_warnings
 
 CLUSTER = Cluster(name="a", stores=1, apiservers=1, nodes=1, network=1, ports={})
 
@@ -47,3 +48,13 @@ def test_mounts_add_up_until_they_are_removed_and_either_flag_decides_a_withheld
 def test_flags_that_cannot_work_are_refused(added, removed, error):
     with pytest.raises(ClusterError, match=error):
         with_mounts(CLUSTER, list(map(parse_mount, added)), removed)
+
+
+def test_warning_advises_a_read_only_mount_for_a_path_that_was_only_read():
+    [warning] = withheld_path_warnings(replace(CLUSTER, withheld_paths=["/"], only_read_paths=["/"]))
+    assert "--mount /:ro for the machine's, or with --unmount / for" in warning
+
+
+def test_path_that_is_missing_in_a_mount_can_be_left_to_the_nodes():
+    cluster = with_mounts(CLUSTER, [parse_mount("/:ro")], [])
+    assert with_mounts(cluster, [], ["/no/disk"]).own_paths == ["/no/disk"]

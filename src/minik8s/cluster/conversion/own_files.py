@@ -55,6 +55,7 @@ def convert_to_own_files(cluster: Cluster, directory: Path, report: Callable[[st
             mounts=list(paths.mounts),
             own_paths=list(paths.own),
             withheld_paths=list(paths.withheld),
+            only_read_paths=list(paths.only_read),
         )
 
     for line in _notes(paths, cluster.machine_paths, annotations):

@@ -1,7 +1,7 @@
 """Decides which paths of the machine a stored cluster keeps as mounts. It only reads the machine's files."""
 
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from minik8s.cluster.conversion.used_paths import PathUse
@@ -20,7 +20,7 @@ def stored_machine_paths(uses: Sequence[PathUse], directory: Path, home: Path, c
     What the user has `chosen` stays. `home` is the user's home directory.
     """
     is_written: dict[Path, bool] = {}
-    withheld = set()
+    is_withheld_written: dict[Path, bool] = {}
     of_nodes = set()
     for use in uses:
         path = use.path
@@ -30,22 +30,34 @@ def stored_machine_paths(uses: Sequence[PathUse], directory: Path, home: Path, c
         elif not _was_on_machine(use, directory):
             of_nodes.add(path)
         elif _is_too_wide(path, home):
-            withheld.add(str(path))
+            is_withheld_written[path] = is_withheld_written.get(path, False) or use.is_written
         else:
             is_written[path] = is_written.get(path, False) or use.is_written
 
-    mounts = list(chosen.mounts)
+    mounts = [*chosen.mounts, *_mounts_for(is_written)]
+    mounted = MachinePaths(mounts=mounts)
+    own = {str(path) for path in of_nodes if path not in is_written and _would_be_lost(path, mounted, directory)}
+
+    # The mounts that the user is advised to add must leave all other paths as they are.
+    advised = _mounts_for(is_withheld_written)
+    as_advised = MachinePaths(mounts=[*mounts, *advised], own=chosen.own)
+    written_in_place = {use.path for use in uses if use.is_written and _needs_no_mount(use, directory)}
+    own |= {str(path) for path in of_nodes | written_in_place if as_advised.mount_around(path) in advised}
+    return MachinePaths(
+        mounts=sorted(mounts, key=lambda mount: mount.node_path),
+        own=sorted({*chosen.own, *own}),
+        withheld=sorted(mount.node_path for mount in advised),
+        only_read=sorted(mount.node_path for mount in advised if mount.is_read_only),
+    )
+
+
+def _mounts_for(is_written: Mapping[Path, bool]) -> list[NodeMount]:
+    mounts = []
     for path, is_path_written in is_written.items():
         # A read-only mount would also bind the pods that write to it through a directory around it.
         is_writable = is_path_written or any(is_written.get(parent) for parent in path.parents)
         mounts.append(NodeMount(node_path=str(path), machine_path=str(path), is_read_only=not is_writable))
-    mounted = MachinePaths(mounts=mounts)
-    own = {str(path) for path in of_nodes if path not in is_written and _would_be_lost(path, mounted, directory)}
-    return MachinePaths(
-        mounts=sorted(mounts, key=lambda mount: mount.node_path),
-        own=sorted({*chosen.own, *own}),
-        withheld=sorted(withheld),
-    )
+    return mounts
 
 
 def _needs_no_mount(use: PathUse, directory: Path) -> bool:

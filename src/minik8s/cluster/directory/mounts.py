@@ -36,7 +36,7 @@ def with_mounts(cluster: Cluster, added: Sequence[NodeMount], removed: Sequence[
     mounts = {mount.node_path: mount for mount in cluster.mounts}
     for path in removed:
         is_known = path in (*mounts, *cluster.withheld_paths, *cluster.own_paths)
-        if not is_known and not os.path.lexists(path):
+        if not (is_known or cluster.machine_paths.mount_around(Path(path)) or os.path.lexists(path)):
             raise ClusterError(f"--unmount {path}: it is no mount of the cluster, and the machine has no such path")
         mounts.pop(path, None)
 
@@ -52,4 +52,5 @@ def with_mounts(cluster: Cluster, added: Sequence[NodeMount], removed: Sequence[
         mounts=[mounts[path] for path in sorted(mounts)],
         own_paths=sorted({*cluster.own_paths, *removed} - mounts.keys()),
         withheld_paths=sorted(set(cluster.withheld_paths) - {*mounts, *removed}),
+        only_read_paths=sorted(set(cluster.only_read_paths) - {*mounts, *removed}),
     )

@@ -81,6 +81,7 @@ class ClusterRecord(msgspec.Struct, frozen=True, kw_only=True):
     mounts: list[NodeMount] = []  # of all nodes
     own_paths: list[str] = []  # as in MachinePaths
     withheld_paths: list[str] = []  # likewise
+    only_read_paths: list[str] = []  # likewise
     stores: int  # the number of stores at the creation; `members` contains the current ones
     first: int = 0  # the number of the first store; above 0 after force_new_cluster.py
     apiservers: int
@@ -249,7 +250,9 @@ class ClusterRecord(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def machine_paths(self) -> MachinePaths:
         """What all nodes have of the machine's files."""
-        return MachinePaths(mounts=self.mounts, own=self.own_paths, withheld=self.withheld_paths)
+        return MachinePaths(
+            mounts=self.mounts, own=self.own_paths, withheld=self.withheld_paths, only_read=self.only_read_paths
+        )
 
     @property
     def needs_own_files(self) -> bool:

@@ -56,6 +56,7 @@ _CHANGEABLE_FIELDS = (
     "apiservers", "nodes", "schedulers", "controllers", "store", "kubeconfig", "extra_config",
     "control_plane_endpoint", "kubernetes_version", "history_bytes", "pod_lifecycle", "has_fault_injection",
     "format", "api_port", "certificate_names", "published_ports", "open_ports", "mounts", "own_paths", "withheld_paths",
+    "only_read_paths",
 )  # fmt: skip
 _USUAL_PORTS = {"ingress": 80, "ingress/https": 443, "advertised": 6443}  # the usual ports for browsers and kubeadm
 # These listeners may get another port at a start, because clients find it in the Ingresses. Joined machines would not
@@ -166,7 +167,7 @@ def restore_settings(previous: Cluster, directory: Path) -> bool:
         return False
     restored = msgspec.structs.replace(cluster, **{name: getattr(previous, name) for name in _CHANGEABLE_FIELDS})
     if cluster.has_own_files != previous.has_own_files:  # Pods depend on the mounts of the conversion.
-        paths = {name: getattr(cluster, name) for name in ("mounts", "own_paths", "withheld_paths")}
+        paths = {name: getattr(cluster, name) for name in ("mounts", "own_paths", "withheld_paths", "only_read_paths")}
         restored = msgspec.structs.replace(restored, **paths)
     if cluster.api_port != previous.api_port:
         restored = msgspec.structs.replace(restored, ports=api_address.ports_as_before(cluster, previous))

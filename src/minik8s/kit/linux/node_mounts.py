@@ -35,6 +35,11 @@ class MachinePaths(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     mounts: Sequence[NodeMount] = ()
     own: Sequence[str] = ()  # Each node keeps these for itself, even if the machine has them.
     withheld: Sequence[str] = ()  # Pods have had the machine's. They wait until these are mounted, or are `own`.
+    only_read: Sequence[str] = ()  # those of `withheld` to which no pod has written
+
+    def advised_mount(self, path: str) -> NodeMount:
+        """Returns the mount that gives pods a path of the machine, with no more rights than they are known to need."""
+        return NodeMount(node_path=path, machine_path=path, is_read_only=path in self.only_read)
 
     def mount_around(self, path: Path) -> NodeMount | None:
         """Returns the mount that has a normalized path of the node."""

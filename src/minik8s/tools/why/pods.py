@@ -244,7 +244,7 @@ def _diagnose_set_up(pod: Document, waiting: list[Document], objects: ClusterObj
     if "no extraMounts" in failures[0]:
         advice = EXTRA_MOUNTS_ADVICE
     if "no --mount" in failures[0]:
-        advice = "Stop the cluster, and start it with that path in --mount. In a test, give it to Cluster(mounts=…)."
+        advice = "Stop the cluster, and start it with that --mount. In a test, give its value to Cluster(mounts=…)."
     return Diagnosis(f"{failures[0]}{_tiny_memory_text(pod)}", advice=advice)
 
 

@@ -349,3 +349,40 @@ def test_path_that_only_the_machine_has_is_refused_until_it_is_left_to_the_node(
 
 def test_directory_of_the_system_is_the_nodes_although_the_machine_has_it(files: NodeFiles) -> None:
     assert with_paths(files).locate(HostPathUse(path="/usr/share"), pytest.fail) == files.directory / "usr/share"
+
+
+def test_withheld_path_that_was_only_read_is_advised_for_reading(files: NodeFiles) -> None:
+    with pytest.raises(ContainerConfigError, match="--mount /:ro, or with --unmount / "):
+        locate(with_paths(files, withheld=["/"], only_read=["/"]), "/")
+
+
+@pytest.mark.parametrize(
+    ("mount", "expected"),
+    [({}, {"/v/shm": ""}), ({"subPath": "shm/a"}, {"/v": "a"}), ({"subPath": "null"}, {}),
+     ({"mountPropagation": "Bidirectional"}, {})],
+)  # fmt: skip
+def test_devices_of_the_machine_come_with_the_shared_memory_of_the_node(files: NodeFiles, mount, expected) -> None:
+    mounts = [{"name": "v", "mountPath": "/v", **mount}]
+    pod = make_pod(container={"volumeMounts": mounts}, spec={"volumes": [{"name": "v", "hostPath": {"path": "/dev"}}]})
+    node = Mock(files=files, pod_directory=lambda uid: files.root / "pods/web")
+    pod, container = asyncio.run(locate_mounts(node, pod, pod.spec.containers[0], {}))
+    own = [volume.name for volume in pod.spec.volumes if volume.hostPath.path == f"{files.directory}/dev/shm"]
+    assert {one.mountPath: one.subPath or "" for one in container.volumeMounts if one.name in own} == expected
+
+
+def test_shared_memory_of_the_machine_is_only_read_through_a_link() -> None:
+    assert NodeIsolation().is_read_only(Path("/proc/self/root/dev/shm"))
+
+
+def test_withheld_path_that_was_written_still_waits_within_a_read_only_mount(files: NodeFiles) -> None:
+    root = NodeMount(node_path="/", machine_path="/", is_read_only=True)
+    with pytest.raises(ContainerConfigError, match="--mount /tmp, or"):
+        locate(with_paths(files, mounts=[root], withheld=["/tmp"]), "/tmp")
+
+
+def test_later_mount_gives_no_empty_directory_in_place_of_the_files_of_the_node(
+    files: NodeFiles, machine: Path
+) -> None:
+    (locate(files, "/no/disk") / "rows").touch()
+    with pytest.raises(ContainerConfigError, match="--unmount /no/disk"):
+        locate(with_paths(files, mounts=[NodeMount(node_path="/no", machine_path=str(machine))]), "/no/disk")

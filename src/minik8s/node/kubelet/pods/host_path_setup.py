@@ -27,6 +27,7 @@ from minik8s.api.volumes.volume_matching import (
     get_annotation,
 )
 from minik8s.client.events import NORMAL
+from minik8s.kit.linux.node_mounts import SHARED_MEMORY
 from minik8s.node.kubelet.pods.host_path_warnings import warn_if_hidden, warn_if_shared
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
 from minik8s.node.kubelet.pods.machine_only_paths import report_if_only_on_machine
@@ -36,6 +37,7 @@ from minik8s.node.kubelet.volumes.claim_volumes import claim_link
 from minik8s.node.kubelet.volumes.earlier_homes import VolumeIdentity, files_of_volume
 from minik8s.node.kubelet.volumes.node_files import HostPathUse, NodeFiles
 from minik8s.node.kubelet.volumes.read_only_mounts import with_read_only_mounts
+from minik8s.node.kubelet.volumes.shared_memory import with_own_shared_memory
 from minik8s.node.kubelet.volumes.system_logs import SYSTEM_LOGS, compose_system_logs, system_logs_place
 from minik8s.node.kubelet.volumes.volumes import sub_path_of
 
@@ -104,9 +106,13 @@ async def locate_mounts(
     volumes = [await locate_volume(node, pod, volume) for volume in pod.spec.volumes or () if volume.name in names]
     if node.files and node.files.isolation:
         home = node.pod_directory(pod.metadata.uid)
-        mounts = await asyncio.to_thread(
-            with_read_only_mounts, mounts, pod.spec.volumes or (), home, node.files.isolation, variables
-        )
+        for adapt in (with_read_only_mounts, with_own_shared_memory):
+            mounts = await asyncio.to_thread(
+                adapt, mounts, pod.spec.volumes or (), home, node.files.isolation, variables
+            )
+        if any(mount.name == SHARED_MEMORY for mount in mounts):
+            shared_memory = Volume(name=SHARED_MEMORY, hostPath=HostPathVolumeSource(path=SHARED_MEMORY))
+            volumes.append(await locate_volume(node, pod, shared_memory, is_quiet=True))
     logs = system_logs_place(node.files)
     log_volumes = {volume.name for volume in volumes if volume.hostPath and Path(volume.hostPath.path) == logs}
     if log_volumes and node.files:

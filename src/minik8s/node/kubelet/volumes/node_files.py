@@ -21,7 +21,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.kit.linux import durable_files
-from minik8s.kit.linux.node_mounts import normalized_path
+from minik8s.kit.linux.node_mounts import NodeMount, normalized_path
 from minik8s.node.kubelet.logs import log_links
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.volumes import host_path_records
@@ -141,12 +141,15 @@ class NodeFiles(msgspec.Struct, frozen=True):
 
     def _locate_isolated(self, isolation: NodeIsolation, use: HostPathUse, warn: Callable[[str], None]) -> Path:
         path = use.normalized_path
-        if machine_path := isolation.machine_path(path):
+        advised = isolation.paths.advised_mount(str(path))
+        machine_path = isolation.machine_path(path)
+        is_served = machine_path and (advised.is_read_only or not isolation.is_read_only(path))
+        if str(path) in isolation.paths.withheld and not is_served:
+            raise _not_mounted(advised, f'pods of an earlier release have had "{path}" of the machine')
+        if machine_path:
             if isolation.paths.mount_around(path):
                 self._prepare_in_mount(isolation, use, machine_path, warn)
             return machine_path
-        if str(path) in isolation.paths.withheld:
-            raise _not_mounted(path, f'pods of an earlier release have had "{path}" of the machine')
         if path.is_relative_to(_PODS) or path == _PODS.parent:
             raise ContainerConfigError(f'the node has no "{path}": the directory of its kubelet is {self.root}')
 
@@ -157,7 +160,7 @@ class NodeFiles(msgspec.Struct, frozen=True):
         if node_path.exists():
             return node_path
         if isolation.may_be_meant_on_machine(path):
-            raise _not_mounted(path, f'only the machine has "{path}"')
+            raise _not_mounted(advised, f'only the machine has "{path}"')
         if use.type in _CREATING_TYPES and self._is_lost_by_restore(use):
             raise ContainerConfigError(
                 f'no node has "{path}", and its volume is older than the restore or upgrade of this cluster. Restore a '
@@ -182,6 +185,11 @@ class NodeFiles(msgspec.Struct, frozen=True):
                 warn(f'The hostPath "{path}" is mounted from the machine, and hides the files in {self.own_path(path)}')
         elif any(Path(mount.machine_path).is_relative_to(missing) for mount in isolation.paths.mounts):
             raise _vanished(path, machine_path)
+        elif has_files(self.own_path(path)):
+            raise ContainerConfigError(
+                f'hostPath "{path}" is missing in a mount, which hides the files in {self.own_path(path)}. To use '
+                f"them, start the cluster with --unmount {shlex.quote(str(path))}"
+            )
         elif isolation.is_read_only(path):
             raise ContainerConfigError(f'hostPath "{path}" does not exist, and is within a read-only mount')
         else:
@@ -293,11 +301,10 @@ def _is_missing_medium(missing: Path) -> bool:
     return False
 
 
-def _not_mounted(path: Path, cause: str) -> ContainerConfigError:
-    quoted = shlex.quote(str(path))
+def _not_mounted(mount: NodeMount, cause: str) -> ContainerConfigError:
     return ContainerConfigError(
-        f"{cause}, and no --mount gives it to the nodes. Start the cluster with --mount {quoted}, or with --unmount "
-        f"{quoted} for a directory of the node"
+        f"{cause}, and no --mount gives it to the nodes. Start the cluster with --mount {shlex.quote(str(mount))}, or "
+        f"with --unmount {shlex.quote(mount.node_path)} for a directory of the node"
     )
 
 

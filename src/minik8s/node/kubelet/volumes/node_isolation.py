@@ -17,7 +17,6 @@ from pathlib import Path
 import msgspec
 
 from minik8s.kit.linux.node_mounts import (
-    KERNEL_PATHS,
     READ_ONLY_PATHS,
     SHARED_MEMORY,
     MachinePaths,
@@ -99,8 +98,9 @@ class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
         """Whether a path ends where nothing allows writing, as /proc/1/root does, or a link out of a mount."""
         if is_within(machine_path, self.cluster_directories):  # The user may have linked a disk there.
             return False
-        writable = [*KERNEL_PATHS, *(mount.machine_path for mount in self.paths.mounts if not mount.is_read_only)]
-        return not is_within(Path(os.path.realpath(machine_path)), [os.path.realpath(path) for path in writable])
+        place = Path(os.path.realpath(machine_path))
+        writable = [os.path.realpath(mount.machine_path) for mount in self.paths.mounts if not mount.is_read_only]
+        return not (is_of_kernel(place) or is_within(place, writable))
 
     def _mount_behind_links(self, mount: NodeMount, machine_path: Path) -> NodeMount:
         """Returns the inner mount into which links lead a place within `mount`, or else `mount`."""

@@ -33,7 +33,7 @@ def with_read_only_mounts(
     by_name = {volume.name: volume for volume in volumes}
     by_path = {Path("/", mount.mountPath): mount for mount in mounts}
     for mount_path, mount in list(by_path.items()):
-        place, is_read_only = _place_on_machine(by_name.get(mount.name), home, isolation)
+        place, is_read_only = place_on_machine(by_name.get(mount.name), home, isolation)
         if place is None:
             continue
         place = _without_links(place)
@@ -51,7 +51,7 @@ def with_read_only_mounts(
     return list(by_path.values())
 
 
-def _place_on_machine(volume: Volume | None, home: Path, isolation: NodeIsolation) -> tuple[Path | None, bool]:
+def place_on_machine(volume: Volume | None, home: Path, isolation: NodeIsolation) -> tuple[Path | None, bool]:
     """Returns where a hostPath of the machine or a claim is, and whether it is read-only; None for other volumes."""
     if volume and volume.hostPath:
         path = HostPathUse(path=volume.hostPath.path).normalized_path
