@@ -22,20 +22,23 @@ spec:
       containers:
       - name: c
         image: any
-        command: [sh, -c, "while [ -e BUSY ]; do sleep 0.02; done; exec sleep 600"]
+        command: [sh, -c, "while [ -e /load/busy ]; do sleep 0.02; done; exec sleep 600"]
         resources: {requests: {cpu: 10m}}
+        volumeMounts: [{name: load, mountPath: /load}]
+      volumes: [{name: load, hostPath: {path: /load}}]
 """
 _PATIENCE = '{"spec": {"behavior": {"scaleDown": {"stabilizationWindowSeconds": 1}}}}'
 
 
 def test_hpa_scales_a_deployment_up_under_load_and_down_afterwards(directory: Path) -> None:
-    cluster, busy = Cluster(directory), directory / "busy"
+    cluster, busy = Cluster(directory), directory / "load/busy"
+    busy.parent.mkdir()
     busy.touch()
     settings = ("metrics.metric-resolution=500ms", "controllers.horizontal-pod-autoscaler-sync-period=500ms")
     flags = [part for setting in settings for part in ("--extra-config", setting)]
     try:
-        cluster.up("--stores", "1", "--apiservers", "1", "--nodes", "1", *flags)
-        cluster.kubectl("apply", "-f", "-", stdin=_DEPLOYMENT.replace("BUSY", str(busy)))
+        cluster.up("--stores", "1", "--apiservers", "1", "--nodes", "1", "--mount", f"{busy.parent}:/load:ro", *flags)
+        cluster.kubectl("apply", "-f", "-", stdin=_DEPLOYMENT)
         cluster.kubectl("autoscale", "deployment", "web", "--min=1", "--max=2", "--cpu-percent=50")
         cluster.kubectl("patch", "hpa", "web", "--type=merge", "-p", _PATIENCE)
 

@@ -34,10 +34,9 @@ def machine(request: pytest.FixtureRequest) -> Iterator[BareMachine]:
     with tempfile.TemporaryDirectory(prefix="m8s-") as name:
         machine = BareMachine(Path(name), user)
         try:
-            assert "a mounted file" in machine.run("! minik8s up 2>&1")
-            machine.environment["KUBECONFIG"] = machine.run("echo ~/own.kubeconfig").strip()
             flag = "--engine auto" if engine == "oci" else ""
-            assert "--kubeconfig FILE" in machine.run("! minik8s up")
+            refusal = machine.run("! minik8s up")
+            assert "a mounted file" in refusal and "--kubeconfig FILE" in refusal
             machine.environment["KUBECONFIG"] = f"{machine.environment['HOME']}/own.kubeconfig"
             output = machine.run(f"minik8s up {flag} --apiservers 1 --nodes 1 --wait 240")
             print(output)

@@ -138,7 +138,9 @@ def test_advised_subordinate_ids_are_not_those_of_another_user(directory: Path) 
 
 @with_oci
 def test_image_any_has_read_only_programs_and_no_homes_or_secrets(user: Newcomer) -> None:
-    absent = f"{user.home} {ROOT} /home /root/.??* /etc/shadow /etc/ssh /etc/ssl/private /usr/local/etc /var/lib"
+    absent = (
+        f"{user.home} {ROOT}/README.md /home /root/.??* /etc/shadow /etc/ssh /etc/ssl/private /usr/local/etc /var/lib"
+    )
     script = f"""
         ls -d {absent} 2>/dev/null
         python3 -c 'import os; print(all(os.statvfs(path).f_flag & os.ST_RDONLY for path in ("/bin", "/usr/lib")))'

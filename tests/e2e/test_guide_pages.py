@@ -108,10 +108,16 @@ _PAGES = [
     ),
     Page(
         "images",
-        given=README_UP,
+        given=f"""{README_UP}
+            minik8s image build python:3-slim busybox --load
+            mkdir app && echo 'print(1)' >app/main.py
+        """,
+        # The comment of this line asks for a builder.
+        typed={"minik8s image build shop:dev --dockerfile Dockerfile --restart": "true"},
         inline=("minik8s image prune",),
         then="""
             test -z "$(minik8s image list | grep busybox)"
+            minik8s image list | grep shop:dev
             kubectl run site --image=site:1
             kubectl wait pod/site --for=condition=Ready --timeout=100s
             kubectl exec site -- grep Hello /www/index.html

@@ -123,16 +123,16 @@ def test_kubectl_scale_adds_and_removes_deployment_pods(cluster: Cluster, web: s
 @pytest.mark.every_store
 @needs_curl
 def test_kubectl_rollout_undo_reverts_a_rolling_update(cluster: Cluster, web: str) -> None:
-    cluster.kubectl("set", "image", "deployment/web", "-n", web, "web=python:3.13")
+    cluster.kubectl("set", "image", "deployment/web", "-n", web, "web=any:2")
     revision = r"--for=jsonpath={.metadata.annotations.deployment\.kubernetes\.io/revision}=2"
     cluster.kubectl("wait", "deployment/web", "-n", web, revision, "--timeout=60s")  # Two changes at once would be one.
     cluster.kubectl("set", "env", "deployment/web", "-n", web, "VERSION=v2")
     cluster.kubectl("rollout", "status", "-n", web, "deployment/web", "--timeout=90s")
-    assert {pod["spec"]["containers"][0]["image"] for pod in pods(cluster, web)} == {"python:3.13"}
+    assert {pod["spec"]["containers"][0]["image"] for pod in pods(cluster, web)} == {"any:2"}
     wait_until(lambda: ask(cluster, web).endswith("v2\n"), "an answer of version 2")
     cluster.kubectl("rollout", "undo", "-n", web, "deployment/web", "--to-revision=1")
     cluster.kubectl("rollout", "status", "-n", web, "deployment/web", "--timeout=90s")
-    assert {pod["spec"]["containers"][0]["image"] for pod in pods(cluster, web)} == {"python:3-slim"}
+    assert {pod["spec"]["containers"][0]["image"] for pod in pods(cluster, web)} == {"any"}
     history = cluster.kubectl("rollout", "history", "-n", web, "deployment/web")
     assert [row.split()[0] for row in history.splitlines()[2:] if row.strip()] == ["2", "3", "4"]
 
