@@ -26,11 +26,14 @@ pytestmark = [
 
 def test_fabric8_works_with_the_kubeconfig_and_in_a_pod(directory: Path) -> None:
     source = Path(__file__).with_name("KubernetesClientCheck.java")
-    run(["javac", "-proc:none", "-cp", f"{_JARS}/*", "-d", str(directory), str(source)])
-    java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{_JARS}/*:{directory}", source.stem, "target"]
+    classes = directory / "classes"
+    run(["javac", "-proc:none", "-cp", f"{_JARS}/*", "-d", str(classes), str(source)])
+    java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{_JARS}/*:{classes}", source.stem, "target"]
     cluster = Cluster(directory)
     try:
-        cluster.up("--stores", "1", "--apiservers", "1", "--nodes", "1")
+        cluster.up(
+            "--stores", "1", "--apiservers", "1", "--nodes", "1", *(f"--mount={path}:ro" for path in (_JARS, classes))
+        )
         cluster.kubectl("run", "target", "--image=any", "--", "sh", "-c", "echo started; exec sleep 1000")
         cluster.kubectl("create", "rolebinding", "java", "--clusterrole=edit", "--serviceaccount=default:default")
         wait_until(lambda: cluster.kubectl("logs", "target", check=False) == "started\n", "the first line of the pod")
@@ -41,7 +44,13 @@ def test_fabric8_works_with_the_kubeconfig_and_in_a_pod(directory: Path) -> None
         output = run([*java, *for_grpc], environment=environment, timeout_s=300).stdout
         assert _EXPECTED.issubset(output.splitlines()), output
 
-        cluster.kubectl("run", "java", "--image=any", "--restart=Never", "--command", "--", *java)
+        paths = {"jars": str(_JARS), "classes": str(classes)}
+        mounts = [{"name": name, "mountPath": path} for name, path in paths.items()]
+        spec = {
+            "containers": [{"name": "java", "image": "any", "command": java, "volumeMounts": mounts}],
+            "volumes": [{"name": name, "hostPath": {"path": path}} for name, path in paths.items()],
+        }
+        cluster.kubectl("run", "java", "--image=any", "--restart=Never", f"--overrides={json.dumps({'spec': spec})}")
         wait_until(lambda: cluster.get("pod", "java")["status"]["phase"] in ("Succeeded", "Failed"), "the pod's end")
         output = cluster.kubectl("logs", "java")
         assert _EXPECTED.issubset(output.splitlines()), output

@@ -34,6 +34,9 @@ SHARED_PATHS = (
     *(Path("/usr", name) for name in (*_PROGRAM_FOLDERS, "include", "share")),
     *(Path("/usr/local", name) for name in _PROGRAM_FOLDERS),
     *(Path("/etc", name) for name in _PUBLIC_SETTINGS),
+    # The Java of a distribution has links to its settings and its CA certificates, and does not start without them.
+    *sorted(Path("/etc").glob("java*")),
+    Path("/etc/ssl/certs/java"),
     *map(Path, unusual_system_directories()),
 )
 
