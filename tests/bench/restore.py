@@ -60,7 +60,7 @@ def measure(count: int) -> dict[str, object]:
         lost.minik8s("down", "--delete")
 
         timed("first_machine_s", new[0], "restore", file, "--advertise-address", "192.0.2.2", *_SMALL[-2:])
-        _, *invitation = new[0].minik8s("token", "create", "--control-plane").split()
+        _, *invitation = new[0].minik8s("token create", "--control-plane").split()
         for name, machine in (("second_machine_s", new[1]), ("third_machine_s", new[2])):
             timed(name, machine, *invitation, *_SMALL[-2:], "--node-name", machine.namespace[-1])
         found["there_again"] = len(json.loads(raw(new[2], _PATH))["items"])

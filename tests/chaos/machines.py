@@ -152,7 +152,7 @@ def build(machines: list[Machine], directory: Path) -> None:
         "up", "--engine", "oci", "--advertise-address", "192.0.2.1", "--stores", "1", "--apiservers", "1",
         "--nodes", "1", "--extra-config", _GRACE, *PATIENT,
     )  # fmt: skip
-    _, join, *invitation = first.minik8s("token", "create", "--control-plane").split()
+    _, join, *invitation = first.minik8s("token create", "--control-plane").split()
     for machine in others:
         machine.minik8s(join, *invitation, "--node-name", machine.host, "--node", *PATIENT)
     archive = str(directory / "web.tar")

@@ -79,7 +79,7 @@ def until_more(acknowledged_file: Path) -> None:
 
 def invite(machine: Machine) -> list[str]:
     """What another one has to call."""
-    _, *line = machine.minik8s("token", "create", "--control-plane").split()
+    _, *line = machine.minik8s("token create", "--control-plane").split()
     return [*line, *PATIENT]
 
 

@@ -262,7 +262,8 @@ def test_two_clusters_run_side_by_side_in_one_kubeconfig(replicated: Cluster) ->
     try:
         other.minik8s("up", *SMALL, "--wait", "240")
         assert contexts() == ["minik8s-one", "minik8s-two"]
-        assert "minik8s-one is not the current context" in replicated.minik8s("env").stdout
+        selected = Path(json.loads(replicated.minik8s("env", "--json").stdout)["KUBECONFIG"].partition(":")[0])
+        assert "current-context: minik8s-one" in selected.read_text()
         replicated.kubectl("--context", "minik8s-two", "create", "-f", "-", stdin=CONFIG_MAP)
         assert "NotFound" in replicated.kubectl("--context", "minik8s-one", "get", "configmap", "kept", check=False)
         other.down("--delete")

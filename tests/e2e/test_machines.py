@@ -64,7 +64,7 @@ def test_second_machine_joins_the_cluster_runs_pods_and_leaves_cleanly(
         "up", "--kubeconfig", str(first.kubeconfig), "--engine", "oci", "--advertise-address", FIRST,
         "--stores", "1", "--apiservers", "1", "--nodes", "1",
     )  # fmt: skip
-    _, command, *invitation = first.minik8s("token", "create", "--print-join-command").split()
+    _, command, *invitation = first.minik8s("token create", "--print-join-command").split()
     assert command == "join"
     print(second.minik8s(command, *invitation, "--node-name", "second"))
     print(second.minik8s("status"))

@@ -128,10 +128,6 @@ def _remove_lost_machine(home: Home, shop: Path) -> None:
     home.must("remove-machine second --name hub")
 
 
-def _switch_context(home: Home, shop: Path) -> None:
-    home.must("kubectl config use-context production")
-
-
 def _pause_member(home: Home, shop: Path) -> None:
     state = read_state(shop)
     assert state
@@ -304,7 +300,6 @@ SITUATIONS = {
         says="minik8s remove-machine second on another machine",
     ),
     "next steps": Situation(("up",), "up --apiservers 2", way="next:.*"),
-    "other context": Situation(("env",), "env", ("up", _switch_context), says="not the current context"),
     "paused member": Situation(("status",), before=("up", _pause_member), way="resume what[^\n]*", says="resume what"),
     "later installation": Situation(("status",), "status", ("up", _as_started_long_ago), says="installed after"),
     "members of an earlier release": Situation(
