@@ -1,99 +1,108 @@
-"""In a cluster of two nodes, a claim's data has one owner, and `minik8s why` says when it is not in the claim."""
+"""The owners of files in volumes, for a user of the default engine who gets subordinate IDs after a while."""
 
 import json
 import os
 import shutil
-import signal
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from tests.conformance.containerd.views import busybox_layer
-from tests.e2e.harness import MINIK8S, Cluster, run
+from tests.e2e.harness import NOBODY, find_kubectl, granting_ids
+from tests.e2e.rootless_cluster import Rootless
 from tests.helpers.waiting import wait_until
-from tests.node.runtime.images.tars import directory, image, oci_archive, tar
 
 pytestmark = [
     pytest.mark.long,
-    pytest.mark.skipif(os.getuid() != 0 or not shutil.which("busybox"), reason="needs root and busybox for an image"),
+    pytest.mark.skipif(os.getuid() != 0, reason="needs root: becomes another user"),
+    pytest.mark.skipif(not shutil.which("newuidmap"), reason="needs newuidmap (Debian: uidmap)"),
+    pytest.mark.skipif(not find_kubectl(), reason="needs kubectl"),
 ]
 
-IMAGE = "test.local/a:1"
-_STAY = "trap exit TERM; sleep 999 & wait"
+USER = {"runAsUser": 1001, "runAsGroup": 1002}
+WRITE = "umask 077; mkdir -p /v/db; echo row >>/v/db/f; cat /v/db/f; stat -c %u:%g /v/db/f"
+
+
+class Account(Rootless):
+    def grant_ids(self) -> None:
+        self._line = [*granting_ids(self.data_directory.parent), *self._line]
+
+    def create(self, kind: str, name: str, **fields: object) -> None:
+        document = {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}
+        self.kubectl("create", "-f", "-", stdin=json.dumps(document))
+
+    def claim(self, name: str, source: dict | None = None) -> dict:
+        """Creates a claim of the default class, or for a new PersistentVolume with this source."""
+        size = {"storage": "1Gi"}
+        spec = {"accessModes": ["ReadWriteOnce"]} | ({"storageClassName": name} if source else {})
+        if source:
+            terms = [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}]
+            affinity = {"required": {"nodeSelectorTerms": terms}}
+            self.create("PersistentVolume", name, spec=spec | source | {"capacity": size, "nodeAffinity": affinity})
+        self.create("PersistentVolumeClaim", name, spec=spec | {"resources": {"requests": size}})
+        return {"persistentVolumeClaim": {"claimName": name}}
+
+    def output(self, name: str, script: str, volume: dict, security: dict, **mount: str) -> list[str]:
+        """Runs a script in a pod that has the volume at /v, and returns the words that it prints."""
+        mounts = [{"name": "v", "mountPath": "/v", **mount}]
+        container = {"name": "c", "image": "any", "command": ["sh", "-c", script], "volumeMounts": mounts}
+        spec = {"restartPolicy": "Never", "securityContext": security, "containers": [container]}
+        self.create("Pod", name, spec=spec | {"volumes": [{"name": "v", **volume}]})
+        wait_until(lambda: self.get("pod", name)["status"]["phase"] in ("Succeeded", "Failed"), f"the end of {name}")
+        return self.kubectl("logs", name).split()
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    home = tmp_path_factory.mktemp("own")
-    layers = [busybox_layer(), tar(directory("data", 0o777))]
-    archive = oci_archive(home / "image.tar", *image(layers, Env=["PATH=/bin"], Volumes={"/data": {}}), IMAGE)
-    cluster = Cluster(home)
-    mount = f"--mount={tmp_path_factory.getbasetemp()}"
+def account() -> Iterator[Account]:
+    """A cluster with subordinate IDs. The claims `early` and `mounted` were filled while it had none."""
+    directory = Path(tempfile.mkdtemp(prefix="m8s-"))
+    cluster = Account(directory, has_ids=False)
+    (directory / "own").mkdir()
+    os.chown(directory / "own", NOBODY, NOBODY)
     try:
-        cluster.up("--stores=1", "--apiservers=1", "--schedulers=1", "--controllers=1", "--nodes=2", mount)
-        cluster.minik8s("image load", str(archive))
+        cluster.up("--stores=1", "--apiservers=1", "--nodes=1", f"--mount={directory}/own:/own")
+        for name, source in (("early", None), ("mounted", {"local": {"path": "/own"}})):
+            assert cluster.output(name, WRITE, cluster.claim(name, source), USER) == ["row", "1001:1002"]
+        cluster.down()
+        cluster.grant_ids()
+        cluster.up()
         yield cluster
     finally:
         cluster.down("--delete")
+        shutil.rmtree(directory, ignore_errors=True)
 
 
-def create(cluster: Cluster, kind: str, name: str, spec: dict[str, Any]) -> None:
-    document = {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
-    cluster.kubectl("create", "-f", "-", stdin=json.dumps(document))
+def test_pod_keeps_the_private_files_that_it_wrote_without_subordinate_ids(account: Account) -> None:
+    volume = {"persistentVolumeClaim": {"claimName": "early"}}
+    assert account.output("later", WRITE, volume, USER) == ["row", "row", "1001:1002"]
 
 
-def create_claim(cluster: Cluster, name: str, path: Path) -> None:
-    size = {"storage": "1Gi"}
-    common = {"accessModes": ["ReadWriteOnce"], "storageClassName": name}
-    create(cluster, "PersistentVolume", name, common | {"capacity": size, "hostPath": {"path": str(path)}})
-    create(cluster, "PersistentVolumeClaim", name, common | {"resources": {"requests": size}})
+def test_mounted_directory_of_the_user_keeps_its_owners(account: Account) -> None:
+    volume = {"persistentVolumeClaim": {"claimName": "mounted"}}
+    assert account.output("visitor", "stat -c %u:%g /v /v/db", volume, USER | {"fsGroup": 77}) == ["0:0", "0:0"]
 
 
-def create_user(cluster: Cluster, name: str, node: str, claim: str, script: str, at: str = "/data") -> None:
-    container = {"name": "c", "image": IMAGE, "command": ["/box/sh", "-c", f"{script}; {_STAY}"]}
-    containers = [container | {"volumeMounts": [{"name": "v", "mountPath": at}]}]
-    volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": claim}}]
-    spec = {"nodeSelector": {"kubernetes.io/hostname": node}, "containers": containers, "volumes": volumes}
-    create(cluster, "Pod", name, spec)
+def test_files_that_root_of_a_pod_writes_with_subordinate_ids_stay_its_own(account: Account) -> None:
+    volume = account.claim("new")
+    assert account.output("root", WRITE, volume, {}) == ["row", "0:0"]
+    assert account.output("other", "stat -c %u:%g /v/db", volume, USER) == ["0:0"]
 
 
-def warnings_of(cluster: Cluster, pod: str, reason: str) -> list[str]:
-    events = cluster.get("events", f"--field-selector=involvedObject.name={pod},reason={reason}")["items"]
-    return [event["message"] for event in events]
+def test_fs_group_may_read_a_private_secret(account: Account) -> None:
+    account.create("Secret", "key", stringData={"k": "sesame\n"})
+    volume = {"secret": {"secretName": "key", "defaultMode": 0o400}}
+    seen = account.output("reader", "cat /v/k; stat -Lc %u:%g:%a /v/k", volume, USER | {"fsGroup": 77})
+    assert seen == ["sesame", "0:77:440"]
 
 
-def why(cluster: Cluster, target: str) -> str:
-    line = [MINIK8S, "why", "--kubeconfig", str(cluster.kubeconfig), target]
-    return run(line, check=False, environment=cluster.environment).stdout
+def test_new_files_in_a_sub_path_of_an_empty_dir_get_the_fs_group(account: Account) -> None:
+    seen = account.output("scratch", WRITE, {"emptyDir": {}}, USER | {"fsGroup": 77}, subPath="a/b")
+    assert seen == ["row", "1001:77"]
 
 
-def test_replacement_waits_for_the_deleted_pod_of_a_frozen_kubelet_but_not_for_a_living_one(cluster, tmp_path):
-    create_claim(cluster, "rows", tmp_path)
-    create_user(cluster, "old", "node-1", "rows", "touch /data/old")
-    wait_until((tmp_path / "old").exists)
-    kubelet = cluster.processes()["kubelet-node-1"]
-    os.kill(kubelet.pid, signal.SIGSTOP)
-    try:
-        create_user(cluster, "living", "node-0", "rows", "touch /data/living")
-        wait_until((tmp_path / "living").exists)
-
-        cluster.kubectl("delete", "pod", "old", "--force")
-        create_user(cluster, "new", "node-0", "rows", "touch /data/new")
-        wait_until(lambda: warnings_of(cluster, "new", "FailedMount") or (tmp_path / "new").exists())
-        assert not (tmp_path / "new").exists()
-        assert "the pod default/old on the node node-1" in why(cluster, "pod/new")
-    finally:
-        os.kill(kubelet.pid, signal.SIGCONT)
-    wait_until((tmp_path / "new").exists)
-    assert "default/old on the node node-1" in warnings_of(cluster, "living", "VolumeSharedByNodes")[0]
-
-
-def test_why_names_the_volume_of_the_image_that_a_pod_writes_to_beside_its_claim(cluster, tmp_path):
-    create_claim(cluster, "beside", tmp_path)
-    create_user(cluster, "db", "node-0", "beside", "echo 1 >/data/rows", at="/pgdata")
-    cluster.kubectl("wait", "pod/db", "--for=condition=Ready", "--timeout=120s")
-    wait_until(lambda: warnings_of(cluster, "db", "DataBesideClaim"))
-    for target in ("pod/db", "pvc/beside"):
-        assert "writes to /data" in why(cluster, target)
+def test_local_volume_of_the_node_gets_the_fs_group(account: Account) -> None:
+    assert account.output("prepare", WRITE, {"hostPath": {"path": "/srv/m8s-disk"}}, {}) == ["row", "0:0"]
+    volume = account.claim("disk", {"local": {"path": "/srv/m8s-disk"}})
+    seen = account.output("member", "cat /v/db/f; stat -c %g:%a /v/db/f", volume, USER | {"fsGroup": 77})
+    assert seen == ["row", "77:660"]

@@ -38,7 +38,6 @@ SIDE_BY_SIDE = 6
 LIMITS = {
     "auto": {"load_balancer_at_port_80": "1024"},
     "process": {
-        "restricted_pod_reads_secret": "does not apply fsGroup",
         "daemon_set_follows_config_map": "ignores hostPort",
         "load_balancer_at_port_80": "1024",
     },
@@ -46,7 +45,7 @@ LIMITS = {
 """The walk-throughs that do not work with an engine, and a pattern for the first line of `minik8s why`."""
 UNEXPLAINED = {
     "auto": {"memory_limit"},  # This user has no cgroups.
-    "process": {"debug_container", "security_context"},  # The latter needs fsGroup.
+    "process": {"debug_container"},
 }
 """The walk-throughs that do not work, and whose cause `minik8s why` does not find."""
 

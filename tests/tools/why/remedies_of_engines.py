@@ -16,11 +16,7 @@ from tests.tools.why.manifests import (
     situation,
 )
 from tests.tools.why.real_programs import (
-    AT_V,
-    GROUP_READS,
-    KEY,
     SCRATCH,
-    USER,
     command,
     env,
     once,
@@ -80,8 +76,6 @@ IN_ENGINE_PROCESS = (
 
 FOR_OTHER_ENGINE = (
     # The steps before `follow:` are taken in both clusters, and those after it in the one with the engine `oci`.
-    situation("ignored-group", POD, "does not apply fsGroup", ADVICE,
-              KEY, once("cat /v/server.key >/dev/null", AT_V + USER, GROUP_READS), NEW_CLUSTER),
     situation("own-ports", WEB, "is in use by", ADVICE,
               "do listen 0.0.0.0 7010", image_server(7010), "follow: pods have ports of their own",
               "until kubectl exec deployment/web -- wget -qO- http://localhost:7010/main"),

@@ -38,22 +38,6 @@ def test_network_policy_has_no_effect_where_pods_share_the_network(runs: str, is
     assert ("share the network of their machine" in ask([policy, pod(), node_that_runs(runs)]).cause) is is_ignored
 
 
-@pytest.mark.parametrize(
-    ("log", "is_blamed"),
-    [
-        ("Fatal error, can't open config file '/login/redis.conf': Permission denied", True),
-        ("can't open '/etc/shadow': Permission denied", False),
-        ("sh: /login/start: Permission denied", False),
-    ],
-)
-def test_ignored_fs_group_explains_a_file_of_a_volume_that_cannot_be_opened(log: str, is_blamed: bool) -> None:
-    mount = "volumeMounts: [{name: login, mountPath: /login}]"
-    web = pod(container=mount, spec="volumes: [{name: login, emptyDir: {}}]", state=CRASHED | IMAGE)
-    reported = event(web, "SecurityContextNotEnforced", "these fields: fsGroup")
-    assert ("does not apply fsGroup" in ask([web, reported], {"web/c": log}).cause) is is_blamed
-    assert "does not apply fsGroup" not in ask([web], {"web/c": log}).cause
-
-
 def test_host_port_without_effect_is_a_hint() -> None:
     web = pod(container="ports: [{containerPort: 80, hostPort: 8080}]", state=RUNNING | IMAGE)
     answer = ask([web, node_that_runs()])

@@ -21,15 +21,15 @@ def run(command: Sequence[str]) -> int:
         return process.wait()
 
 
-def start(command: Sequence[str], **options: Any) -> "subprocess.Popen[bytes]":
-    """Starts the command with the options of Popen. Raises OSError."""
+def start(command: Sequence[str], *, descriptors: Sequence[int] = (), **options: Any) -> "subprocess.Popen[bytes]":
+    """Starts the command with the options of Popen. It inherits `descriptors`. Raises OSError."""
     from minik8s.kit.rootless import id_mappings
 
     # The child reports on one pipe that it has its namespace, and learns from the other that its IDs are mapped.
     ready_reader, ready_writer = os.pipe()
     mapped_reader, mapped_writer = os.pipe()
     arguments = [sys.executable, "-IS", __file__, str(ready_writer), str(mapped_reader), *command]
-    process = subprocess.Popen(arguments, pass_fds=[ready_writer, mapped_reader], **options)
+    process = subprocess.Popen(arguments, pass_fds=[ready_writer, mapped_reader, *descriptors], **options)
     os.close(ready_writer)
     os.close(mapped_reader)
 

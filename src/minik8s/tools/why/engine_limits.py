@@ -3,8 +3,6 @@
 Pure. Each cause contains its remedy, because no change of the manifest helps.
 """
 
-import re
-
 from msgspec.structs import replace
 
 from minik8s.api.documents import Document
@@ -22,7 +20,6 @@ _OTHER_USER = (
     r"(chown|chgrp|ownership|set\w*[ug]id|(set|init) ?groups|set (user|group) id|switching to|su-exec)"
     r".*(invalid argument|EINVAL|not permitted)|invalid argument.*chown"
 )
-_DENIED_ACCESS = r"^(?=.*permission denied)(?=.*(open|read|writ|creat|mkdir|Errno)).*"  # not to run a file
 
 
 def diagnose_port_conflict(pod: Document) -> Diagnosis | None:
@@ -41,18 +38,6 @@ def diagnose_missing_users(container: ContainerContext) -> Diagnosis | None:
         return None
     message = messages[0]
     return Diagnosis(message[0].lower() + message[1:], advice="`minik8s doctor` prints the commands.")
-
-
-def diagnose_ignored_fs_group(container: ContainerContext) -> Diagnosis | None:
-    """Returns the answer if a container from an image is denied a file of a volume that fsGroup would give it."""
-    volumes = [mount for mount in container.mounts if "hostPath" not in mount.volume]
-    if not any(container.reports(_DENIED_ACCESS + re.escape(mount.path) + r"\b") for mount in volumes):
-        return None
-    is_ignored = any("fsGroup" in message for message in _events(container, "SecurityContextNotEnforced"))
-    if not is_ignored:
-        return None
-    why = f"without root, the engine process does not apply fsGroup to volumes. Use a cluster of {_OCI}"
-    return Diagnosis(why, advice=_NEW_CLUSTER)
 
 
 def diagnose_ignored_fields(container: ContainerContext) -> Diagnosis | None:

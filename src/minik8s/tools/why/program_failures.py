@@ -13,10 +13,7 @@ from minik8s.tools.why.api_access import diagnose_api_access
 from minik8s.tools.why.connections import diagnose_configured_addresses, diagnose_failed_connections
 from minik8s.tools.why.container_settings import ContainerContext
 from minik8s.tools.why.diagnosis import DetailsTable, Diagnosis, unknown_diagnosis
-from minik8s.tools.why.engine_limits import (
-    diagnose_ignored_fs_group,
-    diagnose_missing_users,
-)
+from minik8s.tools.why.engine_limits import diagnose_missing_users
 from minik8s.tools.why.environment_variables import (
     diagnose_quoted_values,
     diagnose_secret_line_breaks,
@@ -38,7 +35,6 @@ Check = Callable[[ContainerContext], Diagnosis | None]
 
 LOG_CHECKS: Sequence[Check] = (
     diagnose_missing_users,
-    diagnose_ignored_fs_group,
     diagnose_api_access,
     diagnose_service_links,
     diagnose_unexpanded_variables,

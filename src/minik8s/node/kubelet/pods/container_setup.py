@@ -19,7 +19,7 @@ from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods import cri_configs, host_path_setup, machine_processes, termination_message
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
 from minik8s.node.kubelet.spec import env, security
-from minik8s.node.kubelet.volumes import volumes
+from minik8s.node.kubelet.volumes import subordinate_ids, volumes
 from minik8s.wire.cri.api_pb2 import (
     ContainerConfig,
     LinuxContainerSecurityContext,
@@ -150,6 +150,7 @@ async def _volume_mounts(
         await asyncio.to_thread(volumes.check_sources, home, pod, container)
     except volumes.VolumeError as error:
         raise node.report_mount_failure(pod, str(error)) from error
+    await _hand_over_volumes(node, pod, container)
     return await asyncio.to_thread(
         volumes.container_mounts,
         home,
@@ -160,6 +161,23 @@ async def _volume_mounts(
         has_recursive_readonly=has_recursive_readonly,
         may_mount=node.has_memory_volumes,
     )
+
+
+async def _hand_over_volumes(node: LaunchContext, pod: Pod, container: Container) -> None:
+    """Gives a container the files that it has written while it had no user ID of its own. Raises OSError, CriError."""
+    home = node.pod_directory(pod.metadata.uid)
+    paths = await asyncio.to_thread(volumes.volumes_to_hand_over, home, pod, container, node.local_volumes)
+    if not paths:
+        return
+    user = security.run_as_user(pod, container)
+    if user is None:
+        user = (await node.cri.image_status(container.image or "")).uid
+    if not user:
+        return
+    contexts = (container.securityContext, pod.spec.securityContext)
+    group = next((context.runAsGroup for context in contexts if context and context.runAsGroup is not None), 0)
+    for path in paths:
+        await asyncio.to_thread(subordinate_ids.hand_over, path, user, group)
 
 
 async def _allocate_devices(node: LaunchContext, pod: Pod, container: Container) -> ContainerDevices:

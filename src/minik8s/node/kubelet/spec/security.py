@@ -75,7 +75,7 @@ def container_security_context(pod: Pod, container: Container, profiles: Path) -
 
 
 def _set_user_and_groups(security: cri.LinuxContainerSecurityContext, pod: Pod, container: Container) -> None:
-    user = _run_as_user(pod, container)
+    user = run_as_user(pod, container)
     group = _run_as_group(pod, container)
     if user is not None:
         security.run_as_user.value = user
@@ -118,7 +118,7 @@ def apparmor_profile(pod: Pod, container: Container) -> AppArmorProfile | None:
 
 def uid_shared_by_all_containers(pod: Pod) -> int | None:
     """Returns the user id of all the pod's containers; None if they differ, or if an image defines it."""
-    users = {_run_as_user(pod, container) for container in all_containers(pod)}
+    users = {run_as_user(pod, container) for container in all_containers(pod)}
     return users.pop() if len(users) == 1 else None
 
 
@@ -137,7 +137,7 @@ def check_run_as_non_root(pod: Pod, container: Container, uid: int | None, usern
     `uid` and `username` are those of its image.
     """
     subject = f'(pod: "{pod.metadata.name}_{pod.metadata.namespace}({pod.metadata.uid})", container: {container.name})'
-    user = _run_as_user(pod, container)
+    user = run_as_user(pod, container)
     if user == 0:
         raise ContainerConfigError(f"container's runAsUser breaks non-root policy {subject}")
     if user is None and uid == 0:
@@ -147,7 +147,7 @@ def check_run_as_non_root(pod: Pod, container: Container, uid: int | None, usern
         raise ContainerConfigError(f"container has runAsNonRoot and {reason} {subject}")
 
 
-def _run_as_user(pod: Pod, container: Container) -> int | None:
+def run_as_user(pod: Pod, container: Container) -> int | None:
     """Returns runAsUser; None if the image defines the user."""
     if container.securityContext and container.securityContext.runAsUser is not None:
         return container.securityContext.runAsUser

@@ -5,7 +5,7 @@ Mounts of containers later use only the link, so a container restarts without th
 directory deletes the link, never the data behind it.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,9 +14,10 @@ import msgspec
 from minik8s.api.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.volumes import volume_matching
+from minik8s.kit.linux.node_mounts import is_within
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers
-from minik8s.node.kubelet.volumes import csi_paths, nfs
+from minik8s.node.kubelet.volumes import csi_paths, nfs, subordinate_ids
 from minik8s.node.kubelet.volumes.host_paths import check_host_path
 from minik8s.node.kubelet.volumes.mount_points import is_mount_point
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
@@ -121,7 +122,7 @@ def symlink_volume_into_pod(
     if _is_link_to(place, target):
         return
     if writer is not None and not (isolation and isolation.is_read_only_on_machine(target)):
-        apply_fs_group(target, volume, writer, home, isolation.read_only_parts() if isolation else ())
+        apply_fs_group(target, volume, writer, home, isolation)
     place.parent.mkdir(parents=True, exist_ok=True)
     place.unlink(missing_ok=True)
     place.symlink_to(target)
@@ -135,12 +136,12 @@ def _is_link_to(link: Path, target: Path) -> bool:
 
 
 def apply_fs_group(
-    target: Path, volume: PersistentVolume, pod: Pod, home: Path, read_only: Sequence[Path] = ()
+    target: Path, volume: PersistentVolume, pod: Pod, home: Path, isolation: NodeIsolation | None = None
 ) -> None:
     """Changes the group of a local volume's files to the pod's fsGroup, unless a pod uses the volume already. Blocking.
 
     Volumes of other kinds keep their files as they are, or a driver's rules apply. So do those of the cluster's own
-    provisioner, which every user may write to. Without root nothing changes, as all containers run as the same user.
+    provisioner, which every user may write to. Without root, the user's own directories keep their group, too.
     """
     security = pod.spec.securityContext
     if security is None or security.fsGroup is None:
@@ -150,6 +151,13 @@ def apply_fs_group(
     volumes_of_all_pods = home.parent.glob("*/volumes/*/*")
     if any(_is_link_to(link, target) for link in volumes_of_all_pods):
         return
+    is_lazy = security.fsGroupChangePolicy == "OnRootMismatch"
+    is_of_cluster = isolation is not None and is_within(
+        target.resolve(), map(Path.resolve, isolation.cluster_directories)
+    )
+    if is_of_cluster and subordinate_ids.machine_group(security.fsGroup) is not None:
+        subordinate_ids.apply_fs_group(target, security.fsGroup, only_if_root_differs=is_lazy)
+        return
+    read_only = isolation.read_only_parts() if isolation else ()
     with suppress(PermissionError):
-        is_lazy = security.fsGroupChangePolicy == "OnRootMismatch"
         change_group_recursively(target, security.fsGroup, only_if_root_differs=is_lazy, read_only=read_only)

@@ -13,6 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
+from minik8s.node.kubelet.volumes import subordinate_ids
 
 DIRECTORY = "volume-subpaths"
 """The directory of the bind mounts, in that of a pod."""
@@ -97,6 +98,8 @@ def _open_or_create_path_component(name: str, parent: int, mode: int | None) -> 
     directory = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
     try:
         os.fchmod(directory, mode)  # As upstream. New files get the volume's group, if it has the setgid bit.
+        if mode & ~os.fstat(directory).st_mode & stat.S_ISGID and subordinate_ids.are_in_use():
+            subordinate_ids.change_mode(directory, mode)
     except OSError:
         os.close(directory)
         raise

@@ -43,7 +43,7 @@ from minik8s.node.kubelet.spec.downward_api import (
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.spec.variable_expansion import expand
-from minik8s.node.kubelet.volumes import claim_volumes, csi_paths, nfs, sub_paths, tmpfs
+from minik8s.node.kubelet.volumes import claim_volumes, csi_paths, nfs, sub_paths, subordinate_ids, tmpfs
 from minik8s.node.kubelet.volumes.files import Files, VolumeFile, change_owner, write_files
 from minik8s.node.kubelet.volumes.host_paths import check_host_path
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
@@ -290,6 +290,34 @@ def _prepare_sub_path(volume: Volume, path: Path, sub_path: str, bind_target: Pa
     return str(path / sub_path) if _is_made_of_api_objects(volume) else resolved
 
 
+def volumes_to_hand_over(home: Path, pod: Pod, container: Container, local_volumes: Path | None) -> list[Path]:
+    """Returns the volumes whose files may be those of this container, although they belong to the cluster's user.
+
+    Only emptyDirs and claims in `local_volumes` count, and no directory of the user. Blocking. Raises OSError.
+    """
+    mounted = {mount.name for mount in container.volumeMounts or ()}
+    names = {}
+    for volume in pod.spec.volumes or ():
+        if volume.name not in mounted:
+            continue
+        if volume.emptyDir:
+            names[host_path(home, volume)] = volume.name
+        elif local_volumes and _is_claim(volume):
+            path = host_path(home, volume).readlink()
+            if path.resolve().is_relative_to(local_volumes.resolve()):
+                names[path] = volume.name
+    paths = subordinate_ids.find_single_id_volumes(list(names))
+    return [path for path in paths if _has_user_of_main_writer(pod, container, names[path])]
+
+
+def _has_user_of_main_writer(pod: Pod, container: Container, name: str) -> bool:
+    """Whether a container has the runAsUser of the first regular one that may write to a volume, if there is one."""
+    for writer in pod.spec.containers:
+        if any(mount.name == name and not mount.readOnly for mount in writer.volumeMounts or ()):
+            return security.run_as_user(pod, writer) == security.run_as_user(pod, container)
+    return True
+
+
 def has_mounts_that_can_fail(container: Container) -> bool:
     """Returns whether `container_mounts` or `container_block_devices` may fail although all volumes are set up."""
     return bool(container.volumeDevices) or any(
@@ -419,6 +447,12 @@ def _create_empty_dir(directory: Path, group: int | None, *, is_new_tmpfs: bool)
         if group is not None:
             mode |= stat.S_ISGID  # New files get the group.
         directory.chmod(mode)
+        if group is not None and subordinate_ids.machine_group(group) is not None:
+            try:
+                subordinate_ids.change_group(directory, group)
+            except OSError:
+                directory.rmdir()  # so that the next attempt repeats this
+                raise
 
 
 def _configmap_or_secret_files(

@@ -139,8 +139,6 @@ class RootlessImageEngine:
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
 
         fields = list(unenforced_security.BY_IMAGES)
-        if os.getuid() != 0:
-            fields.append("fsGroup")  # Without root, the kubelet cannot give a volume's files to a group.
         if id_mappings.has_only_root():
             fields += ["fsGroup", "supplementalGroups"]
         unenforced = unenforced_security.requested_among(bundle, set(fields))
