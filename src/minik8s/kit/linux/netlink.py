@@ -34,6 +34,7 @@ _RT_SCOPE_HOST = 254
 _RTN_LOCAL = 2
 _RTA_DST = 1
 _RTA_OIF = 4
+_RTA_PREFSRC = 7
 
 
 class NetlinkRequest(NamedTuple):
@@ -50,10 +51,11 @@ def set_loopback_up() -> None:
     send(socket.NETLINK_ROUTE, [NetlinkRequest(_RTM_NEWLINK, ACKNOWLEDGE, link)])
 
 
-def add_local_route(ip: str, prefix_length: int) -> None:
-    """Does what `ip route replace local IP/LENGTH dev lo` does. Raises OSError."""
+def add_local_route(ip: str, prefix_length: int, source: str) -> None:
+    """Does what `ip route replace local IP/LENGTH dev lo src SOURCE` does. Raises OSError."""
     route = _ROUTE.pack(socket.AF_INET, prefix_length, _RT_TABLE_LOCAL, _RTPROT_BOOT, _RT_SCOPE_HOST, _RTN_LOCAL)
     route += attribute(_RTA_DST, socket.inet_aton(ip)) + attribute(_RTA_OIF, struct.pack("=I", _LOOPBACK_INDEX))
+    route += attribute(_RTA_PREFSRC, socket.inet_aton(source))
     send(socket.NETLINK_ROUTE, [NetlinkRequest(_RTM_NEWROUTE, ACKNOWLEDGE | CREATE | REPLACE, route)])
 
 

@@ -45,8 +45,10 @@ _FILTER = 0
 def redirect_to_relay(address: str, port: int) -> None:
     """Makes every address local, and redirects what leaves the pod to `port`. Raises OSError."""
     netlink.set_loopback_up()
-    netlink.add_local_route("0.0.0.0", 0)  # noqa: S104 (nothing is bound here)
-    netlink.add_local_route(address, 32)  # A client of this address then also comes from it.
+    # Programs learn their own address from a connected socket. Services and other pods are within 127.0.0.0/8.
+    for ip, prefix_length in ((address, 32), ("0.0.0.0", 0), ("127.0.0.0", 8)):  # noqa: S104 (nothing is bound here)
+        netlink.add_local_route(ip, prefix_length, source=address)
+    netlink.add_local_route("127.0.0.0", 16, source="127.0.0.1")
 
     own = _accept_own_addresses(address)
     tcp = is_protocol(IPPROTO_TCP)

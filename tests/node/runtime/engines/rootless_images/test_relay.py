@@ -96,6 +96,20 @@ def test_concurrent_clients_reach_their_own_servers_or_are_refused(tmp_path):
     asyncio.run(scenario())
 
 
+def test_connected_socket_has_the_address_of_its_pod_unless_it_leads_to_localhost(tmp_path):
+    def source_for(ip: str) -> str:
+        with SocketBroker(tmp_path / pod.GATE).create_socket(socket.SOCK_DGRAM) as client:
+            client.connect((ip, 9))  # This sends nothing.
+            return client.getsockname()[0]
+
+    async def scenario():
+        async with pod_network(tmp_path):
+            assert {source_for(ip) for ip in (POD.ip, "127.78.2.3", "192.0.2.1")} == {POD.ip}
+            assert {source_for(ip) for ip in ("127.0.0.1", "127.0.0.53")} == {"127.0.0.1"}
+
+    asyncio.run(scenario())
+
+
 def test_pod_gets_its_network_without_any_program(tmp_path, monkeypatch):
     for program in ("ip", "nft"):
         (tmp_path / program).symlink_to("/bin/false")
