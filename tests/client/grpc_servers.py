@@ -2,6 +2,7 @@
 
 import contextlib
 import random
+from unittest.mock import AsyncMock, MagicMock
 
 from prometheus_client import CollectorRegistry
 
@@ -9,7 +10,9 @@ from minik8s.control.apiserver.authn.authenticator import Authenticator
 from minik8s.control.apiserver.authn.certificates import CertificateAuthenticator
 from minik8s.control.apiserver.authn.token_file import TokenFile
 from minik8s.control.apiserver.grpc import GrpcServer
+from minik8s.control.apiserver.grpc_health import GrpcHealthService
 from minik8s.control.apiserver.metrics import Metrics
+from minik8s.control.apiserver.reads.store_lag import StoreLag
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.request_lifecycle import RequestLifecycle, RequestLimitsConfig
 from minik8s.kit.crypto.tls import CertificateAuthority, server_context
@@ -37,6 +40,7 @@ async def faces(directory, count=2):
                 ),
                 server_context(server),
                 rng=random.Random(1),
+                health=GrpcHealthService(MagicMock(lag=StoreLag.CURRENT, catches_up=AsyncMock(return_value=True))),
             )
             port = await stack.enter_async_context(face.serving("127.0.0.1", 0))
             servers.append(f"127.0.0.1:{port}")

@@ -20,7 +20,7 @@ _AS_NOBODY = f"""
 import os, sys
 from click.testing import CliRunner
 from minik8s.cli import clusters, down, status
-from minik8s.cluster.directory.cluster import ClusterError, default_data_directory
+from minik8s.cluster.directory.record_files import ClusterError, default_data_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 os.setgid({NOBODY})
 os.setuid({NOBODY})

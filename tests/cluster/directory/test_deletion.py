@@ -67,7 +67,7 @@ _LIFE = """
 import asyncio, sys
 from pathlib import Path
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.cluster import image_pool_directory
+from minik8s.cluster.directory.record_files import image_pool_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.kit.rootless import run_as_namespace_root
 from minik8s.node.runtime.images.content_store import current_user_subdirectory
