@@ -169,7 +169,7 @@ def test_three_machine_control_plane_survives_losing_the_first_machine_under_loa
         wait_until(lambda: balancer(third, INGRESSES), "an ingress controller that leads")
         (at,) = balancer(third, INGRESSES)
         assert "503" in third.run("curl", "-si", "-H", "Host: web.example", at["ip"])
-        print(third.minik8s("remove", FIRST))
+        print(third.minik8s("remove-machine", FIRST))
         until_more(acknowledged_file)
 
         # It comes back as a new one, by way of another.

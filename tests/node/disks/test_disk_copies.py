@@ -101,7 +101,8 @@ def test_a_repeated_restore_succeeds_after_its_snapshot_was_deleted(machine):
 async def test_the_driver_thaws_what_was_left_frozen_and_serves_others_while_a_disk_is_busy(machine):
     id_ = machine.driver.volume().volume_id
     place, mark = machine.stage(id_), machine.disk(id_).with_name(disk_copies.FROZEN_MARK)
-    subprocess.run(["fsfreeze", "--freeze", place], check=True)  # An earlier release has left no mark.
+    mark.touch()  # as a copy that was killed with its driver
+    subprocess.run(["fsfreeze", "--freeze", place], check=True)
     socket = driver_socket_path(machine.home / "kubelet")
     async with running(DisksDriver(machine.disks, "m", {"n1": machine.home / "kubelet"}, SystemClock()).run()):
         await until(socket.exists)
