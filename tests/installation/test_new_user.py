@@ -142,7 +142,7 @@ def test_tests_pass_with_the_fixtures(user: NewUser) -> None:
     assert "2 passed" in user.run("pytest test_mine.py")
 
     page = "docs/testing.md"
-    assert "1 passed" in user.run(inline(page, "pip install"), "cd docs/examples/testing", inline(page, "pytest --"))
+    assert "1 passed" in user.run(inline(page, "pip install"), "cd docs/examples/testing", inline(page, "pytest"))
     assert "default" in user.run(save("alone.py", blocks(page, "python")[-1]), "python alone.py")
     envtest, other_languages = blocks(page)
     user.run(envtest.splitlines()[0], "$KUBEBUILDER_ASSETS/kube-apiserver --help", other_languages)
