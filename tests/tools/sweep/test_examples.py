@@ -241,7 +241,7 @@ def test_a_difference_is_only_a_proof_if_it_outlasts_a_restart(
 def test_a_new_check_of_disturbed_runs_is_one_module_and_one_entry(
     new_cluster: NewCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    check = Check("answered", "{object} gets a response", Basis.INTENT, since=2)
+    check = Check("answered", "{object} gets a response", Basis.INTENT)
 
     def find(run: RunOutcome, undisturbed: UndisturbedRuns) -> Iterator[Difference]:
         for code in {request.code for request in run.requests} & {201, 500}:  # Undisturbed runs get 201, too.
