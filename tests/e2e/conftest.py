@@ -21,7 +21,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         if given:
             stores = [pytest.param(f"given:{given}", id="given")]
         elif is_for_every:
-            stores.append(pytest.param("etcd", marks=pytest.mark.long))
+            stores.append(pytest.param("etcd", marks=[pytest.mark.long, pytest.mark.release]))
         metafunc.parametrize("cluster", stores, indirect=True, scope="package")
 
 

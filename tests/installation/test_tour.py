@@ -63,13 +63,13 @@ def lowest_versions(python: Path, repository: Path, directory: Path) -> Path:
 @pytest.mark.parametrize(
     ("version", "install"),
     [
-        ("3.11", pip_from_git),
+        pytest.param("3.11", pip_from_git, marks=pytest.mark.release),
         ("3.11", lowest_versions),
-        ("3.12", pipx),
+        pytest.param("3.12", pipx, marks=pytest.mark.release),
         pytest.param("3.12", lowest_versions, marks=pytest.mark.release),
         pytest.param("3.13", uv_tool, marks=pytest.mark.release),
         pytest.param("3.13", lowest_versions, marks=pytest.mark.release),
-        ("3.14", uv_tool),
+        pytest.param("3.14", uv_tool, marks=pytest.mark.release),
         pytest.param("3.14", lowest_versions, marks=pytest.mark.release),
         ("3.15", pip_from_wheel),
         ("3.15", lowest_versions),
