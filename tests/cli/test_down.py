@@ -62,9 +62,18 @@ def test_target_of_a_linked_kubeconfig_stays_with_its_owner(home: Path) -> None:
     assert (home / "config").stat().st_uid == owner
 
 
-def test_only_cluster_is_deleted_without_a_name(home: Path) -> None:
-    assert CliRunner().invoke(down.command, ["--data-dir", str(home), "--delete"]).exit_code == 0
+def test_only_cluster_is_deleted_without_a_name_if_it_runs(home: Path) -> None:
+    with running(home / "a"):
+        assert CliRunner().invoke(down.command, ["--data-dir", str(home), "--delete"]).exit_code == 0
     assert not (home / "a").exists()
+
+
+@pytest.mark.parametrize("line", ["down --delete", "leave"])
+def test_clean_up_without_a_name_spares_a_stopped_cluster_that_is_not_default(home: Path, line: str) -> None:
+    done = CliRunner().invoke(main, [*line.split(), "--data-dir", str(home)])
+    assert done.exit_code == 1
+    assert sorted(done.output.splitlines()[1].split()) == sorted(f"minik8s {line} --name a --data-dir {home}".split())
+    assert (home / "a/cluster.json").exists()
 
 
 def test_deletion_of_a_copied_directory_leaves_the_original_cluster_running(home: Path) -> None:

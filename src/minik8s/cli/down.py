@@ -9,6 +9,7 @@ from minik8s.cli.options.cluster_selection import (
     cluster_flags,
     require_name_among_several,
     select_cluster_directory,
+    select_cluster_to_delete,
 )
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.progress_line import progress_line
@@ -71,7 +72,7 @@ def _prepare_deletion(name: str | None, data_dir: Path | None) -> Path:
     require_name_among_several(name, data_dir)
     directory = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
     if not _has_remains(directory, name):
-        directory = select_cluster_directory(name, data_dir)
+        directory = select_cluster_to_delete(name, data_dir)
     check_runs_nowhere_else(directory)
     skip_grace_periods(directory)
     return directory

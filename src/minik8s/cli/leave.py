@@ -8,7 +8,7 @@ from minik8s.cli.options.cluster_selection import (
     DEFAULT,
     cluster_flags,
     require_name_among_several,
-    select_cluster_directory,
+    select_cluster_to_delete,
 )
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership
@@ -40,7 +40,7 @@ def command(name: str | None, data_dir: Path | None) -> None:
         require_name_among_several(name, data_dir)
         directory = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
         if not _is_partly_deleted(directory, name):
-            directory = select_cluster_directory(name, data_dir)
+            directory = select_cluster_to_delete(name, data_dir)
         with lock_cluster(directory):
             _leave(directory, progress)
 

@@ -23,7 +23,7 @@ from minik8s.cluster.directory.record_files import (
     default_data_directory,
     list_cluster_names,
 )
-from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.cluster.processes.supervisor_state import is_running, read_state
 from minik8s.kit.process.advice import advised_command
 from minik8s.kubectl.connection import kubeconfig
 
@@ -127,10 +127,28 @@ def require_name_among_several(name: str | None, data_directory: Path | None) ->
     existing = _existing_cluster_names(data_directory)
     if name or len(existing) < 2:
         return
-    words = command_words_without("--data-dir")
-    lines = [f"  {advised_command(data_directory / cluster, '', *words)}" for cluster in existing]
     problem = f"there are several clusters in {data_directory}, and nothing was done. Name the one that you mean:"
-    raise AmbiguousClusterError("\n".join([problem, *lines]))
+    raise _error_with_commands(problem, [data_directory / cluster for cluster in existing])
+
+
+def select_cluster_to_delete(name: str | None, data_directory: Path | None) -> Path:
+    """Returns the directory of the cluster that a command shall delete. Raises ClusterError.
+
+    A stopped cluster with a name of its own is kept for later. A clean-up without --name means another one, whose start
+    has failed, or which it has deleted before.
+    """
+    directory = select_cluster_directory(name, data_directory)
+    if name or directory.name == DEFAULT or is_running(directory):
+        return directory
+    problem = f"cluster {DEFAULT} does not exist in {directory.parent}, and nothing was deleted."
+    raise _error_with_commands(f"{problem} To delete the stopped cluster {directory.name}, name it:", [directory])
+
+
+def _error_with_commands(problem: str, directories: list[Path]) -> AmbiguousClusterError:
+    """Returns an error that repeats the running command for each of these clusters."""
+    words = command_words_without("--data-dir")
+    lines = [f"  {advised_command(directory, '', *words)}" for directory in directories]
+    return AmbiguousClusterError("\n".join([problem, *lines]))
 
 
 def explicit_name() -> str | None:
