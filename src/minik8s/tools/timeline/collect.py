@@ -19,7 +19,7 @@ from minik8s.cluster.quorum import check_quorum
 from minik8s.tools.timeline import archive, secret_collection
 from minik8s.tools.timeline.build import TimelineSources, build_timeline, timed_versions
 from minik8s.tools.timeline.component_logs import ComponentHistory, LogLine, component_history, parse_log_lines
-from minik8s.tools.timeline.document import Timeline, TimelineMarker, encode
+from minik8s.tools.timeline.document import Timeline, TimelineMarker
 from minik8s.tools.timeline.faults import cluster_time_ms, fault_marks, in_cluster_time, with_fault_states
 from minik8s.tools.timeline.private_values import hide_private_values
 from minik8s.tools.timeline.secret_collection import new_redactor, read_secrets
@@ -62,8 +62,7 @@ def collect_timeline(
     timeline = build_timeline(records, redactor.redact_secret, title=title, summary=summary, since_ms=since_ms)
     timeline = redact_timeline(timeline, redactor)
     if cluster.is_copy and not shows_copied:
-        document = hide_private_values(msgspec.json.decode(encode(timeline)), secret_collection.digest_salt)
-        return msgspec.convert(document, Timeline)
+        return hide_private_values(timeline, secret_collection.digest_salt)
     return timeline
 
 

@@ -1,13 +1,24 @@
-"""Hides what often holds credentials in the objects of a copied cluster: variables, arguments and settings. Pure."""
+"""Hides every value in the timeline of a copied cluster that is not known to be harmless. Pure.
+
+Names, labels, states, times and amounts stay, because they explain what has happened. The fields of a custom resource
+can mean anything, so only its metadata and the state in its status stay.
+"""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable
+from functools import partial
 from typing import Any
+
+from msgspec.structs import replace
 
 from minik8s.api.nodes.simulation import LOST, SIMULATED
 from minik8s.api.redaction import Redactor
+from minik8s.tools.timeline.document import Timeline, TimelineObjectChange
 
 HIDDEN = "(hidden)"
+ORDINARY_WORD = re.compile(r".{0,5}|[A-Za-z][a-z]*")
+"""Values such as `true` and `memory` are also words of explanations. They are only hidden where they are quoted."""
+
 _HARMLESS_ANNOTATIONS = frozenset(
     {
         LOST,
@@ -23,24 +34,71 @@ _HARMLESS_ANNOTATIONS = frozenset(
     }
 )
 """Any other annotation may hold a whole object, also in a packed form."""
-ORDINARY_WORD = re.compile(r".{0,5}|[A-Za-z][a-z]*")
-"""Values such as `true` and `memory` are also words of explanations. They are only hidden where they are quoted."""
+_HARMLESS_FIELD = re.compile(
+    r"apiVersion|kind|name|namespace|uid|resourceVersion|finalizers|manager|operation"
+    r"|type|status|phase|reason|action|component|reportingComponent|holderIdentity|qosClass|(current|update)Revision"
+    r"|image|protocol|port|targetPort|ip|addresses|zone|mountPath|fieldPath|accessModes|driver|provisioner|schedule"
+    r"|key|operator|effect|values|topologyKey|whenUnsatisfiable|minAvailable|maxUnavailable|maxSurge|time"
+    r"|[a-z][A-Za-z]*(Name|Policy|Mode|Type|Time|Timestamp|At|IP|IPs|CIDR|CIDRs)"
+)
+"""The fields of built-in kinds whose texts stay."""
+_HARMLESS_PARTS = frozenset(
+    {"labels", "matchLabels", "selector", "nodeSelector", "taints", "tolerations"}
+    | {"requests", "limits", "capacity", "allocatable", "hard", "used"}
+)
+_FREE_MAPS = frozenset(
+    {"data", "binaryData", "stringData", "parameters", "volumeAttributes", "options", "attachmentMetadata", "schema"}
+)
+"""Users choose their keys, so the names of harmless fields mean nothing in them."""
+_CUSTOM_STATE = re.compile(
+    r"apiVersion|kind|(spec|status)\.replicas|status\.(phase|observedGeneration|readyReplicas)"
+    r"|status\.conditions\.(type|status|reason|lastTransitionTime|observedGeneration)"
+)
+_SENTENCES = ("message", "note")  # They stay, without the hidden values that they quote.
 _FLAG = re.compile(r"(--[A-Za-z][\w.-]*=?|-[A-Za-z])?(.*)", re.DOTALL)  # its name, and its value
-_SENTENCES = ("message", "note", "text", "summary")  # the fields that can quote a value
 _QUOTED_CHARACTERS_MAX = 500
 
+FieldPath = tuple[str, ...]
+"""The keys that lead to a value in an object. The items of a list have the path of the list."""
 
-def hide_private_values(document: Any, salt: bytes) -> Any:
-    """Return a JSON value without variables, arguments, the data of ConfigMaps, and annotations that may repeat them.
 
-    They are also hidden where a message quotes them, as the error of a container can. `salt` is that of `Redactor`.
+def hide_private_values(timeline: Timeline, salt: bytes) -> Timeline:
+    """Return a timeline with only harmless values. `salt` is that of `Redactor`.
+
+    The others are also hidden where a message quotes them, as the error of a container can.
     """
-    hidden = _hide_fields(document)
-    values = {value for value in _differences(document, hidden) if len(value) <= _QUOTED_CHARACTERS_MAX}
-    values = {value for value in values - set(_names(document)) if not ORDINARY_WORD.fullmatch(value)}
-    redactor = Redactor(salt)
-    redactor.remember_secret_values([{"kind": "Secret", "stringData": dict(enumerate(values))}])
-    return _hide_quotations(hidden, redactor)
+    from minik8s.api.kinds import ALL  # It loads all models.
+
+    private: set[str] = set()
+    public = {name for identity in timeline.objects for name in (identity.name, identity.namespace)}
+
+    def hide(path: FieldPath, value: Any, *, is_built_in: bool) -> Any:
+        shown = _shown_value(path, value, is_built_in=is_built_in)
+        if isinstance(value, str) and shown != value:
+            private.add(value.removeprefix(shown.removesuffix(HIDDEN)))
+        elif isinstance(value, str) and path[-1] not in _SENTENCES:
+            public.add(value)
+        return shown
+
+    changes = []
+    for change in timeline.changes:
+        identity = timeline.objects[change.object]
+        is_built_in = (identity.api_version, identity.kind) in ALL
+        changes.append(_map_change(change, partial(hide, is_built_in=is_built_in)))
+
+    redactor = _redactor_of(private - public, salt)
+
+    def hide_quotations(path: FieldPath, value: Any) -> Any:
+        return redactor.redact_text(value) if isinstance(value, str) and path[-1] in _SENTENCES else value
+
+    return replace(
+        timeline,
+        summary=redactor.redact_text(timeline.summary),
+        changes=[_map_change(change, hide_quotations) for change in changes],
+        marks=[replace(mark, text=redactor.redact_text(mark.text)) for mark in timeline.marks],
+        # The query of an `exec` has its command.
+        requests=[replace(request, path=request.path.partition("?")[0]) for request in timeline.requests],
+    )
 
 
 def argument_value(argument: str) -> str:
@@ -50,75 +108,50 @@ def argument_value(argument: str) -> str:
     return match[2]
 
 
-def _hide_fields(value: Any) -> Any:
-    if isinstance(value, list):
-        return [*map(_hide_fields, value)]
-    if not isinstance(value, dict):
-        # A string with the key "env" is probably an object as JSON.
-        return HIDDEN if isinstance(value, str) and '"env"' in value else value
-    return {key: _hide_field(key, item) for key, item in value.items()}
-
-
-def _hide_field(key: str, value: Any) -> Any:
-    if key == "annotations" and isinstance(value, dict):  # In a patch, None removes an annotation.
-        return {name: text if name in _HARMLESS_ANNOTATIONS else text and HIDDEN for name, text in value.items()}
-    if key in ("data", "binaryData") and isinstance(value, dict):
-        return {name: HIDDEN if isinstance(item, str) else _hide_fields(item) for name, item in value.items()}
-    if key.lower().endswith(("args", "arguments", "command")) and isinstance(value, list):
-        return [*map(_hide_argument, value)]
-    return _hide_values(value) if _is_environment(key) or key == "httpHeaders" else _hide_fields(value)
-
-
-def _is_environment(key: str) -> bool:
-    """Custom resources have lists with names such as «extraEnv» and «envVars»."""
-    return key.lower().endswith(("env", "envs", "envvars", "environment"))
-
-
-def _hide_values(variables: Any) -> Any:
-    if isinstance(variables, dict):
-        return dict.fromkeys(variables, HIDDEN)
-    if not isinstance(variables, list):
-        return variables
-    return [_hide_variable(variable) for variable in variables]
-
-
-def _hide_variable(variable: Any) -> Any:
-    if not isinstance(variable, dict):
+def _shown_value(path: FieldPath, value: Any, *, is_built_in: bool) -> Any:
+    """Return what a page shows for a scalar."""
+    if value == "" or isinstance(value, bool):
+        return value
+    if not (is_built_in or path[0] == "metadata"):
+        return value if _CUSTOM_STATE.fullmatch(".".join(path)) else HIDDEN
+    if not _FREE_MAPS.isdisjoint(path[:-1]):
         return HIDDEN
-    return variable | {"value": HIDDEN} if "value" in variable else variable
+    if not isinstance(value, str) or _is_harmless_text(path):
+        return value
+    if path[-1] in ("command", "args"):
+        private = argument_value(value)
+        return value.removesuffix(private) + HIDDEN if private else value
+    return HIDDEN
 
 
-def _hide_argument(argument: Any) -> Any:
-    if not isinstance(argument, str):
-        return _hide_variable(argument)
-    value = argument_value(argument)
-    return argument.removesuffix(value) + HIDDEN if value else argument
+def _is_harmless_text(path: FieldPath) -> bool:
+    *parents, key = path
+    if "annotations" in parents:
+        return key in _HARMLESS_ANNOTATIONS
+    if not _HARMLESS_PARTS.isdisjoint(parents):
+        return True
+    if key in _SENTENCES:
+        return "terminated" not in parents  # That message is the output of a program.
+    return bool(_HARMLESS_FIELD.fullmatch(key))
 
 
-def _differences(original: Any, hidden: Any) -> Iterator[str]:
-    """Yield the texts that were hidden."""
-    if isinstance(original, str) and original != hidden:
-        yield original.removeprefix(hidden.removesuffix(HIDDEN))
-    elif isinstance(original, dict) and isinstance(hidden, dict):
-        for key, item in original.items():
-            yield from _differences(item, hidden[key])
-    elif isinstance(original, list) and isinstance(hidden, list):
-        for item, hidden_item in zip(original, hidden, strict=True):
-            yield from _differences(item, hidden_item)
+def _redactor_of(values: set[str], salt: bytes) -> Redactor:
+    quotable = [
+        value for value in values if len(value) <= _QUOTED_CHARACTERS_MAX and not ORDINARY_WORD.fullmatch(value)
+    ]
+    redactor = Redactor(salt)
+    redactor.remember_secret_values([{"kind": "Secret", "stringData": dict(enumerate(quotable))}])
+    return redactor
 
 
-def _names(value: Any) -> Iterator[str]:
-    """Yield the names of objects and their parts, which a report shows in any case."""
-    if isinstance(value, dict):
-        yield from (name for key in ("name", "namespace") if isinstance(name := value.get(key), str))
-    if isinstance(value, dict | list):
-        for item in value.values() if isinstance(value, dict) else value:
-            yield from _names(item)
+def _map_change(change: TimelineObjectChange, convert: Callable[[FieldPath, Any], Any]) -> TimelineObjectChange:
+    """Return a change in whose object or patch each scalar is converted. None stays: it removes a field."""
 
+    def map_scalars(path: FieldPath, value: Any) -> Any:
+        if isinstance(value, dict):
+            return {key: map_scalars((*path, key), item) for key, item in value.items()}
+        if isinstance(value, list):
+            return [map_scalars(path, item) for item in value]
+        return None if value is None else convert(path, value)
 
-def _hide_quotations(value: Any, redactor: Redactor, key: str = "") -> Any:
-    if isinstance(value, list):
-        return [_hide_quotations(item, redactor) for item in value]
-    if isinstance(value, dict):
-        return {name: _hide_quotations(item, redactor, name) for name, item in value.items()}
-    return redactor.redact_text(value) if isinstance(value, str) and key in _SENTENCES else value
+    return replace(change, value=map_scalars((), change.value), patch=map_scalars((), change.patch))

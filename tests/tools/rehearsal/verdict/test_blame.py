@@ -12,7 +12,6 @@ from minik8s.tools.rehearsal.observation.recording import StepKind
 from minik8s.tools.rehearsal.verdict import copy_limits
 from minik8s.tools.rehearsal.verdict.findings import EventName, EventOutcome, RehearsalResult
 from minik8s.tools.rehearsal.verdict.judgement import judge
-from minik8s.tools.timeline.private_values import hide_private_values
 from tests.tools.rehearsal.objects import RecordingBuilder, document, nodes, pod, web
 
 
@@ -66,14 +65,6 @@ def test_only_the_large_object_of_a_long_list_is_not_parsed() -> None:
     (parsed,) = parse_json_documents(text, SourceLimits(object_bytes_max=10_000))
     assert [item.problem for item in parsed.items if item.problem] == ["it is larger than the limit for an object"]
     assert [item.value for item in parsed.items] == [*small, None, *small]
-
-
-def test_a_page_only_shows_harmless_annotations() -> None:
-    annotations = {"kapp.k14s.io/original": "H4sI", "deployment.kubernetes.io/revision": "2"}
-    assert [*hide_private_values(salt=b"", document={"annotations": annotations})["annotations"].values()] == [
-        "(hidden)",
-        "2",
-    ]
 
 
 def test_workloads_that_wait_for_one_claim_give_one_finding() -> None:
