@@ -44,7 +44,7 @@ class RehearsalOutput(NamedTuple):
 
     def accept_findings(self, file: SweepConfigFile, reason: str | None) -> None:
         """Add the findings to the accepted ones in the file. Without a reason, print how to. Raises OSError."""
-        ids = []
+        ids = [unchecked.name for unchecked in self.result.unchecked]
         for finding in self.result.findings:
             ids += [finding.id, *(similar.id for similar in finding.alike)]
         accept_findings(file, [self.secrets.redact_id(finding_id) for finding_id in ids], reason)

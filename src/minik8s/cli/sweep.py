@@ -197,7 +197,8 @@ def _with_copied_streams(install: InstallFlags) -> InstallFlags:
     "budget_s",
     type=POSITIVE_DURATION,
     help="End the sweep this long after its start, and print what is left. Lost responses, failed writes and kills "
-    "come first. The undisturbed runs are always completed. With --only, they do not count.  "
+    "come first. The undisturbed runs are always completed, and suspected findings are repeated. With --only, the "
+    "former do not count.  "
     "[default: try all disturbances]",
 )
 @click.option(

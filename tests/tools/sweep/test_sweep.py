@@ -547,6 +547,26 @@ def test_the_end_of_a_budget_confirms_a_finding_although_disturbances_are_left(m
     assert result.over_budget
 
 
+@pytest.mark.parametrize(
+    ("late_s", "recovers", "verdict"),
+    [(201, True, (0, 0, True)), (201, False, (1, 0, True)), (1000, False, (0, 1, False))],
+    ids=["correct program", "wrong program", "no time even so"],
+)
+def test_a_suspicion_of_the_last_run_is_decided_after_the_budget_or_leaves_the_sweep_incomplete(
+    monkeypatch: pytest.MonkeyPatch, late_s: float, recovers: bool, verdict: tuple[int, int, bool]
+) -> None:
+    def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
+        is_harmed = disturbance == LOST and not (recovers and timeouts.recover_s >= 90)
+        return replace(outcome(), phases=[[], []]) if is_harmed else outcome()
+
+    pool = InstantPool(program)
+    lines: list[str] = []
+    monkeypatch.setattr(disturbance_runner, "monotonic", lambda: monotonic() + late_s * ("Suspicious" in str(lines)))
+    result = swept(pool, clusters=1, budget_s=200, report=lines.append)
+    assert (len(result.findings), len(result.suspicions), result.is_complete) == verdict
+    assert set(pool.runs) == {None, LOST}
+
+
 def test_an_announced_retry_is_not_waited_for_and_its_suspicion_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
     result, disturbed = swept_until_the_budget_ends(monkeypatch, 6, pending_retry_s=60)
     assert len(set(disturbed)) == 6

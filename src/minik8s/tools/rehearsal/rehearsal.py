@@ -35,7 +35,7 @@ from minik8s.tools.install.errors import InstallError
 from minik8s.tools.install.helm_charts import find_helm
 from minik8s.tools.rehearsal.errors import RehearsalError
 from minik8s.tools.rehearsal.events.apply_chart import APPLY
-from minik8s.tools.rehearsal.events.catalog import describe_omitted_events, omitted_events, plan_events
+from minik8s.tools.rehearsal.events.catalog import plan_events
 from minik8s.tools.rehearsal.events.event import InstalledSource, PlannedEvent
 from minik8s.tools.rehearsal.observation.cluster_state import ClusterState, ObjectName
 from minik8s.tools.rehearsal.observation.recording import StepKind
@@ -215,9 +215,6 @@ class _RehearsalRuns:
         self._result.installed = summary[0]
         self._result.copy = CopiedSource(plan.node_autoscaler, plan.already_broken, summary, lacks_budgets, unread)
         self._result.not_modelled += describe_copy_limits(plan, self._base.versions.current)
-        if not self._settings.only:
-            self._result.not_modelled += describe_omitted_events(installed)
-            self._result.omitted = omitted_events(installed)
         return installed
 
     def _perform_in_production(self, installed: InstalledSource) -> None:

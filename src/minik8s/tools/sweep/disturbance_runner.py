@@ -126,14 +126,14 @@ class DisturbanceRunner:
         return self.deadline_s < inf
 
     def try_all_disturbances(self) -> None:
-        """Make all runs, or as many as end before the deadline."""
+        """Make all runs, or as many as end before the deadline. Only a suspicion that would fail gets more time."""
         schedule = self._schedule
         self._queue_first_attempts()
         tasks: dict[Future[RunOutcome], PlannedRun] = {}
         report_s = grow_s = monotonic()
         # The last part of a budget is at most a quarter of it.
         ending_s = self.deadline_s - min(_LAST_REPETITIONS_S, (self.deadline_s - monotonic()) / 4)
-        while schedule.unfinished_attempts and (now_s := monotonic()) < self.deadline_s:
+        while schedule.unfinished_attempts and (now_s := monotonic()) < (end_s := self._end_s):
             if self.is_obsolete():
                 for task in tasks:
                     task.cancel()
@@ -144,6 +144,8 @@ class DisturbanceRunner:
                 schedule.add_clusters_if_idle(self.cpus.idle_share())
             if now_s > self.deadline_s - self._confirmation_s:
                 schedule.hurry(is_ending=now_s > ending_s)
+            if now_s >= self.deadline_s:
+                schedule.begin_overtime()
 
             for attempt in schedule.start_attempts(now_s):
                 tasks[self.pool.submit(self._task_for_attempt(attempt))] = attempt
@@ -154,12 +156,22 @@ class DisturbanceRunner:
                 report_s = now_s + REPORT_EVERY_S
                 self._report_progress(now_s)
 
-            for task in wait(tasks, min(report_s, grow_s, self.deadline_s) - now_s, FIRST_COMPLETED).done:
+            for task in wait(tasks, min(report_s, grow_s, end_s) - now_s, FIRST_COMPLETED).done:
                 attempt = tasks.pop(task)
                 schedule.finish_attempt(attempt, monotonic())
                 self._record_attempt(attempt, task)
             self._announce_confirmed_causes()
             self._queue_repetitions()
+
+    @property
+    def _end_s(self) -> float:
+        """Without more time, a correct program would be left with the suspicion of one of the last runs."""
+        is_repeating = any(attempt.trial and not attempt.is_doubtful for attempt in self._schedule.unfinished_attempts)
+        awaits_aged_run = any(
+            not trial.doubt and self._own_differences(trial, by_chance) is None
+            for trial, _, by_chance in self._trials.confirmed_causes
+        )
+        return self.deadline_s + (self._confirmation_s if is_repeating or awaits_aged_run else 0.0)
 
     def _queue_first_attempts(self) -> None:
         """Queue a run for each disturbance, and more undisturbed ones if one of those has ended with harm."""
@@ -297,7 +309,7 @@ class DisturbanceRunner:
         ]
         for suspicion in result.suspicions:
             disturbance = suspicion.disturbance
-            if disturbance and self.policy.fails_on(disturbance, Doubt.SLOW_RETRY):
+            if disturbance and suspicion.would_fail:
                 text = f"the time did not suffice to confirm that {describe_effect(suspicion.differences)}"
                 result.add_not_tried(disturbance.id, text)
         races_fail = self.policy.fails_on(None, Doubt.INTENT)
@@ -483,7 +495,7 @@ class DisturbanceRunner:
     def _report_progress(self, now_s: float) -> None:
         unfinished = self._schedule.unfinished_attempts
         repetitions = sum(attempt.is_repetition for attempt in unfinished)
-        left_s = min(self._schedule.estimate_remaining_s(now_s), self.deadline_s - now_s)
+        left_s = min(self._schedule.estimate_remaining_s(now_s), self._end_s - now_s)
         self.report(
             progress_line(len(self.planned) - len(unfinished) + repetitions, len(self.planned), repetitions, left_s)
         )

@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.api.nodes.simulation import LOST
 from minik8s.tools.rehearsal.errors import RehearsalError
-from minik8s.tools.rehearsal.events.catalog import check_event_kind, describe_omitted_events, plan_events
+from minik8s.tools.rehearsal.events.catalog import check_event_kind, plan_events
 from minik8s.tools.rehearsal.events.event import InstalledSource
 from minik8s.tools.rehearsal.setup.nodes import DEFAULT_CAPACITY, DEFAULT_ZONES, uniform_nodes
 from minik8s.tools.rehearsal.setup.source import SourceVersions
@@ -57,19 +57,12 @@ def test_a_misspelled_event_gets_a_suggestion() -> None:
         check_event_kind("upgrade-node")
 
 
-def test_a_copy_gets_a_long_series_of_events_only_if_it_is_named() -> None:
+def test_a_copy_loses_each_of_its_many_nodes_that_respond() -> None:
     objects = [*uniform_nodes(12, DEFAULT_ZONES, DEFAULT_CAPACITY), *web("Deployment", 1, ["node-0"])]
     objects[0]["metadata"]["annotations"][LOST] = "true"
     objects[-3]["spec"]["nodeName"] = "node-1"
     copy = InstalledSource(SourceVersions(SourceVersion(())), state(objects), is_copy=True)
-    assert [*map(str, plan_events(copy))] == [
-        *("upgrade-nodes with-spare", "upgrade-nodes without-spare"),
-        *("lose local-a", "lose local-b", "lose local-c", "restart deployment/web"),
-    ]
-    assert [*describe_omitted_events(copy)] == [
-        "The 11 events for the loss of each node were not tried. Name the event `lose`, with or without a target."
-    ]
-    assert len(plan_events(copy, EventName("lose"))) == 11 + 3
+    assert [name.kind for name in plan_events(copy)] == [*["upgrade-nodes"] * 2, *["lose"] * (11 + 3), "restart"]
 
 
 def test_a_copy_whose_nodes_do_not_respond_does_not_pass_their_upgrade() -> None:

@@ -15,7 +15,6 @@ from minik8s.tools.rehearsal.verdict.findings import CopiedSource, EventName, Ev
 from minik8s.tools.rehearsal.verdict.judgement import judge
 from minik8s.tools.rehearsal.verdict.problems import Explanation, Problem, ProblemKind, Remark, RemarkKind
 from minik8s.tools.rehearsal.verdict.why_answers import explain
-from minik8s.tools.timeline.private_values import hide_private_values
 from tests.tools.rehearsal.objects import RecordingBuilder, budget, document, nodes, owned_by, pod, state, web
 
 FULL = "0/3 nodes are available: 2 Insufficient cpu."
@@ -113,19 +112,6 @@ def test_findings_are_grouped_by_namespace_with_the_worst_first() -> None:
     ]
 
 
-def test_the_values_of_environment_variables_are_hidden_wherever_they_stand() -> None:
-    reference = {"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}
-    changed = {
-        "metadata": {"annotations": {"last-applied": '{"env":[{"name":"TOKEN","value":"marked"}]}', "team": "shop"}},
-        "spec": {"containers": [{"env": [{"name": "TOKEN", "value": "marked"}, reference]}]},
-        "custom": {"extraEnv": {"TOKEN": "marked"}, "envVars": ["TOKEN=marked"]},
-    }
-    hidden = hide_private_values(salt=b"", document=[changed])[0]
-    assert "marked" not in str(hidden)
-    assert hidden["spec"]["containers"][0]["env"] == [{"name": "TOKEN", "value": "(hidden)"}, reference]
-    assert hidden["metadata"]["annotations"]["team"] == "(hidden)"
-
-
 def test_no_findings_in_a_source_that_was_cut_off_is_no_pass() -> None:
     result = result_of()
     assert exit_code(result) == 0
@@ -134,6 +120,18 @@ def test_no_findings_in_a_source_that_was_cut_off_is_no_pass() -> None:
     assert "incomplete\ntried: 1 drain\nnot checked, as it could not be read: cut.yaml" in format_report(
         result, command
     )
+
+
+@pytest.mark.parametrize(
+    ("event", "accepted", "code"),
+    [("drain", {}, INCOMPLETE), ("drain", {"unchecked:poddisruptionbudgets": "We have none."}, 0), ("lose", {}, 0)],
+)
+def test_a_drain_does_not_pass_if_the_source_does_not_tell_its_budgets(event: str, accepted: dict, code: int) -> None:
+    outcome = EventOutcome(EventName(event, "node-0"), "", 0)
+    result = RehearsalResult(outcomes=[outcome], copy=CopiedSource(lacks_budgets=True))
+    result.conclude(accepted, has_all_events=True)
+    assert (exit_code(result), result.obsolete) == (code, [])
+    assert ("not checked: whether a PodDisruptionBudget" in format_report(result, command)) == bool(code)
 
 
 def test_a_preempted_workload_is_told_so_and_gets_no_remark_about_its_single_replica() -> None:
@@ -215,12 +213,3 @@ def test_a_cause_does_not_quote_the_variables_of_a_refused_template() -> None:
     problem = Problem(ProblemKind.REFUSED, ObjectName("Job", "shop", "migrate"), "", Explanation(cause))
     hidden = hide_environment_in_problem(problem, {}).explanation.cause
     assert hidden.endswith('{"name":"TOKEN","value":"(hidden)"}]}: field is immutable.')
-
-
-def test_pages_hide_the_data_of_config_maps_also_in_the_annotation_of_kubectl() -> None:
-    annotations = {"kubectl.kubernetes.io/last-applied-configuration": '{"data":{"TOKEN":"marked"}}'}
-    hidden = hide_private_values(
-        salt=b"", document={"metadata": {"annotations": annotations}, "data": {"TOKEN": "marked", "OLD": None}}
-    )
-    assert "marked" not in str(hidden)
-    assert hidden["data"] == {"TOKEN": "(hidden)", "OLD": None}

@@ -95,14 +95,13 @@ def test_all_reports_give_the_shares_and_name_what_was_skipped() -> None:
     result = concluded()
     switches = TriedShare("switches", 34, [SkippedCheck("tls", "name a certificate")])
     result.outcomes.append(EventOutcome(EventName("values", "switches"), "", 0, shares=[switches]))
-    result.omitted = [EventName("restart", "web")]
-    last_line = "tried 4 of 5 events, 33 of 34 switches; skipped: restart web, tls"
+    last_line = "tried 4 of 4 events, 33 of 34 switches; skipped: tls"
     assert format_report(result, command).endswith(f"of the switches, tls: name a certificate\n{last_line}")
     junit = ElementTree.fromstring(render_junit(result, command, str))
     assert junit.findtext("testsuite/system-out", "").endswith(last_line)
-    assert [case.get("name") for case in junit.findall(".//skipped/..")] == ["restart web", "switches: tls"]
+    assert [case.get("name") for case in junit.findall(".//skipped/..")] == ["switches: tls"]
     document = result_as_json(result, command)
-    assert (document["share"], document["values"]["switches"]["share"]) == ("4 of 5", "33 of 34")
+    assert (document["share"], document["values"]["switches"]["share"]) == ("4 of 4", "33 of 34")
     assert exit_code(result) == 0
 
 

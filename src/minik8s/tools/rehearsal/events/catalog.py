@@ -1,7 +1,5 @@
 """Lists the kinds of events, and selects those that a command line names."""
 
-from collections import Counter
-from collections.abc import Iterator
 from difflib import get_close_matches
 
 from minik8s.tools.rehearsal.errors import RehearsalError
@@ -22,8 +20,6 @@ from minik8s.tools.rehearsal.verdict.not_modelled import format_names
 
 _KINDS = (INSTALL, UPGRADE_NODES, DRAIN, LOSE, RESTART, SCALE, UPGRADE, REINSTALL, UPGRADE_SELF, VALUES, APPLY)
 EVENTS = {kind.name: kind for kind in _KINDS}
-SERIES_MAX = 10
-"""In a copy, a longer series of events is only tried if it is named. Each event needs a fork of the whole cluster."""
 
 
 def check_event_kind(name: str) -> None:
@@ -41,8 +37,7 @@ def plan_events(
     planned = _all_events(installed, only)
     defaults = {name: event for name, event in planned.items() if event.is_default and (has_all or not event.needs_all)}
     if only is None:
-        too_long = _long_series(installed)
-        return {name: event for name, event in defaults.items() if (name.kind, event.series) not in too_long}
+        return defaults
     if not planned:
         raise RehearsalError(f"the event `{only.kind}` cannot be tried: {EVENTS[only.kind].requirement}")
     if not only.target:
@@ -55,26 +50,6 @@ def plan_events(
     return named
 
 
-def describe_omitted_events(installed: InstalledSource) -> Iterator[str]:
-    """Yield a sentence for each series of events that is too long to be tried by default."""
-    for (kind, series), count in _long_series(installed).items():
-        yield f"The {count} events for {series} were not tried. Name the event `{kind}`, with or without a target."
-
-
-def omitted_events(installed: InstalledSource) -> list[EventName]:
-    """Return the events of the series that are too long to be tried by default."""
-    too_long = _long_series(installed)
-    events = _all_events(installed, None).items()
-    return [name for name, event in events if event.is_default and (name.kind, event.series) in too_long]
-
-
 def _all_events(installed: InstalledSource, only: EventName | None) -> dict[EventName, PlannedEvent]:
     kinds = [EVENTS[only.kind]] if only else EVENTS.values()
     return {EventName(kind.name, event.target): event for kind in kinds for event in kind.plan(installed)}
-
-
-def _long_series(installed: InstalledSource) -> dict[tuple[str, str], int]:
-    """Return the number of events in each series that is too long, by kind and series. Only a copy has a limit."""
-    events = _all_events(installed, None).items() if installed.is_copy else ()
-    counts = Counter((name.kind, event.series) for name, event in events if event.is_default and event.series)
-    return {series: count for series, count in counts.items() if count > SERIES_MAX}

@@ -41,8 +41,6 @@ class PlannedEvent(NamedTuple):
     """Whether it is tried without being named. Events that equal another one are not."""
     is_source_installed: bool = True
     """Whether it begins in a cluster with the source. If not, it installs a version itself."""
-    series: str = ""
-    """What it does, if there is such an event for each node or workload: «the loss of each node»."""
     needs_all: bool = False
     """Whether it is only tried with `--all`, or if it is named."""
     is_repeated: bool = False

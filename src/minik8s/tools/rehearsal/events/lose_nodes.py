@@ -41,7 +41,6 @@ def _plan_node_losses(
             target=name,
             condition=f"{subject} is lost",
             perform=partial(_lose_node, node),
-            series="the loss of each node",
             is_repeated=True,
             signature=partial(_node_signature, name) if are_nodes_alike else None,
         )

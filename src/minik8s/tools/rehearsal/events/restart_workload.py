@@ -14,7 +14,6 @@ from minik8s.tools.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.tools.rehearsal.setup.nodes import node_like, zones_of
 
 _ATTEMPTS_TO_MOVE = 6
-_SERIES = "the restart of each workload"
 
 
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
@@ -27,7 +26,7 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
             # The placement matters if a volume must follow the pod, or if the user's own nodes can be full.
             is_repeated = _shares_claim(reference, workload) or not installed.has_default_nodes
             condition = f"{reference} is restarted"
-            yield PlannedEvent(names[reference], condition, perform, series=_SERIES, is_repeated=is_repeated)
+            yield PlannedEvent(names[reference], condition, perform, is_repeated=is_repeated)
 
 
 def _restart(reference: ObjectName, cluster: RehearsedCluster, *, may_add_node: bool) -> None:

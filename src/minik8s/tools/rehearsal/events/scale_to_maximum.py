@@ -27,7 +27,7 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
             continue  # Its new pods would be as broken as those that it has.
         condition = f"{reference} goes to its maximum of {autoscaler['spec']['maxReplicas']} pods"
         perform = partial(_scale, autoscaler)
-        yield PlannedEvent(names[reference], condition, perform, series="the maximum of each autoscaler")
+        yield PlannedEvent(names[reference], condition, perform)
 
 
 def _scale(autoscaler: Document, cluster: RehearsedCluster) -> None:

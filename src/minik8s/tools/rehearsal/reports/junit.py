@@ -23,8 +23,8 @@ def _cases(result: RehearsalResult, command: RepeatCommand) -> Iterator[JUnitCas
         yield JUnitCase(finding.id, "skipped", f"it is accepted: {reason}")
     for name, reason in result.not_tried:
         yield JUnitCase(name, "error", f"not tried: {reason}")
-    for event in result.omitted:
-        yield JUnitCase(str(event), "skipped", "it is only tried if you name it")
+    for name, reason in result.unchecked:
+        yield JUnitCase(name, "error", f"not checked: {reason}")
     for share in result.value_shares:
         for name, reason in share.skipped:
             yield JUnitCase(f"{share.noun}: {name}", "skipped", reason)

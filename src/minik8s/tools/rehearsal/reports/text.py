@@ -154,8 +154,8 @@ def summary_lines(result: RehearsalResult) -> Iterator[str]:
         yield "tried: " + ", ".join(f"{count} {kind}" for kind, count in counts.items())
     if result.helm:
         yield f"with Helm {result.helm}"
-    if result.copy and result.copy.lacks_budgets:
-        yield "not checked: whether a PodDisruptionBudget blocks a drain, as the source does not tell which ones exist"
+    for name, reason in result.unchecked:
+        yield f"not checked: {reason} (ID: {name})"
     if result.copy and result.copy.unread:
         yield f"not checked, as it could not be read: {format_names(result.copy.unread)}"
     if result.is_interrupted:

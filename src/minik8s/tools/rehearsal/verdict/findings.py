@@ -12,6 +12,10 @@ from minik8s.tools.rehearsal.verdict.problems import Problem, ProblemKind, Remar
 from minik8s.tools.rehearsal.verdict.shares import TriedShare
 
 _EVICTING_EVENTS = ("drain", "upgrade-nodes")
+_UNKNOWN_BUDGETS = SkippedCheck(
+    "unchecked:poddisruptionbudgets",
+    "whether a PodDisruptionBudget blocks a drain, as the source does not tell which ones exist",
+)
 
 
 class EventName(NamedTuple):
@@ -114,8 +118,8 @@ class RehearsalResult:
     lasted_s: float = 0.0
     copy: CopiedSource | None = None
     planned: list[EventName] = field(default_factory=list)
-    omitted: list[EventName] = field(default_factory=list)
-    """The events of a copy that are only tried if they are named, because there are so many."""
+    unchecked: list[SkippedCheck] = field(default_factory=list)
+    """What decides the outcome of the events, and is not known. The user may accept each of these names."""
     helm: str = ""
     """The version and the path of the helm that has run."""
     production: ProductionResult = field(default_factory=ProductionResult)
@@ -123,7 +127,8 @@ class RehearsalResult:
     @property
     def is_complete(self) -> bool:
         """Whether all events that were planned were tried, and on the whole source."""
-        return bool(self.outcomes) and not (self.is_interrupted or self.not_tried or (self.copy and self.copy.unread))
+        lacks_part = self.unchecked or (self.copy and self.copy.unread)
+        return bool(self.outcomes) and not (self.is_interrupted or self.not_tried or lacks_part)
 
     @property
     def events(self) -> list[EventName]:
@@ -143,7 +148,6 @@ class RehearsalResult:
         untried = [str(event) for event in self.planned if event not in tried]
         usual_reason = "the rehearsal was interrupted" if self.is_interrupted else "the source was not installed"
         skipped = [SkippedCheck(name, reasons.get(name, usual_reason)) for name in untried]
-        skipped += [SkippedCheck(str(event), "it is only tried if you name it") for event in self.omitted]
         return TriedShare("events", len(tried) + len(skipped), skipped)
 
     @property
@@ -171,6 +175,10 @@ class RehearsalResult:
         self.findings = _grouped_by_change(finding for finding in findings if finding.id not in reasons)
         if self.copy:
             self.findings = _by_namespace_and_workload(self.findings)
+        if copy.lacks_budgets and any(event.kind in _EVICTING_EVENTS for event in self.events):
+            accepting = {pattern for pattern in accepted if id_matches(pattern, _UNKNOWN_BUDGETS.name)}
+            used_patterns |= accepting
+            self.unchecked = [] if accepting else [_UNKNOWN_BUDGETS]
         if has_all_events and self.is_complete:
             self.obsolete = [pattern for pattern in accepted if pattern not in used_patterns]
 

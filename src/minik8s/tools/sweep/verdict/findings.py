@@ -50,6 +50,8 @@ class Finding(msgspec.Struct):
     """The file and line among these causes."""
     pending_retry_s: float = 0.0
     """For a suspicion: after which time the programs try again, if the sweep could not wait that long."""
+    would_fail: bool = True
+    """For a suspicion: whether it would probably fail the sweep if it were confirmed."""
     doubt: Doubt | None = None
     """Why it proves no bug. It is then a question, unless the user lets that fail the sweep."""
 

@@ -321,11 +321,16 @@ class ReproductionTracker:
             if retried := [trial for trial in group.failed if trial.pending_retry_s]:
                 effects[retried[0].group_key] = retried
         findings = []
-        for first, *others in effects.values():
+        for key, (first, *others) in effects.items():
             finding = build_finding(first.disturbance, first.differences, first.outcome, 1 + first.seen, 1 + first.runs)
             finding.alike = [trial.disturbance for trial in others]
+            doubt = first.doubt
             if not first.seen:  # Otherwise, a repetition has waited for the retry in vain.
                 finding.pending_retry_s = first.pending_retry_s or first.outcome.pending_retry_s
+                is_announced = all(trial.pending_retry_s or trial.outcome.pending_retry_s for trial in (first, *others))
+                if is_announced or self._groups[key].unconfirmed:  # The programs will recover, or have done so before.
+                    doubt = Doubt.SLOW_RETRY
+            finding.would_fail = self._policy.fails_on(first.disturbance, doubt)
             findings.append(finding)
         return findings
 

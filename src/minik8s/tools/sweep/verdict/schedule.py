@@ -87,6 +87,7 @@ class RunSchedule:
         self._run_s = run_s
         self._is_hurried = False
         self._is_ending = False
+        self._is_overtime = False
         self._durations_s: dict[str, list[float]] = defaultdict(list)  # of the first runs of each kind
 
     def queue_attempts(self, attempts: Iterable[PlannedRun]) -> None:
@@ -126,6 +127,10 @@ class RunSchedule:
         self._is_hurried = True
         self._is_ending = is_ending
 
+    def begin_overtime(self) -> None:
+        """After `hurry`, begin no other runs than those repetitions."""
+        self._is_overtime = True
+
     @property
     def usual_run_s(self) -> float:
         """How long the first runs have taken on average. On a busy machine, that is longer than `run_s`."""
@@ -140,6 +145,8 @@ class RunSchedule:
             attempt = self._repetitions.popleft()
             self._running[attempt] = _RunStart(now_s, attempt.waits_for_recovery)
             yield attempt
+        if self._is_overtime:
+            return
         if self._is_ending and any(attempt.trial and not attempt.is_doubtful for attempt in self._running):
             return
         while self._waiting and self._has_free_cluster(now_s):
