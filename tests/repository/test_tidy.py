@@ -138,13 +138,13 @@ ORDER = {
         device_binder node_fit_explanations scheduling_attempts scheduler
     """,
     "tools/install": """
-        errors mirrored_files stream_copies lookup_server manifest_lookup render_programs helm_charts
+        errors outer_servers mirrored_files stream_copies lookup_server manifest_lookup render_programs helm_charts
         chart_dependencies stand_ins olm_bundles manifest_rendering
         certificate_issuing cert_manager repository_files samples dockerfile container_replacement
         installation_plan project manifest_repair inferred_definitions foreign_kinds makefile image_command
         usual_places manifest_discovery program_discovery sample_discovery
         sample_references sample_candidates sample_repair
-        apply_objects enter_sandbox hide_files sandbox_process sandbox pod_files local_pod operator_runner
+        apply_objects enter_sandbox hide_files sandbox_process sandbox user_settings pod_files local_pod operator_runner
     """,
     "kit": "linux time data crypto net process rootless machine rpc spdy",
     "kubectl": """

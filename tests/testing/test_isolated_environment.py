@@ -98,12 +98,20 @@ INDIRECT = "import pytest\n@pytest.mark.usefixtures('minik8s')\ndef test_other()
     ("addition", "files", "isolated"),
     [
         ("", {"test_z.py": "def test_other(minik8s): pass"}, "True True"),
-        (INDIRECT, {}, "False True"),
+        (INDIRECT, {}, "True True"),
+        ("def test_other(namespace): pass", {}, "False True"),
         ("", {"pytest.ini": "[pytest]\nminik8s_nodes = 2"}, "True True"),
         ("def test_other(minik8s): pass", {"pytest.ini": "[pytest]\nminik8s_allow_servers = *"}, "False False"),
         ("def test_other(namespace_of_minik8s): pass", {}, "False False"),
     ],
-    ids=["fixture in the next file", "fixture in a mark", "setting", "all servers allowed", "unrelated project"],
+    ids=[
+        "fixture in the next file",
+        "fixture in a mark",
+        "namespace",
+        "setting",
+        "all servers allowed",
+        "unrelated project",
+    ],
 )
 def test_selected_test_without_a_fixture_is_isolated_if_its_project_uses_minik8s(
     tmp_path: Path, addition: str, files: dict[str, str], isolated: str
@@ -112,3 +120,28 @@ def test_selected_test_without_a_fixture_is_isolated_if_its_project_uses_minik8s
         (tmp_path / name).write_text(text)
     output = run_pytest(tmp_path, WITHOUT_FIXTURE + addition, "-s", "test_user.py::test_selected", settings=())
     assert f"isolated: {isolated}" in output
+
+
+CLUSTER_IN_CONFTEST = """
+import os
+from minik8s.testing import Cluster
+
+AT_IMPORT = os.environ.get("KUBECONFIG")
+
+def pytest_sessionstart(session):
+    cluster = Cluster(stores=1, apiservers=1, nodes=1, engine="fake").__enter__()
+    session.config.add_cleanup(lambda: cluster.__exit__(None, None, None))
+    os.environ.update(KUBECONFIG=cluster.kubeconfig, PORT=cluster.url.rpartition(":")[2])
+"""
+CONNECTS = """
+import conftest, os, socket
+
+def test_it():
+    assert conftest.AT_IMPORT
+    socket.create_connection(("127.0.0.1", int(os.environ["PORT"]))).close()
+"""
+
+
+def test_root_conftest_is_isolated_and_the_cluster_that_it_starts_can_be_reached(tmp_path: Path) -> None:
+    (tmp_path / "conftest.py").write_text(CLUSTER_IN_CONFTEST)
+    assert "1 passed" in run_pytest(tmp_path, CONNECTS, settings=())

@@ -20,7 +20,7 @@ from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.store.client import AsyncStoreClient, StoreClient, StoreError
 from minik8s.testing.connection_guard import ConnectionGuard, OuterServerRefused
 from minik8s.testing.isolation import Isolation
-from minik8s.testing.outer_servers import find_outer_servers, find_outer_variables
+from minik8s.tools.install.outer_servers import find_outer_servers, find_outer_variables
 from tests.cluster.factories import wanted
 from tests.testing.user_project import home_with
 

@@ -13,6 +13,7 @@ from click.core import ParameterSource
 
 from minik8s.cli.options.exit_codes import INTERRUPTED
 from minik8s.cli.options.extra_config import parse_extra_config
+from minik8s.cli.options.installation import host_network_flag
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error, option_group
 from minik8s.cli.options.source_limits import source_limit
 from minik8s.cli.sweep_config_file import SweepConfigFile
@@ -195,6 +196,7 @@ def _event_names() -> Collection[str]:
     help="Kustomization, Helm chart or manifests of an operator, which is installed before SOURCE. PROGRAM runs in "
     "place of its image, as in a sweep. May be repeated.  [default: PROGRAM runs as an administrator]",
 )
+@host_network_flag
 @click.option(
     "--recover",
     "recover_s",
@@ -250,7 +252,7 @@ def command(
     minik8s rehearse --context prod upgrade-nodes
     minik8s rehearse support-bundle.tar.gz drain worker-3
 
-    The exit code is 1 if there is a finding or no verdict, 3 if not all events could be tried, and 130 if the
+    The exit code is 1 if there is a finding or no verdict, 3 if not everything could be checked, and 130 if the
     rehearsal was interrupted.
     """
     from minik8s.cli.rehearse_flags import RehearsalFlags, parse_event

@@ -65,6 +65,7 @@ class RehearsalFlags:
     node_file: Path | None
     runs: int | None
     install: Sequence[Path]
+    host_network: bool
     recover_s: float
     extra_config: Mapping[str, str] | None
     program: Sequence[str]
@@ -122,7 +123,8 @@ class RehearsalFlags:
         all_objects = list(preinstalled)
         for version, _ in source.sources:
             all_objects += version.objects
-        refuse_outside_servers(given, all_objects, self.namespace, has_programs=bool(operator.programs))
+        has_host_programs = bool(operator.programs) and self.host_network
+        refuse_outside_servers(given, all_objects, self.namespace, has_host_programs=has_host_programs)
 
         return Rehearsal(
             source,
@@ -198,6 +200,7 @@ class RehearsalFlags:
             "--node-capacity": self.node_capacity,
             "--node-file": self.node_file,
             "--install": self.install,
+            "--host-network": self.host_network,
             "PROGRAM": self.program,
         }
         for flag, value in cluster_flags.items():
@@ -244,7 +247,8 @@ class RehearsalFlags:
         for name, *_ in programs:
             if not shutil.which(name):
                 raise ValueError(f"there is no program {name}")
-        if installation := InstallFlags(self.install).load_installation(programs, self.namespace):
+        install = InstallFlags(self.install, has_host_network=self.host_network)
+        if installation := install.load_installation(programs, self.namespace):
             programs = [container.command for container in installation.containers]
         return ClusterSetup(
             programs,
@@ -253,7 +257,7 @@ class RehearsalFlags:
             extra_config=self.extra_config or {},
             installation=installation,
             report=_print_to_stderr,
-            has_host_network=True,  # A rehearsal has no flag for it.
+            has_host_network=self.host_network,
         )
 
 

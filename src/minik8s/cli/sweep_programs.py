@@ -21,14 +21,13 @@ from minik8s.tools.install.container_replacement import (
 )
 from minik8s.tools.install.errors import InstallError
 from minik8s.tools.install.helm_charts import STAND_IN_VERSION, lacks_version
-from minik8s.tools.install.local_pod import host_network_fallback_reason
 from minik8s.tools.install.manifest_repair import (
     describe_invented_variables,
     repair_manifests,
 )
 from minik8s.tools.install.program_discovery import find_program
 from minik8s.tools.install.stand_ins import ADMINISTRATOR_BINDING
-from minik8s.tools.sweep.setup.scenario import Scenario
+from minik8s.tools.sweep.setup.scenario import Scenario, has_own_network
 
 _CONTAINERS_MAX = 3  # for how many containers a program is looked for
 
@@ -58,7 +57,7 @@ def add_project_programs(scenario: Scenario, project: ProjectUnderTest, instance
     has_refused_manifests = False
     if installation := project.install.load_installation(programs, scenario.namespace, may_repair=True):
         # The user may provide the objects, and a program that reaches other hosts gets no invented credentials.
-        may_invent = not (scenario.given or host_network_fallback_reason(installation, scenario.engine))
+        may_invent = not scenario.given and has_own_network(replace(scenario, installation=installation))
         workloads = [container.workload for container in installation.containers] if may_invent else []
         documents, manifest_repairs, has_refused_manifests = repair_manifests(
             installation.documents, installation.namespace, workloads

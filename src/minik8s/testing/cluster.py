@@ -29,7 +29,7 @@ from minik8s.kit.data import ids
 from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.kit.process.advice import advised_command, advised_deletion
 from minik8s.kubectl.connection import kubeconfig
-from minik8s.testing import kubectl_fork_server, notices
+from minik8s.testing import kubectl_fork_server, notices, started_servers
 from minik8s.testing.cluster_directories import directory_for
 from minik8s.testing.cluster_handle import KubectlError as KubectlError
 from minik8s.testing.engine_notices import tell_of_missing_namespaces
@@ -172,6 +172,7 @@ class Cluster(FaultInjection):
 
             tell_of_missing_namespaces(directory)
             self.attach(launch.cluster, directory, str(directory / "kubeconfig"))
+            started_servers.urls.update([self.url, *self.record.store_urls])
             self._wait_until_copy_is_at_rest()
             self._entered = entered.pop_all()
             self._is_started = True

@@ -22,8 +22,8 @@ import pytest
 import uvloop
 
 from minik8s.kubectl.connection.clientconfig import ACCOUNT
-from minik8s.testing.outer_servers import Address, canonical_host, find_proxies, parse_address, parse_addresses
 from minik8s.testing.own_listeners import has_only_own_listeners, own_sockets
+from minik8s.tools.install.outer_servers import Address, canonical_host, find_proxies, parse_address, parse_addresses
 
 _EVENTS = {"socket.connect", "socket.getaddrinfo", "http.client.send", "minik8s.store.call", "open"}
 # Matches the first line of a request to a proxy: "CONNECT host:443 HTTP/1.1" or "GET http://host/ HTTP/1.1".

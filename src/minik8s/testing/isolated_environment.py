@@ -13,7 +13,7 @@ import tempfile
 from collections.abc import Collection
 from pathlib import Path
 
-from minik8s.testing.outer_servers import find_outer_variables, parse_addresses
+from minik8s.tools.install.outer_servers import find_outer_variables, parse_addresses
 
 _NAME = "placeholder-of-minik8s-isolate"
 

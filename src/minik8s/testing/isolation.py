@@ -8,8 +8,9 @@ from collections.abc import Collection, Sequence
 
 from minik8s.cluster.directory import addresses
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.testing import started_servers
 from minik8s.testing.connection_guard import ConnectionGuard
-from minik8s.testing.outer_servers import (
+from minik8s.tools.install.outer_servers import (
     DEFAULT_STORE,
     Address,
     Environment,
@@ -27,7 +28,7 @@ class Isolation:
         self.refusals: list[str] = []
         self._hidden: dict[str, str] = {}
         own_urls = _urls_of(own) if own else []
-        self._allowed = parse_addresses([*allowed, *own_urls])
+        self._allowed = parse_addresses([*allowed, *own_urls, *started_servers.urls])
         self._servers: dict[Address, str] = {}
         self._variables: dict[str, str] = {}
         for environment in environments:

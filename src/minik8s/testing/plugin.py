@@ -47,6 +47,7 @@ _NOTICES: "pytest.StashKey[dict[str, str]]" = pytest.StashKey()
 
 _WHOLE_RUN = "run"
 """Stands among the fixtures of every test in an isolated run."""
+_STARTER_MODULES = ("minik8s.testing.cluster", "minik8s.testing.store_cluster")
 _SIZES = {"stores": "3", "apiservers": "2", "nodes": "2"}
 _DIRECTORY = "minik8s_directory"
 """The key under which pytest-xdist's workers receive the directory of the cluster that they share."""
@@ -107,8 +108,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--minik8s-isolate",
         action="store_true",
         help="Take your kubeconfig, a pod's variables and the endpoints of your store out of the environment, before "
-        "any conftest.py or test is imported. Any other option of minik8s does that, too. Without one, it happens as "
-        "soon as a test with a fixture of minik8s is found.",
+        "any conftest.py or test is imported. Any other option of minik8s does that, too, and so does a test file of "
+        "the project that uses a fixture or a cluster of minik8s.",
     )
     group.addoption(
         "--minik8s-no-isolate",
@@ -136,37 +137,37 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--minik8s-show-secrets",
         action="store_true",
         help="Do not hide the values of the cluster's Secrets in the traceback and captured output of a failed test, "
-        "nor the variables, arguments and ConfigMaps of a copied cluster in its page.",
+        "nor the private values of a copied cluster in its page.",
     )
     group.addoption("--minik8s-share", action="store_true", help="Start one cluster for all workers of pytest-xdist.")
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Isolate the run before any conftest.py is imported, if the project has an option of minik8s."""
+    """Isolate the run before any conftest.py is imported, if the project uses minik8s."""
     options = early_config.known_args_namespace
     if options.minik8s_isolate and options.minik8s_no_isolate:
         raise pytest.UsageError("--minik8s-isolate cannot be used with --minik8s-no-isolate")
-    if _has_our_option(early_config, options):
+    if _has_our_option(early_config, options) or _has_test_with_minik8s(early_config):
         _isolate_run(early_config)
 
 
 def pytest_collect_file(file_path: "Path", parent: pytest.Collector) -> None:
-    """Isolate the run before the files of a folder are imported, if one of them names a fixture of ours."""
-    from minik8s.testing.project_signs import names_fixture
+    """Isolate the run before the files of a folder are imported, if one of them uses minik8s."""
+    from minik8s.testing.project_signs import uses_minik8s
 
-    patterns = ["conftest.py", *parent.config.getini("python_files")]
     is_undecided = _PLACEHOLDERS not in parent.config.stash and _may_isolate_run(parent.config)
-    if is_undecided and any(map(file_path.match, patterns)) and names_fixture(file_path):
+    if is_undecided and any(map(file_path.match, _test_files(parent.config))) and uses_minik8s(file_path):
         _isolate_run(parent.config)
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_make_collect_report(collector: pytest.Collector) -> Iterator[None]:
-    """Isolate the run if a test uses a fixture of ours in any other way, even if that test is not selected."""
+    """Isolate the run if a test uses minik8s in any other way, as by a helper module, even if it is not selected."""
     outcome = yield
     nodes = outcome.get_result().result  # type: ignore[attr-defined]
-    if any(_our_fixtures(node) for node in nodes if isinstance(node, pytest.Item)):
+    has_starter = not sys.modules.keys().isdisjoint(_STARTER_MODULES)
+    if has_starter or any(_our_fixtures(node) for node in nodes if isinstance(node, pytest.Item)):
         _isolate_run(collector.config)
 
 
@@ -390,6 +391,19 @@ def _has_our_option(config: pytest.Config, options: "Namespace") -> bool:
     has_flag = any(value for name, value in vars(options).items() if name.startswith("minik8s_"))
     in_file = config._inicfg if hasattr(config, "_inicfg") else config.inicfg  # pytest 9 has renamed it.
     return has_flag or any(name.startswith("minik8s_") for name in [*in_file, *(options.override_ini or ())])
+
+
+def _test_files(config: pytest.Config) -> list[str]:
+    """Return the patterns for the names of the files that pytest imports."""
+    return ["conftest.py", *config.getini("python_files")]
+
+
+def _has_test_with_minik8s(config: pytest.Config) -> bool:
+    """Whether the source of a test file below the root directory uses minik8s."""
+    from minik8s.testing.project_signs import project_uses_minik8s
+
+    skipped = config.getini("norecursedirs")
+    return _may_isolate_run(config) and project_uses_minik8s(config.rootpath, _test_files(config), skipped)
 
 
 def _may_isolate_run(config: pytest.Config) -> bool:

@@ -25,7 +25,7 @@ from minik8s.kit.process.network_fault_files import (
 )
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.store.client import StoreClient
-from minik8s.testing import exit_guard
+from minik8s.testing import exit_guard, started_servers
 from minik8s.wire.etcd import rpc_pb2
 
 _T = TypeVar("_T")
@@ -71,6 +71,7 @@ class StoreCluster:
             stack.callback(delete_tree, self._directory)
             self._exit_guard_mark = stack.enter_context(exit_guard.kill_at_exit())
             self.endpoints = [f"{_HOST}:{stack.enter_context(reserve_port())}" for _ in self.names]
+            started_servers.urls.update(self.endpoints)
             self._peer_ports = {name: stack.enter_context(reserve_port()) for name in self.names}
             for name in self.names:
                 self._start(name)

@@ -2,8 +2,10 @@
 
 import json
 import re
+import socket
 import sys
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -21,6 +23,7 @@ from minik8s.tools.install.sandbox import why_no_sandbox
 from tests.helpers.clocks import HandClock
 from tests.helpers.ports import free_port
 from tests.helpers.waiting import wait_until
+from tests.testing.user_project import home_with
 from tests.tools.install import greeter
 from tests.tools.install.manifests import manager_deployment, webhook_with_ca_from, write_manifests
 
@@ -58,6 +61,38 @@ def test_two_clusters_run_the_operator_as_its_deployment_specifies(snapshot: Clu
             assert write.user == "system:serviceaccount:greeter-system:greeter-controller-manager"
         assert not one.kubectl("get", "mutatingwebhookconfigurations", "-o", "name")
     assert not Path("/greeter-word").exists()
+
+
+LOOK_AROUND = """
+import os, pathlib, socket, sys, time
+folder = pathlib.Path.home() / ".kube"
+print(os.listdir(folder), "prod" in (folder / "config").read_text().split('"'), os.environ.get("ETCDCTL_ENDPOINTS"))
+for ip in sys.argv[2:]:
+    with socket.socket() as client:
+        print(client.connect_ex((ip, int(sys.argv[1]))) == 0)
+print("end", flush=True)
+time.sleep(100)
+"""
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("namespaces")
+def test_operator_beside_real_pods_reaches_their_addresses_and_nothing_of_the_user(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HOME", home_with(tmp_path, "https://127.0.0.1:1")["HOME"])
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", "127.0.0.1:1")
+    (tmp_path / ".kube/staging").touch()
+    file = write_manifests(tmp_path / "a.json", manager_deployment({}))
+    with Cluster(stores=1, apiservers=1, nodes=1) as cluster, ExitStack() as servers:
+        port = servers.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+        pod_ip = f"127.{cluster.record.network}.200.7"
+        as_pod = servers.enter_context(socket.create_server((pod_ip, port)))
+        as_pod.settimeout(60)
+        with cluster.installed(file, sys.executable, "-c", LOOK_AROUND, str(port), "127.0.0.1", pod_ip) as (log,):
+            wait_until(lambda: "end" in log.read_text(), "the program has looked around")
+            assert log.read_text().splitlines() == ["['config'] False None", "False", "True", "end"]
+            as_pod.accept()[0].close()
 
 
 @pytest.mark.long

@@ -13,6 +13,12 @@ from minik8s.cli.options.option_types import option_group
 if TYPE_CHECKING:
     from minik8s.tools.install.installation_plan import InstallationPlan
 
+host_network_flag = click.option(
+    "--host-network",
+    is_flag=True,
+    help="Let PROGRAM use the network of this machine, to reach servers outside of its cluster. Its ports must then be "
+    "free.  [default: a network of its own, except with the engine oci]",
+)
 _OPTIONS = option_group(
     click.option(
         "--install",
@@ -36,12 +42,7 @@ _OPTIONS = option_group(
         help="Deployment in --install whose image PROGRAM replaces. Repeat it for further programs, in their order.  "
         "[default: all that have the image and the command that fit the program's name best]",
     ),
-    click.option(
-        "--host-network",
-        is_flag=True,
-        help="Let PROGRAM use the network of this machine, to reach servers other than the API server. Its ports must "
-        "then be free.  [default: with simulated pods, it has a network of its own]",
-    ),
+    host_network_flag,
 )
 
 

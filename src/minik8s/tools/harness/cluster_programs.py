@@ -12,9 +12,10 @@ from minik8s.testing.exit_guard import VARIABLE
 from minik8s.tools.harness.cluster_setup import ClusterSetup
 from minik8s.tools.harness.leases import ProgramLeases
 from minik8s.tools.harness.program import ProgramSupervisor, ProgramUnderTest
-from minik8s.tools.harness.program_isolation import inherited_environment, isolate_program, user_kubeconfigs
+from minik8s.tools.harness.program_isolation import isolate_program
 from minik8s.tools.install.local_pod import LocalPodEnvironment
 from minik8s.tools.install.operator_runner import fill_placeholders
+from minik8s.tools.install.user_settings import inherited_environment
 
 
 @contextmanager
@@ -33,14 +34,7 @@ def prepare_programs(
             prefix: list[str] = []
             if setup.installation and containers:
                 container = containers[number % len(containers)]  # Further programs are standby replicas.
-                pod = LocalPodEnvironment(
-                    cluster,
-                    setup.installation,
-                    container,
-                    number,
-                    inherited=inherited_environment(),
-                    hidden_kubeconfigs=user_kubeconfigs(),
-                )
+                pod = LocalPodEnvironment(cluster, setup.installation, container, number)
                 stack.enter_context(pod)
                 command_line = pod.command
                 user = container.user

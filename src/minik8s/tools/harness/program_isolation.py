@@ -1,7 +1,4 @@
-"""Keeps a program under test from the user's own clusters: hides their variables, and the files with their credentials.
-
-In a sandbox, the program finds its own kubeconfig at the paths of the user's. Without one, it cannot read those.
-"""
+"""Gives a program that is not installed a sandbox, in which it reaches none of the user's own clusters."""
 
 import os
 import socket
@@ -10,21 +7,10 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from minik8s.testing.cluster_handle import ClusterHandle
-from minik8s.testing.outer_servers import find_outer_variables, kubeconfig_files
 from minik8s.tools.harness.cluster_setup import ClusterSetup
 from minik8s.tools.install.pod_files import ACCOUNT
-from minik8s.tools.install.sandbox import open_sandbox, prefix_hiding, why_no_sandbox
-
-
-def inherited_environment() -> dict[str, str]:
-    """Return the variables of this process, without those that lead to the user's clusters and stores."""
-    outer = find_outer_variables(os.environ, ())
-    return {name: value for name, value in os.environ.items() if name not in outer}
-
-
-def user_kubeconfigs() -> list[Path]:
-    """Return the user's kubeconfig files, by their paths without links."""
-    return sorted({file.resolve() for file in kubeconfig_files(os.environ)})
+from minik8s.tools.install.sandbox import open_sandbox, pod_and_service_networks, prefix_hiding, why_no_sandbox
+from minik8s.tools.install.user_settings import mounts_over_user_kubeconfigs, user_kubeconfigs
 
 
 def isolate_program(stack: ExitStack, cluster: ClusterHandle, setup: ClusterSetup, kubeconfig: Path) -> list[str]:
@@ -42,10 +28,11 @@ def isolate_program(stack: ExitStack, cluster: ClusterHandle, setup: ClusterSetu
     assert url.hostname and url.port
     sandbox = open_sandbox(
         kubeconfig.with_suffix(".root").resolve(),
-        dict.fromkeys(user_kubeconfigs(), kubeconfig) | dict.fromkeys(tokens, empty_file),
+        mounts_over_user_kubeconfigs(kubeconfig) | dict.fromkeys(tokens, empty_file),
         hostname=socket.gethostname(),
         ports=(),
         api=(url.hostname, url.port),
-        has_network=setup.engine == "fake" and not setup.has_host_network,  # Other pods are in the machine's network.
+        has_network=not setup.has_host_network,
+        relayed_networks=pod_and_service_networks(cluster.record),
     )
     return [*stack.enter_context(sandbox).prefix]

@@ -10,7 +10,7 @@ import os
 import shutil
 import sys
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import AbstractContextManager, ExitStack, closing, suppress
 from functools import partial
 from pathlib import Path
@@ -44,7 +44,14 @@ from minik8s.tools.install.helm_charts import helm_hooks
 from minik8s.tools.install.image_command import NAMESPACE_VARIABLE, module_folders
 from minik8s.tools.install.installation_plan import InstallationPlan, ReplacedContainer
 from minik8s.tools.install.manifest_lookup import jobs_naming
-from minik8s.tools.install.sandbox import ProgramSandbox, open_sandbox, prefix_hiding, why_no_sandbox
+from minik8s.tools.install.sandbox import (
+    ProgramSandbox,
+    open_sandbox,
+    pod_and_service_networks,
+    prefix_hiding,
+    why_no_sandbox,
+)
+from minik8s.tools.install.user_settings import inherited_environment, mounts_over_user_kubeconfigs, user_kubeconfigs
 
 _LOOPBACK = "127.0.0.1"
 _ADDRESSES = NodeFieldValues(_LOOPBACK, _LOOPBACK, {"cpu": str(os.cpu_count()), "memory": "16Gi"})
@@ -70,7 +77,7 @@ def host_network_fallback_reason(installation: InstallationPlan, engine: str) ->
         )
     if installation.has_host_network:
         return "you have given --host-network"
-    return "" if engine == "fake" else f"the pods of the engine {engine} are in its network"
+    return "the pods of the engine oci can only be reached from there" if engine == "oci" else ""
 
 
 class LocalPodEnvironment:
@@ -84,18 +91,9 @@ class LocalPodEnvironment:
     """All variables of the program: those of the image, of this process, of the container, and of the cluster."""
 
     def __init__(
-        self,
-        cluster: TargetCluster,
-        installation: InstallationPlan,
-        container: ReplacedContainer,
-        number: int,
-        *,
-        inherited: Mapping[str, str] = os.environ,
-        hidden_kubeconfigs: Sequence[Path] = (),
+        self, cluster: TargetCluster, installation: InstallationPlan, container: ReplacedContainer, number: int
     ) -> None:
-        """Prepare a pod. `number` distinguishes the pods of one cluster. `inherited` are variables of this process."""
-        self._inherited = inherited
-        self._hidden_kubeconfigs = hidden_kubeconfigs
+        """Prepare a pod. `number` distinguishes the pods of one cluster."""
         self._cluster = cluster
         self._installation = installation
         self._replaced = container
@@ -250,7 +248,7 @@ class LocalPodEnvironment:
 
         ports = self._needed_ports()
         if why_no_sandbox():
-            self._sandbox = ProgramSandbox({port: port for port in ports}, prefix_hiding(self._hidden_kubeconfigs))
+            self._sandbox = ProgramSandbox({port: port for port in ports}, prefix_hiding(user_kubeconfigs()))
             command = [
                 pod_files.replace_mount_paths(word, mounts) for word in pod_files.without_leader_election(command)
             ]
@@ -292,15 +290,17 @@ class LocalPodEnvironment:
         image_mounts = pod_files.image_mounts(self._image, mounts, Path.cwd(), command)
         volumes = mounts | image_mounts
         covered = [path.resolve() for path in volumes]
-        uncovered = [file for file in self._hidden_kubeconfigs if not any(map(file.is_relative_to, covered))]
+        hiding = mounts_over_user_kubeconfigs(self._write_kubeconfig())
+        uncovered = {path: source for path, source in hiding.items() if not any(map(path.is_relative_to, covered))}
         declared_ports = {*ports, *(port.containerPort for port in self._container.ports or ())}
         return open_sandbox(
             self._directory / "root",
-            volumes | dict.fromkeys(uncovered, self._write_kubeconfig()),
+            volumes | uncovered,
             hostname=self.name,
             ports=ports,
             api=self._api_address(),
             has_network=self._has_own_network(),
+            relayed_networks=pod_and_service_networks(self._cluster.record),
             read_only={*pod_files.read_only_paths(self._pod, self._container), *image_mounts},
             api_ports=[] if _API_PORT in declared_ports else [_API_PORT],
         )
@@ -309,7 +309,7 @@ class LocalPodEnvironment:
         """Return all variables of the program. `variables` are those of its container."""
         # The image's PATH does not lead to the programs of this machine. The machine's TMPDIR is not the pod's.
         of_container = {key: value for key, value in variables.items() if key != "PATH"}
-        of_process = {key: value for key, value in self._inherited.items() if key != "TMPDIR"}
+        of_process = {key: value for key, value in inherited_environment().items() if key != "TMPDIR"}
         environment = self._image.variables | of_process | of_container
 
         # Python searches the folders of the shell, of the container, and of the command's own modules.

@@ -1,7 +1,8 @@
 """Gives a program of this machine the paths and ports of its pod, so that several can run at the same time.
 
 The program sees the files of the machine, with the pod's volumes mounted over them. Its network has only loopback, on
-which the API server has its usual address. Users other than root need user namespaces for this.
+which the API server, and pods and Services that really run, have their usual addresses. Users other than root need user
+namespaces for this.
 """
 
 import functools
@@ -15,6 +16,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from minik8s.cluster.directory.cluster import Cluster
 from minik8s.kit.linux.proc_files import read_tcp_sockets
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.tools.install import enter_sandbox, hide_files
@@ -54,11 +56,13 @@ def open_sandbox(
     has_network: bool,
     read_only: Collection[Path] = (),
     api_ports: Sequence[int] = (),
+    relayed_networks: Sequence[str] = (),
 ) -> Iterator[ProgramSandbox]:
     """Keep a sandbox for the block, with the new directory `root` as its root. Raises InstallError.
 
     `volumes`: paths in the sandbox, each with the file or directory that is mounted there. Without `has_network`, the
     sandbox shares the network of the machine. `api_ports`: further ports at which the API server answers in it.
+    `relayed_networks`: the first address of each network /16 of the machine's loopback that it reaches by TCP.
     """
     mounts = sorted((path.resolve(), source) for path, source in volumes.items())
     spec = {
@@ -70,6 +74,7 @@ def open_sandbox(
         "api": api,
         "api_ports": [*api_ports],
         "has_network": has_network,
+        "relayed_networks": [*relayed_networks],
     }
     command = [*PYTHON, "-m", "minik8s.tools.install.sandbox_process"]
     pipe = subprocess.PIPE
@@ -84,6 +89,12 @@ def open_sandbox(
             yield ProgramSandbox(dict(zip(ports, json.loads(response), strict=True)), prefix, str(process.pid))
         finally:
             process.kill()
+
+
+def pod_and_service_networks(cluster: Cluster) -> list[str]:
+    """Return the `relayed_networks` for a program that works with a cluster. Simulated pods answer nothing."""
+    numbers = range(cluster.network, cluster.network + cluster.pod_networks + 1) if cluster.engine == "process" else ()
+    return [f"127.{number}.0.0" for number in numbers]
 
 
 def prefix_hiding(files: Sequence[Path]) -> list[str]:

@@ -18,10 +18,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from minik8s.kit.linux import kernel
+from minik8s.kit.linux import kernel, nf_tables
 from minik8s.kit.machine.mount_flags import locked_mount_flags
-from minik8s.kit.net.relay import connect_socket, relay_accepted_socket
+from minik8s.kit.net.relay import RelayConnection, connect_socket, parse_sockaddr, relay_accepted_socket
 from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
+from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 
 _LOOPBACK = "127.0.0.1"
 _SIOCSIFFLAGS = 0x8914
@@ -29,6 +30,9 @@ _IFF_UP = 1
 _MS_RDONLY = 1
 _MS_REMOUNT = 0x20
 _CONNECT_TIMEOUT_S = 30.0
+_SO_ORIGINAL_DST = 80
+_SOCKADDR_IN_BYTES = 16
+_NAT_PRIORITY = -100
 
 
 class _Relay(NamedTuple):
@@ -36,7 +40,7 @@ class _Relay(NamedTuple):
 
     listener: socket.socket
     new_socket: Callable[[], socket.socket]  # creates a socket in the network of the target
-    target: tuple[str, int]
+    target: tuple[str, int] | None  # None: the destination that the connection had before it was redirected
 
 
 def main() -> None:
@@ -96,7 +100,21 @@ def _set_up_network(spec: dict[str, Any]) -> tuple[list[_Relay], list[int]]:
     for inner_port in {api_port, *spec["api_ports"]}:
         api_listener = socket.create_server((api_host, inner_port))
         relays.append(_Relay(api_listener, new_outside_socket, target=(api_host, api_port)))
+    if spec["relayed_networks"]:
+        relays.append(_Relay(_redirect_networks(spec["relayed_networks"]), new_outside_socket, target=None))
     return relays, [listener.getsockname()[1] for listener in listeners]
+
+
+def _redirect_networks(networks: list[str]) -> socket.socket:
+    """Return a listener that gets all TCP connections to these networks /16."""
+    listener = socket.create_server((_LOOPBACK, 0))
+    redirect = nf_tables.is_protocol(socket.IPPROTO_TCP) + nf_tables.redirect_to(listener.getsockname()[1])
+    rules = [nf_tables.has_destination(network, prefix_bytes=2) + redirect for network in networks]
+    try:
+        nf_tables.add_table("minik8s", [nf_tables.BaseChain("output", "nat", nf_tables.OUTPUT, _NAT_PRIORITY, rules)])
+    except OSError as error:
+        sys.exit(f"the program's network cannot be connected to the pods (nftables: {error}): use --host-network")
+    return listener
 
 
 async def _serve_relays(relays: list[_Relay]) -> None:
@@ -112,9 +130,20 @@ async def _serve_relays(relays: list[_Relay]) -> None:
 
 
 async def _relay_connection(
-    new_socket: Callable[[], socket.socket], target: tuple[str, int], client: socket.socket, address: object
+    new_socket: Callable[[], socket.socket], target: tuple[str, int] | None, client: socket.socket, address: object
 ) -> None:
-    await relay_accepted_socket(client, connect_socket(new_socket(), target, _CONNECT_TIMEOUT_S))
+    await relay_accepted_socket(client, _connect(new_socket, target, client))
+
+
+async def _connect(
+    new_socket: Callable[[], socket.socket], target: tuple[str, int] | None, client: socket.socket
+) -> RelayConnection:
+    if target is None:
+        ip, port = parse_sockaddr(client.getsockopt(socket.SOL_IP, _SO_ORIGINAL_DST, _SOCKADDR_IN_BYTES))
+        if (ip, port) == client.getsockname():
+            raise ConnectionRefusedError("the connection was not redirected")
+        target = ip, reachable_port(ip, port)
+    return await connect_socket(new_socket(), target, _CONNECT_TIMEOUT_S)
 
 
 if __name__ == "__main__":

@@ -50,8 +50,7 @@ def sweep(
     they must be as in undisturbed runs. `only` repeats single disturbances, as a report names them. `ignore`
     is as `--ignore` of the command. `accepted` has the ID of each finding that does not fail the test, with the reason.
     With `strict`, questions fail the test, too. `checks` is the version of the checks, which can only be 3.
-    The program reaches only the API server, unless you set `host_network`, pods really run, or the machine has no
-    user namespaces.
+    The program reaches only its cluster, unless you set `host_network`, or the machine has no user namespaces.
     """
     if checks != CHECKS_VERSION:
         raise ValueError(f"checks must be {CHECKS_VERSION}, and not {checks}: remove the argument")

@@ -28,7 +28,7 @@ def webhook(config: dict) -> dict:
     return document("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "guard", webhooks=webhooks)
 
 
-@pytest.mark.parametrize("has_programs", [False, True])
+@pytest.mark.parametrize("has_host_programs", [False, True])
 @pytest.mark.parametrize(
     ("config", "other", "host"),
     [
@@ -39,18 +39,18 @@ def webhook(config: dict) -> dict:
     ],
 )
 def test_a_given_webhook_that_leads_to_a_real_server_is_refused(
-    config: dict, other: dict, host: str, has_programs: bool
+    config: dict, other: dict, host: str, has_host_programs: bool
 ) -> None:
     with pytest.raises(RehearsalError, match=f"call the server {host}"):
-        refuse_outside_servers([webhook(config)], [other], "shop", has_programs=has_programs)
+        refuse_outside_servers([webhook(config)], [other], "shop", has_host_programs=has_host_programs)
 
 
 def test_a_given_webhook_may_lead_to_pods_and_to_a_program_of_this_machine() -> None:
-    refuse_outside_servers([webhook(BY_SERVICE), WITH_PODS], [], "shop", has_programs=False)
+    refuse_outside_servers([webhook(BY_SERVICE), WITH_PODS], [], "shop", has_host_programs=False)
     local = [webhook({"url": "https://127.0.0.1:9443"})]
-    refuse_outside_servers(local, [], "shop", has_programs=True)
+    refuse_outside_servers(local, [], "shop", has_host_programs=True)
     with pytest.raises(RehearsalError):
-        refuse_outside_servers(local, [], "shop", has_programs=False)
+        refuse_outside_servers(local, [], "shop", has_host_programs=False)
 
 
 def test_a_webhook_is_left_out_if_another_version_leads_its_service_outside() -> None:

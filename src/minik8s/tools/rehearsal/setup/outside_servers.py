@@ -80,20 +80,21 @@ def _service_of(config: Document) -> tuple[str, str]:
 
 
 def refuse_outside_servers(
-    given: Sequence[Document], others: Sequence[Document], namespace: str, *, has_programs: bool
+    given: Sequence[Document], others: Sequence[Document], namespace: str, *, has_host_programs: bool
 ) -> None:
     """Raise RehearsalError if a given webhook or APIService leads to a real server, also by way of the `others`.
 
-    An operator's program may serve a webhook itself, at a loopback address.
+    An operator's program in the machine's network may serve a webhook itself, at a loopback address.
     """
     documents = [*given, *others]
     for document in given:
         with suppress(*_MALFORMED):
             for host in _hosts(document, documents, namespace):
-                if not (has_programs and _is_loopback(host)):
+                if not (has_host_programs and _is_loopback(host)):
+                    hint = ", or pass --host-network if your program serves it" if _is_loopback(host) else ""
                     raise RehearsalError(
                         f"--given: {reference_to(document)} would make the rehearsal call the server {host}: "
-                        "leave out its webhook or this object"
+                        f"leave out its webhook or this object{hint}"
                     )
 
 

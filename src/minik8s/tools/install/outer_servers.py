@@ -1,4 +1,4 @@
-"""Finds the clusters and stores of the user who runs the tests: in variables, and in kubeconfig files."""
+"""Finds the clusters and stores that tests and operators must not reach: in variables, and in kubeconfig files."""
 
 import os
 import re
