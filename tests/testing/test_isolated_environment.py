@@ -126,7 +126,7 @@ CLUSTER_IN_CONFTEST = """
 import os
 from minik8s.testing import Cluster
 
-AT_IMPORT = os.environ.get("KUBECONFIG")
+IN_CONFTEST = os.environ.get("KUBECONFIG")
 
 def pytest_sessionstart(session):
     cluster = Cluster(stores=1, apiservers=1, nodes=1, engine="fake").__enter__()
@@ -137,7 +137,7 @@ CONNECTS = """
 import conftest, os, socket
 
 def test_it():
-    assert conftest.AT_IMPORT
+    assert conftest.IN_CONFTEST
     socket.create_connection(("127.0.0.1", int(os.environ["PORT"]))).close()
 """
 
