@@ -90,7 +90,7 @@ def test_proxy_without_an_exception_for_the_cluster_gets_a_warning(monkeypatch: 
         (True, False, None, "does not work:", "missing: a tool"),
     ],
 )
-def test_engine_works_only_as_far_as_its_pod_has_shown(
+def test_verdict_and_exit_code_follow_the_result_of_the_trial_pod(
     monkeypatch, is_needed, has_user, trial, verdict, detail
 ) -> None:
     def requirement(what: str) -> SimpleNamespace:

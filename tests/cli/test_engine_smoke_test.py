@@ -39,7 +39,7 @@ def commands(monkeypatch: pytest.MonkeyPatch) -> Commands:
 @pytest.mark.parametrize(
     ("engine", "images"), [("fake", []), ("process", ["build", "load"]), ("oci", ["build", "load"])]
 )
-def test_pod_is_run_to_its_end_and_only_containers_need_an_image(commands, engine, images):
+def test_trial_waits_for_its_pod_and_builds_an_image_unless_the_engine_is_fake(commands, engine, images):
     assert not try_engine(engine).failure
     assert commands.names == ["up", *images, "create", "wait", "get", "down --delete"]
 

@@ -40,7 +40,9 @@ def test_ctrl_c_during_the_imports_prints_no_traceback(tmp_path: Path) -> None:
         (None, "1.2.0", ImportError),
     ],
 )
-def test_missing_model_is_blamed_only_on_models_of_another_release(monkeypatch, module, version, raised) -> None:
+def test_import_error_names_lightkube_models_only_if_their_version_does_not_match(
+    monkeypatch, module, version, raised
+) -> None:
     monkeypatch.setattr(entry, "_run_main_command", Mock(side_effect=ImportError("missing", name=module)))
     monkeypatch.setattr(metadata, "version", lambda name: version)
     with pytest.raises(raised, match=f"lightkube-models {version}" if raised is SystemExit else "missing"):

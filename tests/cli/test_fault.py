@@ -95,7 +95,7 @@ def test_revive_says_that_another_program_holds_the_fault(cluster: Cluster, faul
         UiFaultInjector(cluster.record, cluster.directory).perform_action("revive", "store-4")
 
 
-def test_second_follower_is_one_that_still_runs(cluster: Cluster) -> None:
+def test_killing_a_follower_twice_kills_two_different_members(cluster: Cluster) -> None:
     with cluster.killed("follower") as first, cluster.killed("follower") as second:
         assert str(first).split()[1] != str(second).split()[1]
 

@@ -55,7 +55,7 @@ def test_values_from_a_pipe_reach_helm(rendered: list[dict]) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("flag", ["--save", "--accept=known"])
-def test_the_file_gets_a_stand_in_for_the_value_of_a_secret(flag: str) -> None:
+def test_saved_file_has_a_placeholder_instead_of_a_secret_value(flag: str) -> None:
     output = rehearse("--set=size=3,password=Xk39-77q", flag).output
     assert yaml.safe_load(Path("minik8s-rehearse.yaml").read_text())["set"] == ["size=3,password=xxxxxxxx"]
     assert output.count("gets a stand-in") == 1
@@ -74,13 +74,15 @@ def test_the_file_gets_a_stand_in_for_the_value_of_a_secret(flag: str) -> None:
         ("set-json", 'password=739184,db={"739184":"739184"}', 'password=111111,db={"739184":"111111"}'),
     ],
 )
-def test_a_stand_in_keeps_the_keys_and_the_form_of_its_flag(flag: str, argument: str, saved: str) -> None:
+def test_placeholder_for_a_secret_keeps_the_keys_and_the_syntax_of_its_set_flag(
+    flag: str, argument: str, saved: str
+) -> None:
     rehearse(f"--{flag}={argument}", "--save")
     assert yaml.safe_load(Path("minik8s-rehearse.yaml").read_text())[flag] == [saved]
 
 
 @pytest.mark.long
-def test_a_stand_in_that_the_chart_refuses_gets_a_warning() -> None:
+def test_placeholder_that_violates_the_values_schema_gets_a_warning() -> None:
     Path("chart/values.schema.json").write_text('{"properties": {"password": {"pattern": "[0-9]"}}}')
     assert "warning: the chart refuses a stand-in" in rehearse("--set=password=Xk39-77q", "--accept=known").output
 

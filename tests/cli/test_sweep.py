@@ -89,7 +89,9 @@ def test_sweep_decorator_fails_the_test_if_a_fault_could_not_be_injected(
         test_it()  # type: ignore[call-arg]
 
 
-def test_a_made_up_variable_in_a_secret_hides_no_word(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_secret_value_that_the_sweep_has_invented_is_not_redacted_in_the_report(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     def run(sweep: Sweep) -> SweepResult:
         sweep.secrets.add([{"kind": "Secret", "stringData": {"key": invented_value("API_KEY", "default")}}])
         return SweepResult(workarounds=["with invented values"])

@@ -91,7 +91,7 @@ def test_errors_in_the_file_are_worded_as_those_in_manifests(content: bytes, mes
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_the_words_of_a_program_stay_as_they_are_written(encoding: str, sweeps: list[Sweep]) -> None:
+def test_program_arguments_are_not_parsed_as_yaml_booleans_or_numbers(encoding: str, sweeps: list[Sweep]) -> None:
     Path(NAME).write_text("program: [echo, y, 1e3, für]", encoding=encoding)
     sweep()
     assert sweeps[0].scenario.programs == [["echo", "y", "1e3", "für"]]

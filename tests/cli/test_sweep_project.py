@@ -77,7 +77,7 @@ def test_the_memory_limit_of_a_container_limits_the_clusters(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(("script", "expected"), [("main.py", True), ("other.py", False)])
-def test_the_operators_own_command_gets_a_sample_in_a_repository_without_manifests(
+def test_samples_are_discovered_only_if_the_command_runs_the_script_with_the_kopf_handlers(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, script: str, expected: bool
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -90,7 +90,7 @@ def test_the_operators_own_command_gets_a_sample_in_a_repository_without_manifes
 
 @pytest.mark.usefixtures("repository")
 @pytest.mark.parametrize("invented", ["nothing", "label", "variable", "sample", "manifests"])
-def test_found_flags_are_only_saved_if_they_repeat_the_sweep(
+def test_discovered_flags_are_saved_only_if_they_suffice_to_repeat_the_sweep(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, invented: str
 ) -> None:
     def choose_sample(scenario: Scenario, root: Path, *, has_other_kinds: bool) -> ChosenSample:

@@ -27,7 +27,7 @@ def test_missing_volume_is_named(tmp_path: Path, absent: str, error: str) -> Non
     assert output.endswith(f" its {error}\n")
 
 
-def test_pod_succeeds_unless_its_program_is_the_first_process(tmp_path: Path) -> None:
+def test_trial_script_succeeds_with_its_volumes_and_fails_if_it_runs_as_pid_1(tmp_path: Path) -> None:
     for name in ("settings", "secret", "data"):
         (tmp_path / "minik8s-doctor" / name).mkdir(parents=True)
         (tmp_path / "minik8s-doctor" / name / "text").write_text(f"{name}\n")

@@ -82,7 +82,7 @@ def test_read_that_shows_a_refused_or_repeated_put_is_a_violation(is_refused):
     assert (result.exit_code, report["violations"], report["linearizable"]) == (1, 1, False)
 
 
-def test_values_of_an_earlier_run_do_not_accuse_the_store_and_the_violation_stays_counted():
+def test_history_that_reads_values_of_an_earlier_run_exits_with_3_and_counts_the_violation():
     read = call(Range("a"), ranged(90, A1), 0, 2)
     records = [read, call(Put("a", "1"), CallResponse(91, (PutResult(),)), 1, 3)]
     result = CliRunner().invoke(command, ["-", "--json"], input=b"".join(map(encode_line, records)))

@@ -24,7 +24,9 @@ CUT = LastingFault(description="cut off node-1", components=["node-1"], pid=7, a
         (healthy_diagnosis("Node node-0 is ready", "its conditions"), False),
     ],
 )
-def test_fault_is_always_listed_and_is_suspected_unless_the_answer_is_sure(diagnosis, is_suspected):
+def test_active_fault_is_always_listed_and_is_suggested_as_the_cause_if_the_diagnosis_is_uncertain(
+    diagnosis, is_suspected
+):
     answer = with_lasting_faults(diagnosis, [CUT])
     assert answer.details[-1].rows == (("cut off node-1", "7"),)
     assert answer.advice.startswith("An injected fault may be the cause: cut off node-1.") == is_suspected

@@ -188,7 +188,7 @@ def test_restored_objects_are_not_reconciled_with_the_undone_state_of_another_ki
     run(main())
 
 
-def test_cancelled_error_of_a_reconcile_costs_no_worker():
+def test_workers_survive_a_cancelled_error_from_reconcile():
     async def main():
         failures = [asyncio.CancelledError] * 5
 

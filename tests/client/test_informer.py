@@ -299,7 +299,7 @@ def test_an_informer_lists_again_after_a_failed_watch_only_on_request(relists, l
     assert (requests.count("list"), requests.count("watch")) == (lists, 2)
 
 
-def test_waiting_for_a_revision_does_not_bury_a_slow_watch_in_bookmarks():
+def test_slow_watch_reaches_each_of_many_awaited_revisions_of_another_kind():
     async def main():
         async with local_api(clock=LoopClock()) as api:
             transport = FaultyTransport(api.as_user(ADMIN), random.Random(1), Faults(0, 0, 0, 0, lag_s=1))

@@ -201,7 +201,7 @@ def test_facts_name_the_basic_programs_that_are_on_no_path(tmp_path: Path, monke
         ({"is_container": True, "disks_error": "no losetup"}, "install e2fsprogs"),
     ],
 )
-def test_container_gets_no_remedy_that_misses_the_cause(facts: dict, remedy: str) -> None:
+def test_remedy_in_a_container_matches_the_missing_requirement(facts: dict, remedy: str) -> None:
     (missing,) = find_missing_requirements(MachineFacts(**facts))["oci"]
     assert remedy in missing.remedy
 

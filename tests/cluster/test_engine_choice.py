@@ -42,7 +42,9 @@ def test_limits_that_oci_cannot_enforce_are_named() -> None:
         ),
     ],
 )
-def test_process_comes_with_its_differences_and_one_command(machine: MachineFacts, command: str) -> None:
+def test_fallback_to_the_process_engine_names_its_limits_and_the_command_that_installs_oci(
+    machine: MachineFacts, command: str
+) -> None:
     choice = choose_engine(machine)
     assert choice.engine == "process"
     assert "there is no runc" in choice.notes[0]

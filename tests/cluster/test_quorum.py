@@ -46,7 +46,7 @@ def run(cluster: testing.Cluster, *words: str) -> subprocess.CompletedProcess[st
 
 
 @pytest.mark.usefixtures("frozen")
-def test_status_begins_with_the_quorum_and_leaves_out_its_consequences(cluster: testing.Cluster) -> None:
+def test_status_reports_the_lost_quorum_first_and_omits_the_unhealthy_api_server(cluster: testing.Cluster) -> None:
     status = run(cluster, "status")
     assert status.returncode == 1
     assert status.stdout.startswith(f"not healthy: {HEADLINE}")

@@ -17,7 +17,7 @@ from minik8s.kubectl.connection import kubeconfig
 
 
 @pytest.mark.parametrize("is_running", [True, False])
-def test_context_is_removed_only_by_the_one_of_two_namesakes_that_has_it(tmp_path, monkeypatch, is_running):
+def test_teardown_keeps_the_kubeconfig_context_of_another_cluster_with_the_same_name(tmp_path, monkeypatch, is_running):
     monkeypatch.setattr(teardown, "is_running", lambda directory: is_running, raising=False)
     file = tmp_path / "config"
     cluster = Cluster(name="a", stores=1, apiservers=1, nodes=0, network=4, ports={}, kubeconfig=str(file))

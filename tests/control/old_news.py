@@ -2,7 +2,7 @@
 
     @pytest.mark.parametrize(("scene", "twist"), cases(ExpiredToken, ...))
     @in_virtual_time
-    async def test_nothing_is_destroyed_on_old_news(scene, twist):
+    async def test_stale_state_causes_no_destructive_write(scene, twist):
         await play(scene(), twist)
 
 The component sees the reason, and is frozen at a request. Its watches stop, the twist happens, and it goes on.

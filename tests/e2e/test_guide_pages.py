@@ -254,7 +254,7 @@ def test_page_runs_from_its_top(shell: Shell, page: Page) -> None:
 
 
 @needs_programs
-def test_our_way_for_each_step_of_a_course_works(shell: Shell) -> None:
+def test_commands_of_the_page_on_courses_succeed(shell: Shell) -> None:
     text = (ROOT / "docs/courses.md").read_text().replace("--for 2m", "--for 1s")
     our_ways = " ".join(row.split(" | ")[1] for row in text.splitlines() if row.startswith("| "))
     commands = [code for code in re.findall(r"`([^`]+)`", our_ways) if " " in code]

@@ -135,7 +135,7 @@ def test_pod_reaches_a_server_of_the_machine_that_listens_on_all_addresses(learn
 
 
 @only_thorough
-def test_ports_lead_where_the_answers_promise_after_a_start_with_their_flags(learner: Learner, tmp_path: Path) -> None:
+def test_advised_publish_and_open_port_flags_make_the_failing_urls_work(learner: Learner, tmp_path: Path) -> None:
     url = "http://shop.localhost:8080/main"
     machine_url = f"http://host.minik8s.internal:{CLOSED_PORT}/"
     alias_url = f"http://alias:{CLOSED_PORT}/"

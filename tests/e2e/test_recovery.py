@@ -65,7 +65,7 @@ def wait_for_log(shop: Cluster, pod: str, text: str) -> None:
     wait_until(has_text, lambda: shop.kubectl("describe", "pods"))
 
 
-def test_database_has_todays_rows_after_yesterdays_store_was_restored(shop: Cluster, tmp_path: Path) -> None:
+def test_store_only_restore_of_an_old_backup_keeps_newer_data_in_volumes(shop: Cluster, tmp_path: Path) -> None:
     file = str(tmp_path / "yesterday.backup")
     shop.up("--engine=process", "--stores=3", "--apiservers=1", "--nodes=1")
     write_row(shop, "yesterday", "data")

@@ -101,7 +101,7 @@ def test_components_that_are_started_by_hand_run_a_pod_that_answers(user: NewUse
     assert not [log.name for log in user.home.glob("by-hand/logs/*.log") if "Traceback" in log.read_text()]
 
 
-def test_programs_for_the_store(user: NewUser) -> None:
+def test_python_examples_of_the_store_programming_page_run(user: NewUser) -> None:
     page = "docs/store-programming.md"
     start = [inline(page, "minik8s store &"), inline(page, "minik8s store put")]
     program = save("guide.py", "\n".join(blocks(page, "python")))

@@ -251,7 +251,7 @@ async def test_missing_definition_is_named_once_and_the_work_begins_when_it_is_t
     ("verb", "resource"), [("list", "configmaps"), ("patch", "configmaps"), ("get", "websites"), ("get", "leases")]
 )
 @in_virtual_time
-async def test_missing_permission_is_named_once_and_so_is_its_end(caplog, verb, resource):
+async def test_missing_permission_is_logged_once_and_so_is_the_recovery(caplog, verb, resource):
     async with scene_with("home") as scene:
         scene.refuse(verb, resource, errors.forbidden(resource, "", "", f"cannot {verb}"))
         async with scene.run(identity="me"):
@@ -313,7 +313,7 @@ class Site(msgspec.Struct):
     ],
 )
 @in_virtual_time
-async def test_mistake_is_named_once(caplog, options, cause):
+async def test_programming_error_in_reconcile_is_logged_once_with_its_cause(caplog, options, cause):
     async with scene_with("home", has_status=bool(options)) as scene, scene.run(**options):
         await settle(120)
     (line,) = printed(caplog)
@@ -396,7 +396,7 @@ async def write_into_a_terminating_namespace(cluster):
     ],
 )
 @in_virtual_time
-async def test_each_end_of_a_function_is_printed_and_retried(caplog, fail, cause):
+async def test_cancellation_or_other_failure_of_reconcile_is_logged_and_retried(caplog, fail, cause):
     failures = [fail] * 5  # more than there are workers
 
     async def reconcile(website, cluster):

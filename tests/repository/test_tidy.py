@@ -217,7 +217,7 @@ def test_packages_import_only_from_lower_layers():
     assert [violation for place, tree in modules() for violation in layer_violations(place, tree)] == []
 
 
-def test_disturbances_of_a_sweep_judge_nothing():
+def test_sweep_disturbances_do_not_import_the_modules_that_compare_results():
     verdicts = ("minik8s.tools.sweep.observation.differences", "minik8s.tools.sweep.observation.difference_kinds")
     found = [
         f"{place}:{line}: move what finds or selects a difference to an Expectation in sweep/checks"

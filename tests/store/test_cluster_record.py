@@ -35,7 +35,9 @@ async def test_member_stays_in_its_store_whatever_its_flags_say(tmp_path, names,
 
 @pytest.mark.parametrize("has_snapshot", [False, True])
 @scenario
-async def test_old_data_refuses_flags_that_lack_a_member_and_learns_the_right_ones(tmp_path, has_snapshot):
+async def test_data_without_a_record_refuses_an_incomplete_initial_cluster_and_records_a_complete_one(
+    tmp_path, has_snapshot
+):
     async with WholeMembers(tmp_path) as members:
         await members.found("ab", snapshot_entries=10 if has_snapshot else 1000)
         while has_snapshot and not any(tmp_path.glob("b/snap/*.snap")):
@@ -54,7 +56,7 @@ async def test_old_data_refuses_flags_that_lack_a_member_and_learns_the_right_on
 
 
 @scenario
-async def test_old_data_does_not_learn_flags_that_its_store_contradicts(tmp_path):
+async def test_data_without_a_record_does_not_record_an_initial_cluster_with_an_extra_member(tmp_path):
     async with WholeMembers(tmp_path) as members:
         await members.found("ab")
         await members.stop("b")
@@ -174,7 +176,9 @@ def test_record_that_a_crash_has_cut_short_counts_as_none(tmp_path):
         ("a=http://h:1", "token", True, "--initial-cluster"),
     ],
 )
-def test_flag_is_called_ignored_only_if_the_record_differs(tmp_path, members, token, joins, ignored):
+def test_flag_is_reported_as_ignored_only_if_it_differs_from_the_recorded_cluster(
+    tmp_path, members, token, joins, ignored
+):
     recorded = parse_cluster("a=http://h:1,b=http://h:2", "token")
     sentence = describe_override(tmp_path, recorded, parse_cluster(members, token), joins=joins)
     assert sentence.partition(" ")[0] == ignored

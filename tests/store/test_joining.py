@@ -117,7 +117,7 @@ async def test_member_moves_with_its_id_and_its_data(tmp_path):
 
 
 @scenario
-async def test_earliest_list_has_the_name_of_the_member_that_answers(tmp_path):
+async def test_member_list_right_after_the_start_has_the_name_of_the_member(tmp_path):
     async with WholeMembers(tmp_path) as members:
         await members.start("a", "a").service.admit(CallKind.LOCAL_READ)
         response = await cluster_service(members).member_list(rpc.MemberListRequest())

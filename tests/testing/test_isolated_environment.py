@@ -46,13 +46,13 @@ def run_case(directory: Path, port: int, case: str, *arguments: str) -> str:
 
 
 @pytest.mark.parametrize(("client", "place"), CASES)
-def test_with_any_option_of_minik8s_nothing_arrives(mock, tmp_path: Path, client: str, place: str) -> None:
+def test_isolated_run_sends_no_request_to_the_server_of_the_user(mock, tmp_path: Path, client: str, place: str) -> None:
     run_case(tmp_path, mock.server_port, f"{client} {place}")
     assert mock.lines == []
 
 
 @pytest.mark.parametrize(("client", "place"), CASES)
-def test_without_isolation_only_imports_and_children_get_past_the_guard(
+def test_without_isolation_only_import_time_requests_and_child_processes_reach_the_server(
     mock, tmp_path: Path, client: str, place: str
 ) -> None:
     output = run_case(tmp_path, mock.server_port, f"{client} {place}", "--minik8s-no-isolate")

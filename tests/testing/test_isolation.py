@@ -77,7 +77,7 @@ def test_server_is_reached_only_if_it_is_allowed_or_the_test_has_ended(mock, tmp
         socket.create_connection(mock.server_address).close()
 
 
-def test_cluster_that_the_tests_are_told_to_use_is_no_outer_one(tmp_path: Path, monkeypatch) -> None:
+def test_isolation_allows_the_endpoints_of_the_selected_cluster(tmp_path: Path, monkeypatch) -> None:
     cluster = resolve_settings(tmp_path / "a", wanted())
     monkeypatch.setenv("ETCDCTL_ENDPOINTS", ",".join(cluster.store_urls))
     environment = home_with(tmp_path, cluster.api_url) | {"ETCDCTL_ENDPOINTS": os.environ["ETCDCTL_ENDPOINTS"]}
@@ -152,16 +152,16 @@ def own(monkeypatch):
     monkeypatch.setenv("KUBECONFIG", "own")
 
 
-def test_that_of_a_fixture_stays(own, minik8s_store):
+def test_kubeconfig_of_a_fixture_stays(own, minik8s_store):
     assert os.environ["KUBECONFIG"] == "own"
 
 
-def test_that_of_the_user_is_hidden(minik8s_store, request):
+def test_kubeconfig_of_the_user_is_hidden(minik8s_store, request):
     assert "placeholder" in open(os.environ["KUBECONFIG"]).read()
     request.getfixturevalue("minik8s")
 
 
-def test_that_of_the_cluster_outlasts_the_store(minik8s):
+def test_kubeconfig_of_the_cluster_stays_after_the_store_fixture(minik8s):
     assert os.environ["KUBECONFIG"] == minik8s.kubeconfig
 """
 
@@ -194,7 +194,9 @@ def in_a_new_thread(function, *arguments) -> None:
         pool.submit(function, *arguments).result()
 
 
-def test_refused_code_stays_refused_in_any_thread_and_on_a_shared_connection(mock, isolation: Isolation) -> None:
+def test_after_a_refusal_the_server_stays_blocked_in_later_tests_threads_and_open_connections(
+    mock, isolation: Isolation
+) -> None:
     for fixtures in ({"minik8s"}, set()):
         isolation.switch_to(fixtures)
         with pytest.raises(OuterServerRefused):
@@ -210,7 +212,7 @@ def test_refused_code_stays_refused_in_any_thread_and_on_a_shared_connection(moc
     assert mock.lines == ["GET /on-purpose HTTP/1.1\r\n"]
 
 
-def test_refused_event_loop_stays_refused(mock, isolation: Isolation) -> None:
+def test_event_loop_that_was_refused_a_connection_is_also_refused_in_a_later_test(mock, isolation: Isolation) -> None:
     with asyncio.Runner() as runner:
         for fixtures in ({"minik8s"}, set()):
             isolation.switch_to(fixtures)
@@ -218,7 +220,7 @@ def test_refused_event_loop_stays_refused(mock, isolation: Isolation) -> None:
                 runner.run(asyncio.open_connection(*mock.server_address))
 
 
-def test_threads_are_free_after_a_test_without_a_refusal(mock, isolation: Isolation) -> None:
+def test_thread_can_connect_after_an_isolated_test_that_had_no_refusal(mock, isolation: Isolation) -> None:
     isolation.switch_to({"minik8s"})
     isolation.switch_to(set())
     in_a_new_thread(lambda: socket.create_connection(mock.server_address).close())

@@ -27,7 +27,7 @@ with Cluster(stores=1, apiservers=1, nodes=1, extra_config={"runtime.allow-uncon
 """
 
 
-def test_only_a_wait_for_a_refused_pod_fails() -> None:
+def test_refused_pod_fails_a_test_only_if_the_test_waits_for_it() -> None:
     command = ["unshare", "--user", "--map-root-user", "sh", "-c", FORBIDDING, "sh", sys.executable, "-c", TEST]
     result = subprocess.run(command, capture_output=True, text=True)
     assert result.returncode == 0, result.stderr

@@ -114,7 +114,9 @@ def test_deletion_keeps_the_context_of_the_original_kind(kind: Kind) -> None:
 
 @pytest.mark.parametrize("current", ["kind-ci", "derived", ""])
 @pytest.mark.parametrize("cluster", [{"certificate-authority-data": "b3RoZXI="}, {"insecure-skip-tls-verify": True}])
-def test_entries_of_another_cluster_stay_usable_and_come_back(kind: Kind, cluster: Document, current: str) -> None:
+def test_foreign_kubeconfig_context_of_the_same_name_is_renamed_and_restored_on_deletion(
+    kind: Kind, cluster: Document, current: str
+) -> None:
     before = write_other_kubeconfig(cluster, current)
     stopped_cluster()
     for _ in range(2):
@@ -159,7 +161,9 @@ def test_failed_creation_leaves_the_entries_of_another_cluster(kind: Kind, monke
     assert kubeconfig.read_file(Path("config")) == before
 
 
-def test_entries_that_are_displaced_twice_come_back_in_turn(kind: Kind, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_kubeconfig_is_restored_after_two_clusters_of_the_same_name_are_deleted(
+    kind: Kind, monkeypatch: pytest.MonkeyPatch
+) -> None:
     before = write_other_kubeconfig({}, "kind-ci")
     homes = [str(Path(name).absolute()) for name in ("first", "second")]
     for home in homes:

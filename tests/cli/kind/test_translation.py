@@ -118,7 +118,7 @@ def test_mounts_belong_to_their_node_and_get_absolute_paths() -> None:
         ("name: a.-b", "node-0"),
     ],
 )
-def test_setting_without_its_effect_gets_one_warning(config: str, named: str) -> None:
+def test_setting_that_is_not_fully_supported_gets_one_warning_that_names_it(config: str, named: str) -> None:
     (warning,) = warnings_of(config)
     assert named in warning
 
@@ -201,7 +201,7 @@ def test_names_that_only_kind_allows_become_distinct_valid_names() -> None:
         ("nodes: [", "yaml"),
     ],
 )
-def test_what_has_no_equivalent_is_refused_by_name(config: str, named: str) -> None:
+def test_unsupported_setting_is_refused_with_its_name(config: str, named: str) -> None:
     with pytest.raises(ClusterError, match=named):
         plan(config)
 
@@ -211,7 +211,7 @@ def test_empty_file_is_refused() -> None:
         parse_config(b"# nothing\n")
 
 
-def test_runtime_config_is_refused_unless_the_cluster_serves_just_that() -> None:
+def test_runtime_config_is_refused_unless_it_matches_the_apis_that_are_served() -> None:
     plan("runtimeConfig: {api/v1: , batch/v1beta1: 'False', apps/v1: 'YES', api/alpha: false}")
     with pytest.raises(ClusterError, match="api/all is not served, batch/v1 is served"):
         plan("runtimeConfig: {batch/v1: 'False', api/all: true}")

@@ -25,7 +25,7 @@ def command(node_mounts) -> None:
         ('[{"node_path": "/data", "machine_path": "/home/data"}]', "/kubelet/pods /cluster/other /home/data"),
     ],
 )
-def test_flag_decides_which_paths_are_the_machines(text: str, places: str) -> None:
+def test_node_mounts_flag_selects_the_host_paths_that_are_taken_from_the_machine(text: str, places: str) -> None:
     assert CliRunner().invoke(command, ["--node-mounts", text]).output.strip() == places
 
 

@@ -64,7 +64,7 @@ def test_path_stays_writable_for_a_pod_that_has_a_directory_around_it(home):
     assert not any(mount.is_read_only for mount in paths.mounts)
 
 
-def test_wide_paths_are_withheld_also_behind_a_link_unless_the_user_has_chosen(home):
+def test_root_tmp_and_home_are_not_mounted_even_through_a_symlink_unless_the_user_has_chosen(home):
     (home / "link").symlink_to(home)
     wide = ["/", "/tmp", str(home), str(home.parent), str(home / "link")]
     paths = converted(home, *map(user_of, wide))
@@ -75,7 +75,7 @@ def test_wide_paths_are_withheld_also_behind_a_link_unless_the_user_has_chosen(h
     )
 
 
-def test_paths_that_stay_where_they_are_get_no_mount(home):
+def test_system_kubelet_cluster_and_missing_paths_get_no_mount(home):
     paths = ["/proc", "/etc/passwd", "/var/log/pods", "/var/lib/kubelet/plugins", home / "cluster", "/no/disk"]
     assert converted(home, *map(user_of, paths)) == MachinePaths(mounts=[], own=[], withheld=[], only_read=[])
 
@@ -86,13 +86,13 @@ def test_mount_does_not_cover_the_files_of_a_node_within_it(home):
     assert (flags(paths), paths.own) == ([f"{home}/shop"], [f"{home}/shop/of-node"])
 
 
-def test_volume_on_a_disk_that_is_missing_stays_the_machines(home):
+def test_missing_path_becomes_a_mount_only_for_a_volume_that_is_recorded_on_the_machine(home):
     HostPathRecords(started(home / "cluster").root).add("machine", [home / "disk"])
     assert flags(converted(home, volumes=[volume_at(home / "disk")])) == [f"{home}/disk"]
     assert flags(converted(home, user_of(home / "disk"))) == []
 
 
-def test_wide_path_that_is_only_read_is_advised_for_reading(home):
+def test_advised_mount_of_a_withheld_path_is_read_only_if_all_its_pods_only_read(home):
     paths = converted(home, user_of("/", readOnly=True), user_of("/tmp"), user_of("/tmp", readOnly=True))
     assert [str(paths.advised_mount(path)) for path in paths.withheld] == ["/:ro", "/tmp"]
 

@@ -42,7 +42,7 @@ def test_volumes_with_one_path_are_tied_to_the_nodes_of_their_pods(tmp_path):
     }
 
 
-def test_marked_volume_needs_no_tie(tmp_path):
+def test_volume_whose_directory_is_marked_for_a_node_is_not_tied_to_a_node(tmp_path):
     write_files(tmp_path, "node-1")
     write_mark(tmp_path, "node-1")
     assert annotations(tmp_path, data="node-0") == {"data": OLD}

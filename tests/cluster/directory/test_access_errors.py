@@ -86,7 +86,7 @@ def test_file_in_place_of_the_data_directory_is_named(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_root_does_not_lock_the_owner_out_and_an_owner_who_is_gets_the_remedy(home: Path) -> None:
+def test_up_as_root_in_the_directory_of_a_user_is_refused_or_the_user_gets_a_working_fix_command(home: Path) -> None:
     def start_as_owner() -> str:
         line = [sys.executable, "-c", _AS_NOBODY, "up a"]
         return subprocess.check_output(line, env=os.environ | {"XDG_DATA_HOME": str(home)}, text=True).strip()

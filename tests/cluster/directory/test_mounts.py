@@ -32,7 +32,7 @@ def test_malformed_mount_is_refused(value):
         parse_mount(value)
 
 
-def test_mounts_add_up_until_they_are_removed_and_either_flag_decides_a_withheld_path():
+def test_mounts_accumulate_and_mount_or_unmount_removes_a_path_from_the_withheld_ones():
     cluster = with_mounts(replace(CLUSTER, withheld_paths=["/", "/home", "/tmp"]), [parse_mount("/usr")], [])
     cluster = with_mounts(cluster, [parse_mount("/tmp:ro")], ["/"])
     assert (list(map(str, cluster.mounts)), cluster.withheld_paths) == (["/tmp:ro", "/usr"], ["/home"])

@@ -86,7 +86,7 @@ def test_files_behind_a_link_stay_and_are_reported(tmp_path: Path, is_earlier: b
         (0o755, ["images/photo.jpg"], True),
     ],
 )
-def test_cluster_of_an_earlier_release_is_deleted_without_what_may_be_older(
+def test_deleting_a_cluster_of_an_earlier_release_keeps_files_that_predate_it(
     tmp_path: Path, mode: int, files: list[str], is_shared: bool, is_started_again: bool
 ) -> None:
     directory = tmp_path / "a"
@@ -138,7 +138,7 @@ def test_very_deep_tree_is_deleted(tmp_path: Path) -> None:
     assert not (tmp_path / "a").exists()
 
 
-def test_claim_of_a_later_release_stops_the_deletion(tmp_path: Path) -> None:
+def test_ownership_file_in_a_newer_format_stops_the_deletion(tmp_path: Path) -> None:
     make_cluster(tmp_path / "a")
     (tmp_path / "a" / CLAIM).write_text('{"format": 2}')
     assert "install the release that wrote it" in delete(tmp_path / "a").output

@@ -111,7 +111,9 @@ def mapped(port: int, ip: str = "127.0.0.1", protocol: str = "TCP", node: str = 
         ([mapped(20001, protocol="UDP")], "has this port for dns"),
     ],
 )
-def test_mapped_port_needs_its_node_and_a_place_of_its_own(ports: list[PublishedPort], error: str) -> None:
+def test_mapped_port_is_refused_if_its_node_is_missing_or_the_port_is_taken(
+    ports: list[PublishedPort], error: str
+) -> None:
     with pytest.raises(ClusterError, match=error) if error else nullcontext():
         check_ports(recorded(published_ports=ports))
 

@@ -34,7 +34,7 @@ def test_each_published_port_has_one_server():
     assert [port.setting.split()[0] for port in (INGRESS, MAPPED)] == ["--publish", "extraPortMappings"]
 
 
-def test_ingress_listens_at_the_first_mapped_port_of_tcp_that_leaves_it_an_address():
+def test_ingress_listens_at_the_first_mapped_tcp_port_that_is_not_bound_to_all_addresses():
     everywhere = PublishedPort("0.0.0.0", 8085, 443, node="node-0")
     later = PublishedPort("127.0.0.1", 8086, 443, node="node-1")
     cluster = recorded(published_ports=[MAPPED, MAPPED_UDP, everywhere, MAPPED_INGRESS, later])

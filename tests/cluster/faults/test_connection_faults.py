@@ -44,7 +44,9 @@ def delays(targets: list[str], peers: list[str], direction: str, source: str, ad
         ("incoming", "store-1", 10, (CUT, 0)),
     ],
 )
-def test_cut_hits_the_same_data_whichever_side_has_connected(direction, source, port, sent_and_received):
+def test_direction_of_a_partition_does_not_depend_on_which_side_opened_the_connection(
+    direction, source, port, sent_and_received
+):
     assert delays(["store-0"], ["store-1"], direction, source, ("127.0.0.1", port)) == sent_and_received
 
 

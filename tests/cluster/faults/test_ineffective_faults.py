@@ -28,7 +28,7 @@ ADVERTISED = replace(CLUSTER, advertise_address="192.0.2.1")
         (SIMULATED, ["node-0"], ["apiserver-0"], "from all API servers"),
     ],
 )
-def test_fault_that_would_miss_is_refused_from_either_end(
+def test_fault_that_would_affect_no_connection_is_refused_with_targets_and_peers_in_either_order(
     cluster: Cluster, targets: list[str], peers: list[str], reason: str
 ) -> None:
     assert reason in why_ineffective(cluster, targets, peers, clients=["operator"])

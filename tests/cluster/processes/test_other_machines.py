@@ -73,7 +73,9 @@ def test_snapshot_is_listed_as_running_and_is_not_started_again(lock: IO[str], t
     assert "runs on another machine" in run("snapshot fork s", tmp_path).output
 
 
-def test_nobody_locks_or_stops_it_even_without_its_state(lock: IO[str], tmp_path: Path) -> None:
+def test_cluster_on_another_machine_cannot_be_locked_or_stopped_even_without_its_state_file(
+    lock: IO[str], tmp_path: Path
+) -> None:
     (tmp_path / "a" / STATE_FILE).unlink()
     with pytest.raises(ClusterError, match="runs on another machine"), lock_cluster(tmp_path / "a"):
         pass
@@ -101,12 +103,12 @@ def test_state_of_another_boot_and_a_lock_that_ends_do_not_prevent_a_stop(
     assert "cluster a stopped" in run("down", tmp_path).output
 
 
-def test_command_that_asks_at_the_same_time_is_no_supervisor(lock: IO[str], tmp_path: Path) -> None:
+def test_shared_lock_of_another_command_is_not_taken_for_a_running_supervisor(lock: IO[str], tmp_path: Path) -> None:
     fcntl.flock(lock, fcntl.LOCK_SH)
     assert "it is not running" in run("status", tmp_path).output
 
 
-def test_file_system_without_locks_is_no_other_machine(
+def test_cluster_on_a_file_system_without_locks_is_not_said_to_run_on_another_machine(
     lock: IO[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(fcntl, "flock", Mock(side_effect=OSError(errno.ENOLCK, "No locks available")))

@@ -198,7 +198,7 @@ def test_only_the_apiservice_of_the_built_in_metrics_server_is_removed() -> None
     assert another.deleted == []
 
 
-def test_pauses_between_looks_begin_short_and_grow(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_poll_interval_starts_at_5_ms_and_doubles_up_to_50_ms(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     pauses: list[float] = []
     monkeypatch.setattr(wait_until_ready, "sleep", pauses.append)
     wait_until_ready.wait_for(lambda: len(pauses) == 6, "six looks", tmp_path, lambda: True, 1, clock=HandClock())

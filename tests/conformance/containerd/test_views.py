@@ -190,7 +190,9 @@ def _runtime_process(engine: str, home: Path, prefix: list[str]) -> RuntimeProce
 
 
 @pytest.mark.parametrize("engine", [views.CONTAINERD, *OURS])
-def test_container_sees_what_the_table_says(engine: str, home: Path) -> None:
+def test_container_environment_matches_the_expected_values_on_containerd_and_each_engine(
+    engine: str, home: Path
+) -> None:
     rows = views.rows()
 
     async def observe_all() -> dict[str, str]:

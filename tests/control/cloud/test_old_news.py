@@ -9,5 +9,5 @@ from tests.sim.control.steered import in_virtual_time
 
 @pytest.mark.parametrize(("scene", "twist"), cases(*SCENES))
 @in_virtual_time
-async def test_nothing_is_destroyed_on_old_news(scene, twist):
+async def test_stale_state_causes_no_destructive_write(scene, twist):
     await play(scene(), twist)

@@ -506,7 +506,7 @@ SCENES = [each for each in list(globals().values()) if isinstance(each, type) an
 
 @pytest.mark.parametrize(("scene", "twist"), cases(*SCENES))
 @in_virtual_time
-async def test_nothing_is_destroyed_on_old_news(scene, twist):
+async def test_stale_state_causes_no_destructive_write(scene, twist):
     await play(scene(), twist)
 
 

@@ -224,7 +224,7 @@ async def test_pods_stay_on_a_node_that_only_the_cache_lacks(is_readable):
 
 
 @in_virtual_time
-async def test_each_absence_of_a_node_has_a_whole_quarantine():
+async def test_quarantine_of_an_orphaned_pod_restarts_each_time_its_node_disappears():
     async with steered_controllers(PodGarbageCollector) as (client, _):
         pod = await create_running_pod(client)
         for _ in range(3):

@@ -183,7 +183,7 @@ class SnapshotOfContent(DriverScene):
     ),
 )
 @without_threads
-async def test_nothing_is_destroyed_on_old_news(scene, twist):
+async def test_stale_state_causes_no_destructive_write(scene, twist):
     await play(scene(), twist)
 
 

@@ -97,7 +97,7 @@ def follow(steps: Callable[[Reader], None], cluster: Cluster) -> Failure | None:
 
 
 @pytest.mark.parametrize("name", WALKTHROUGHS)
-def test_walkthrough_works_or_why_names_the_limit(outcomes: Outcomes, engine: str, name: str) -> None:
+def test_walkthrough_succeeds_unless_it_is_listed_as_a_known_limit(outcomes: Outcomes, engine: str, name: str) -> None:
     failure = outcomes[name].result()
     if name in LIMITS[engine]:
         assert failure, "it works now: remove it from LIMITS"

@@ -137,7 +137,7 @@ def test_health_endpoint_needs_authorization(authority):
         ("CN=allowed,CN=somebody", 200),
     ],
 )
-def test_no_name_is_trusted_by_itself_and_only_the_last_one_counts(authority, subject, status):
+def test_client_is_authorized_by_its_last_common_name_or_its_groups(authority, subject, status):
     identity = authority.issue("caller", user="replaced")
     key = serialization.load_pem_private_key(identity.key_file.read_bytes(), None)
     own = x509.load_pem_x509_certificate(identity.cert_file.read_bytes())

@@ -182,7 +182,7 @@ async def test_slow_disk_delays_each_write_before_it_begins(tmp_path):
 
 
 @scenario
-async def test_first_start_is_known_to_follow_the_flag_before_it_is_recorded_as_joining(tmp_path, syncs):
+async def test_mark_of_the_first_start_is_synced_before_the_cluster_state_existing(tmp_path, syncs):
     await start(tmp_path, joins=True)
     (mark,) = {path.name for path in tmp_path.glob("wal/*")} - {"LOCK"}
     earlier = syncs[: syncs.index(("initial-cluster-state", b"existing"))]
@@ -191,7 +191,7 @@ async def test_first_start_is_known_to_follow_the_flag_before_it_is_recorded_as_
 
 @pytest.mark.parametrize("recorded", ["", "existing"])
 @scenario
-async def test_restored_member_joins_only_once_it_has_found_a_store(tmp_path, recorded):
+async def test_restored_member_does_not_count_as_joining_until_that_is_recorded(tmp_path, recorded):
     write_member_data(StoreStateMachine(), tmp_path)
     if recorded:
         await start(tmp_path)

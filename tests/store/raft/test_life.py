@@ -18,7 +18,7 @@ from tests.store.raft.storages import replay_records
 
 
 @scenario
-async def test_call_waits_for_a_state_that_can_authorize_it():
+async def test_local_read_waits_for_catch_up_if_auth_may_be_on_and_fails_on_a_damaged_member():
     life = MemberLife("a", wait_s=100, may_need_auth=lambda: True)
     call = asyncio.ensure_future(life.admit(CallKind.LOCAL_READ))
     life.update(has_state=True)
@@ -32,7 +32,7 @@ async def test_call_waits_for_a_state_that_can_authorize_it():
 
 
 @scenario
-async def test_member_joins_serves_and_falls_behind_without_its_leader(tmp_path):
+async def test_joined_member_answers_only_local_reads_while_its_leader_is_down(tmp_path):
     async with Members(configs(tmp_path, "a", **QUICK)) as cluster:
         life = (await cluster.join("b")).life
         await until(lambda: life.state is LifeState.SERVING)
@@ -55,7 +55,7 @@ def test_member_that_applies_nothing_of_what_is_committed_is_not_ready(tmp_path)
 
 
 @scenario
-async def test_member_that_has_caught_up_forgets_why_it_could_not(tmp_path):
+async def test_catch_up_problem_is_cleared_once_the_member_has_caught_up(tmp_path):
     life = MemberLife("a", facts=LifeFacts(has_state=True))
     life.set_problem(CATCH_UP, "received an unreadable snapshot")
     tracker = CatchUpTracker(configs(tmp_path, "a", **QUICK)["a"], life, HandClock())
@@ -102,14 +102,14 @@ def test_added_member_remembers_where_it_joined_and_votes_for_no_candidate_from_
         (LifeFacts(has_state=True, is_current=True), True, list(CallKind)),
     ],
 )
-def test_member_answers_the_calls_that_its_state_is_good_enough_for(facts, may_need_auth, kinds):
+def test_status_local_reads_and_other_calls_are_allowed_as_the_member_loads_and_catches_up(facts, may_need_auth, kinds):
     life = MemberLife("a", facts=facts, may_need_auth=lambda: may_need_auth)
     assert list(filter(life.answers, CallKind)) == kinds
 
 
 @pytest.mark.parametrize(("fact", "state", "waited_s"), [("is_joining", "joining", 5), ("is_removed", "removed", 0)])
 @in_virtual_time
-async def test_call_waits_for_its_refusal_only_if_the_member_may_still_serve(fact, state, waited_s):
+async def test_call_is_refused_after_a_wait_on_a_joining_member_and_at_once_on_a_removed_one(fact, state, waited_s):
     life = MemberLife("a", wait_s=5)
     life.update(**{fact: True})
     life.set_problem("disk", "the disk is full")
@@ -119,7 +119,7 @@ async def test_call_waits_for_its_refusal_only_if_the_member_may_still_serve(fac
 
 
 @in_virtual_time
-async def test_listeners_and_waiters_hear_only_of_a_new_state():
+async def test_listeners_and_waiters_are_notified_only_when_the_state_changes():
     life, states = MemberLife("a"), []
     life.listeners.append(lambda: states.append(life.state))
     change = asyncio.ensure_future(life.wait_for_change())

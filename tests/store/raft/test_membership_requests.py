@@ -189,7 +189,7 @@ async def test_member_that_stops_fails_its_open_request():
     ],
 )
 @in_virtual_time
-async def test_only_the_addition_of_a_second_voter_is_done_once_it_is_on_disk(voters, learners, kind, is_done):
+async def test_only_adding_a_second_voter_returns_before_the_change_is_committed(voters, learners, kind, is_done):
     cluster = led_cluster(voters, learners)
     change = await started(membership_of(cluster).change_members(kind, "X", ("X", 1)))
     assert not change.done()

@@ -262,7 +262,7 @@ async def test_removed_member_ends_when_its_removal_is_on_disk_and_again_after_a
 
 @pytest.mark.parametrize(("names", "joins", "witness"), [("abcd", False, "b"), ("abc", True, "b"), ("abcd", True, "c")])
 @in_virtual_time
-async def test_member_stops_when_one_peer_reports_its_data_lost_or_half_of_them_if_it_joins(names, joins, witness):
+async def test_member_stops_if_one_peer_or_while_joining_half_of_them_report_its_data_lost(names, joins, witness):
     async with MemoryCluster(names, "a", joins=joins) as cluster:
         for peer in "bc":
             cluster.nodes["a"].on_data_lost(peer)

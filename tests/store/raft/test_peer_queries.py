@@ -19,7 +19,9 @@ from tests.store.raft.members import configs
     [("none", "origin"), ("token", ""), ("certificate's name", ""), ("authority", "")],
 )
 @scenario
-async def test_origin_is_told_only_between_members_that_accept_each_other(tmp_path, difference, expected):
+async def test_restore_origin_is_returned_only_to_a_peer_with_the_right_token_and_certificate(
+    tmp_path, difference, expected
+):
     members = configs(tmp_path, "abc", cluster_token="token")
     changes = {
         "none": {},

@@ -206,7 +206,7 @@ async def test_command_may_have_the_largest_size_and_no_more():
 @pytest.mark.parametrize("limit", ["max_pending_commands", "max_pending_bytes"])
 @pytest.mark.parametrize("end", ["applied", "cancelled", "timed out"])
 @scenario
-async def test_command_that_has_ended_makes_room_for_exactly_one_more(limit, end):
+async def test_applied_cancelled_or_timed_out_command_frees_one_pending_slot(limit, end):
     desk = Desk(propose_timeout_s=2, **{limit: 2})
     first = desk.proposer.queue_command(b"x")
     if end == "cancelled":
@@ -275,7 +275,7 @@ async def test_few_commands_are_sent_at_once_until_two_batches_are_in_flight():
 
 
 @scenario
-async def test_batch_after_a_large_one_grows_only_while_that_is_in_flight():
+async def test_small_batch_is_held_back_only_while_a_large_one_is_in_flight():
     desk = Desk(linger_above=8)
     for count in (4, 1):
         for _ in range(count):
@@ -288,7 +288,7 @@ async def test_batch_after_a_large_one_grows_only_while_that_is_in_flight():
 
 @pytest.mark.parametrize(("leader", "count"), [("a", 3), ("b", 2)])
 @scenario
-async def test_leader_whose_batches_have_stalled_for_a_heartbeat_logs_one_more(leader, count):
+async def test_only_a_leader_sends_a_third_batch_when_two_have_stalled_for_a_heartbeat(leader, count):
     desk = Desk()
     for command in (b"1", b"2", b"3"):
         desk.proposer.queue_command(command)

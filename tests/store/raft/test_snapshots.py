@@ -226,7 +226,9 @@ def test_member_without_room_for_its_snapshot_serves_and_takes_it_later(tmp_path
 
 
 @pytest.mark.parametrize(("free_mib", "written_mib"), [(8, 6), (80, 64)])
-def test_draft_leaves_room_for_the_log_and_is_deleted(tmp_path, monkeypatch, free_mib, written_mib):
+def test_snapshot_write_fails_before_the_disk_is_full_and_its_file_is_deleted(
+    tmp_path, monkeypatch, free_mib, written_mib
+):
     written = []
 
     def small_disk(file):
@@ -307,7 +309,7 @@ def test_start_makes_the_name_of_the_snapshot_durable(tmp_path, monkeypatch):
     assert tmp_path.stat().st_ino in synced
 
 
-def test_draft_that_is_given_up_leaves_no_open_file(tmp_path):
+def test_abandoned_snapshot_write_leaves_no_open_file(tmp_path):
     """It would keep its room on the disk."""
     draft = SnapshotDirectory(tmp_path).new_draft("own")
     draft.write(b"half")
@@ -376,7 +378,7 @@ def test_snapshot_can_be_written_again_at_the_same_index(tmp_path):
     assert read(tmp_path) == (HEADER, [b"again"])
 
 
-def test_large_draft_is_synced_every_few_megabytes(tmp_path, monkeypatch):
+def test_large_snapshot_is_synced_every_few_megabytes_while_it_is_written(tmp_path, monkeypatch):
     syncs = []
     monkeypatch.setattr(os, "fdatasync", syncs.append)
     draft = SnapshotDirectory(tmp_path).new_draft("own")

@@ -192,7 +192,7 @@ async def apply_committed_entries(disk, count, entry_bytes=100, **options):
     return keeper, task
 
 
-def test_few_entries_with_five_mebibytes_are_not_left_for_a_restart():
+def test_five_entries_of_one_mebibyte_trigger_a_snapshot():
     async def main():
         disk = Disk()
         _, task = await apply_committed_entries(disk, 5, entry_bytes=1 << 20)
@@ -284,7 +284,7 @@ async def snapshotting(disk, *, sending=None, set_problem=lambda subject, proble
 
 
 @in_virtual_time
-async def test_bytes_since_the_last_own_or_installed_snapshot_start_the_next_one():
+async def test_byte_threshold_counts_from_the_last_written_or_installed_snapshot():
     async with snapshotting(Disk(), snapshot_bytes=1000) as (keeper, _, apply):
         assert [await apply(count) for count in (14, 1, 14)] == [0, 1, 1]
         keeper.on_snapshot_installed(29)

@@ -83,7 +83,7 @@ async def test_user_can_make_only_the_calls_that_need_no_other_keys_or_roles():
     ],
 )
 @in_virtual_time
-async def test_member_answers_only_what_its_state_allows(facts, answered):
+async def test_unready_member_answers_only_status_and_a_lagging_one_only_local_calls(facts, answered):
     refused = await refused_with("this member is", prepare=lambda member: member.service.life.update(**facts))
     assert ALL - refused == answered
 
@@ -107,7 +107,7 @@ async def test_only_local_calls_are_answered_without_a_quorum():
 
 @pytest.mark.parametrize("token", ["root", "alice"])
 @in_virtual_time
-async def test_member_that_is_behind_answers_all_but_local_calls_as_a_current_one(token):
+async def test_lagging_member_gives_the_same_answers_as_a_current_one_except_to_local_calls(token):
     for case in ALL - LOCAL:
         behind = CalledMember(history=())
         behind.consensus.unapplied = [*HISTORY, ENABLE_AUTH]
@@ -255,7 +255,7 @@ async def test_only_the_current_password_gives_a_token_which_a_member_that_is_be
 @pytest.mark.parametrize("token", ["", "root"])
 @pytest.mark.parametrize("case", ["Lock", "Campaign"])
 @in_virtual_time
-async def test_waiter_waits_for_all_before_it_and_leaves_nothing_when_it_is_cancelled(case, token):
+async def test_lock_or_campaign_waits_for_all_earlier_holders_and_deletes_its_key_when_cancelled(case, token):
     member = CalledMember(grant(8), grant(9), *([ENABLE_AUTH] if token else []))
     waiters = []
     for lease in (8, 9):
@@ -270,7 +270,7 @@ async def test_waiter_waits_for_all_before_it_and_leaves_nothing_when_it_is_canc
 
 
 @in_virtual_time
-async def test_leader_keeps_its_place_and_its_lease_and_an_earlier_one_cannot_disturb_it():
+async def test_election_rejects_a_former_leader_and_a_repeated_campaign_keeps_key_and_lease():
     member = CalledMember(delete(b"e/7"), put(b"e/7", b"first", 7))
     assert await member.call("Proclaim") == errors.ELECTION_NOT_LEADER.text
     await member.call("Resign")
@@ -283,7 +283,7 @@ async def test_leader_keeps_its_place_and_its_lease_and_an_earlier_one_cannot_di
 
 @pytest.mark.parametrize(("case", "fields"), [("MemberAdd", {}), ("MemberUpdate", {"ID": 3})])
 @in_virtual_time
-async def test_store_whose_certificates_name_members_needs_the_name_and_moves_none(case, fields):
+async def test_member_add_or_update_by_url_alone_is_refused_if_certificates_name_the_members(case, fields):
     member = CalledMember(certificates_name_members=True)
     assert "certificates name the members" in await member.call(case, peerURLs=["http://other:1"], **fields)
     assert not member.consensus.log

@@ -113,7 +113,7 @@ def test_read_only_transaction_reads_one_moment(monkeypatch):
 
 
 @pytest.mark.parametrize("options", [{"count_only": True, "revision": 50}, {"limit": 1, "revision": 62}])
-def test_count_or_page_that_must_pass_many_deleted_keys_is_long(options, monkeypatch):
+def test_count_or_page_over_many_deleted_keys_is_classified_as_a_long_read(options, monkeypatch):
     shorten_steps(monkeypatch)
     machine = filled()
     machine.apply(DELETE_ALL)

@@ -125,12 +125,12 @@ def test_only_a_range_with_many_present_keys_is_read_in_steps(end, is_long):
 
 
 @pytest.mark.parametrize(("deleted", "is_long"), [((b"0", b"7"), True), ((b"3", b"a"), False)])
-def test_past_page_is_long_only_if_many_deleted_keys_come_before_it(deleted, is_long):
+def test_page_at_a_past_revision_is_a_long_read_only_if_many_deleted_keys_precede_it(deleted, is_long):
     request = rpc.RangeRequest(key=b"0", range_end=b"a", limit=1, revision=12)
     assert long_reads.is_long(ten_keys_and_then(delete(*deleted), put(b"z")), request) is is_long
 
 
-def test_only_the_first_page_of_a_list_at_a_past_revision_is_long():
+def test_page_at_a_past_revision_is_no_long_read_once_the_first_page_was_read():
     mvcc = ten_keys_and_then(delete(b"0", b"a"))
     first, second = (rpc.RangeRequest(key=key, range_end=b"a", limit=2, revision=11) for key in (b"0", b"2"))
     assert long_reads.is_long(mvcc, second)

@@ -151,7 +151,7 @@ def test_operation_needs_the_permissions_for_all_its_keys_alone_and_in_any_trans
     assert refusal(machine, transaction(permitted), "alice") is None
 
 
-def test_one_operation_in_any_place_makes_a_transaction_linearizable_a_write_or_too_large_for_a_full_store():
+def test_operation_at_any_nesting_decides_if_a_txn_is_serializable_read_only_or_over_quota():
     local = operations.get("a", serializable=True)
     full = machine_after(alarm("ACTIVATE"))
     for operation in (local, operations.get("a"), operations.delete("a"), operations.put("a")):

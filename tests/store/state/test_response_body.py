@@ -37,7 +37,7 @@ def test_transaction_that_reads_too_much_is_applied_without_its_response(is_awai
     assert [record.key for record in machine.space.mvcc.changes_at(6)] == [b"first", b"last", b"large/0"]
 
 
-def test_member_at_which_nobody_waits_does_not_read(monkeypatch):
+def test_member_without_a_waiting_client_skips_the_range_reads_of_a_transaction(monkeypatch):
     machine = machine_with_megabytes(1)
     monkeypatch.delattr(long_reads, "range_steps")
     machine.apply(transaction(READ_ALL, operations.put("key")), is_awaited=False)

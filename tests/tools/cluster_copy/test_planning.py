@@ -76,7 +76,7 @@ def test_old_versions_are_converted_and_unknown_kinds_are_listed() -> None:
     assert list(reasons(plan.left_out, "PodSecurityPolicy")) == ["old"]
 
 
-def test_hidden_values_that_decide_nothing_are_removed() -> None:
+def test_redacted_host_aliases_are_removed_and_reported() -> None:
     plan = plan_of(A, *dump.deployment("web", [A], hostAliases=[{"ip": "***HIDDEN***", "hostnames": ["db"]}]))
     assert "hostAliases" not in one(plan, "Pod")["spec"]
     assert reasons(plan.changed, "Deployment") == {"web": "invalid or hidden values are removed: hostAliases"}
@@ -138,7 +138,7 @@ def test_revision_has_the_hash_of_the_updated_pods_during_a_rollout() -> None:
     assert reasons(plan.already_broken, "DaemonSet") == {"logs": "a rollout is under way"}
 
 
-def test_references_are_only_invented_if_the_source_may_lack_them() -> None:
+def test_referenced_objects_are_generated_only_if_the_dump_may_be_incomplete_for_their_kind() -> None:
     pod = dump.pod("web", A)
     pod["spec"] |= {"priorityClassName": "high", "priority": 900}
     assert one(plan_of(A, pod), "PriorityClass")["value"] == 900

@@ -8,7 +8,7 @@ from minik8s.tools.harness.failure_words import mentions_error
 @pytest.mark.parametrize(
     "text", ["INFO failed to get the pod", "ReconcileError", "OSError", "CREATE_FAILED", "10 failed", "error: 0.5 s"]
 )
-def test_whole_words_report_an_error_also_within_names(text: str) -> None:
+def test_error_and_failed_count_as_errors_also_within_identifiers(text: str) -> None:
     assert mentions_error(text)
 
 
@@ -24,5 +24,5 @@ def test_whole_words_report_an_error_also_within_names(text: str) -> None:
         "OnFailure",
     ],
 )
-def test_other_words_and_denials_report_nothing(text: str) -> None:
+def test_failover_and_negated_errors_do_not_count_as_errors(text: str) -> None:
     assert not mentions_error(text)

@@ -73,7 +73,7 @@ def test_only_a_program_with_webhooks_may_make_no_request(monkeypatch: pytest.Mo
         preparation._wait_until_idle(Mock(operators=[operator]))
 
 
-def test_a_silent_server_of_webhooks_is_not_waited_for_beside_a_working_program(
+def test_idle_webhook_server_is_not_waited_for_if_another_program_makes_requests(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     slept: list[float] = []

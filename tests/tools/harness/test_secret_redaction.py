@@ -40,7 +40,7 @@ def redactor(value: str) -> SharedSecretRedactor:
 
 
 @pytest.mark.parametrize("value", ["chatter", "chatroom", "basement", "team-chat", "team-chat-primary"])
-def test_a_public_word_or_name_is_shown_except_in_the_errors_that_ids_are_made_from(value: str) -> None:
+def test_secret_value_that_is_a_public_name_is_kept_in_ids_and_redacted_in_errors(value: str) -> None:
     assert redactor(value).redact_id(f"missing:Job:{value}") == f"missing:Job:{value}"
     assert value not in redactor(value).redact_error(f"cannot reach {value}")
 

@@ -60,7 +60,7 @@ def test_the_place_of_an_exception_is_the_last_frame_of_the_program(own: str, is
     assert [each[:2] for each in find_stack_traces(log)] == [("KeyError: 'image'", f"{own}:5")]
 
 
-def test_an_exception_that_the_program_has_turned_into_another_one_is_no_mistake() -> None:
+def test_chained_exception_is_located_at_the_last_traceback_and_is_not_counted_as_a_bug() -> None:
     chain = "The second line of the message\n\nDuring handling of the above exception, another exception occurred:\n\n"
     (trace,) = find_stack_traces((traceback("a.py") + chain + traceback("b.py", error="Retry: wait")).splitlines())
     assert (trace.place, trace.is_mistake) == ("b.py:5", False)

@@ -24,7 +24,7 @@ def summary(definitions: list[Document]) -> list[str]:
     return [" ".join([*each["names"].values(), *(one["name"] for one in each["versions"])]) for each in specs]
 
 
-def test_only_the_programs_own_roles_count_and_only_groups_that_the_cluster_lacks() -> None:
+def test_foreign_resources_are_those_in_bound_roles_whose_api_groups_are_not_served() -> None:
     account, binding, deployment = operator_deployment("default")
     binding["roleRef"]["name"] = "own"
     groups = ["", "networking.k8s.io", "shop.example", "metrics.k8s.io", "route.openshift.io", "cert-manager.io"]
@@ -51,7 +51,9 @@ def test_only_the_programs_own_roles_count_and_only_groups_that_the_cluster_lack
         ("podmonitors", []),
     ],
 )
-def test_a_go_program_knows_the_kind_and_its_version(tmp_path: Path, plural: str, expected: list[str]) -> None:
+def test_kind_and_version_are_read_from_the_symbols_of_a_go_binary(
+    tmp_path: Path, plural: str, expected: list[str]
+) -> None:
     program = tmp_path / "manager"
     program.write_bytes(b"\x7fELF\0" + "".join(f"{each}.DeepCopyObject\0" for each in SYMBOLS).encode())
     assert summary(foreign_definitions(tmp_path, [MONITORS._replace(plural=plural)], [str(program)])) == expected
@@ -64,7 +66,7 @@ def test_a_go_program_knows_the_kind_and_its_version(tmp_path: Path, plural: str
         'GroupVersionKind{\nGroup: "monitoring.example.com",\nVersion: "v1beta1",\nKind: "ServiceMonitor"}',
     ],
 )
-def test_the_source_knows_the_kind_and_its_version(tmp_path: Path, source: str) -> None:
+def test_kind_and_version_are_read_from_the_source_code(tmp_path: Path, source: str) -> None:
     (tmp_path / "main.py").write_text(source)
     assert summary(foreign_definitions(tmp_path, [MONITORS], ["missing"])) == ["ServiceMonitor servicemonitors v1beta1"]
 

@@ -183,7 +183,7 @@ def test_the_command_of_a_python_operator_is_found(
     assert " ".join(find_program(root, [])) == command
 
 
-def test_a_sample_of_a_document_comes_with_what_it_names_and_before_a_placeholder(root: Path) -> None:
+def test_readme_sample_comes_with_its_referenced_secret_and_ranks_before_a_scaffold(root: Path) -> None:
     secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: word}\n"
     write_files(
         {
@@ -372,7 +372,7 @@ def test_a_guessed_command_watches_all_namespaces_unless_the_container_names_one
     assert interpreted_command(root, {"name": "a", **words})[1:] == ["run", "src/main.py", *scope]
 
 
-def test_the_plain_dockerfile_names_the_command_beside_that_of_a_controller(root: Path) -> None:
+def test_command_is_taken_from_dockerfile_rather_than_dockerfile_controller(root: Path) -> None:
     write_files({"Dockerfile": "FROM a\nCOPY src /op\nCMD kopf run /op/main.py", "src/main.py": "", "run.py": ""})
     write_files({"Dockerfile.controller": "FROM a\nCOPY run.py /\nCMD python /run.py"})
     assert interpreted_command(root, {"name": "a"})[1:] == ["run", "src/main.py"]

@@ -36,7 +36,7 @@ def test_a_field_that_is_named_after_an_applied_kind_refers_to_its_resource(spec
     assert tied_to([resource("Backup", "daily", spec, namespace="other")], [MAIN]) == ([MAIN], [added])
 
 
-def test_labels_and_selectors_are_tied() -> None:
+def test_labels_and_selectors_of_a_sample_are_matched_to_the_applied_resource() -> None:
     labels = {"db.example/cluster": "demo", "app.kubernetes.io/instance": "demo"}
     user = resource("User", "a", {"instanceSelector": {"matchLabels": {"tier": "gold"}}}, labels=labels)
     (main,), (added,) = tied_to([user], [MAIN])
@@ -44,7 +44,7 @@ def test_labels_and_selectors_are_tied() -> None:
     assert added["metadata"]["labels"] == labels | {"db.example/cluster": "main"}
 
 
-def test_a_sample_with_both_kinds_only_adds_the_new_one_under_a_name_of_its_own() -> None:
+def test_sample_with_an_applied_kind_adds_only_its_other_resource_under_a_new_name() -> None:
     sample = [resource("RedisCluster", "demo"), resource("RedisBackup", "main", {"from": {"name": "demo"}})]
     added = resource("RedisBackup", "added-backup", {"from": {"name": "main"}}, namespace="shop")
     assert tied_to(sample, [MAIN])[1] == [added]

@@ -59,7 +59,7 @@ def test_a_placeholder_as_name_or_namespace_does_not_spoil_a_sample(tmp_path: Pa
     assert found_in(tmp_path, {"a.md": text}) == [OBJECT | {"metadata": {"name": "sample"}}]
 
 
-def test_a_program_that_can_reach_other_machines_only_gets_examples(
+def test_program_with_network_access_gets_no_production_or_e2e_manifests_as_samples(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

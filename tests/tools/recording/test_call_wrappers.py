@@ -105,7 +105,7 @@ def test_response_is_taken_from_the_pair_of_with_call(recording):
     ],
     ids=["passes on", "retries", "changes the request", "builds the result"],
 )
-def test_store_answers_for_a_call_only_if_the_program_has_passed_on_one_attempt(recording, code, layer):
+def test_call_is_attributed_to_the_stub_only_if_the_program_passes_it_on_once_and_unchanged(recording, code, layer):
     stub = recording.wrap(as_grpc_stub(lambda request: PUT_RESPONSE))
     outer = recording.wrap(lambda request: code(stub, request))
     for _ in range(2):  # The second call takes the shortcut.
@@ -113,7 +113,7 @@ def test_store_answers_for_a_call_only_if_the_program_has_passed_on_one_attempt(
     assert [call.layer for call in recording.calls()] == [layer] * 2
 
 
-def test_stub_with_interceptors_is_code_of_the_program(recording):
+def test_stub_with_interceptors_is_recorded_in_the_program_layer(recording):
     stub = as_grpc_stub(lambda request: PUT_RESPONSE)
     stub._interceptors = [object()]
     recording.wrap(stub)(rpc.PutRequest(key=b"a"))
@@ -158,7 +158,7 @@ def test_parameters_are_read_with_their_defaults_or_as_those_of_the_client(recor
         (lambda request: None, [rpc.RangeRequest(key=b"a/2", revision=3)], ("a/2", "", 3)),
     ],
 )
-def test_shortcut_skips_no_key_or_revision_that_is_not_followed_yet(recording, function, later, followed):
+def test_repeated_call_starts_following_a_new_key_range_or_revision(recording, function, later, followed):
     get = recording.wrap(function, "get")
     first = ["a/1", 0] if isinstance(later[0], str) else [rpc.RangeRequest(key=b"a/1")]
     get(*first[: len(later)])
@@ -166,7 +166,7 @@ def test_shortcut_skips_no_key_or_revision_that_is_not_followed_yet(recording, f
     assert recording.follower.followed[-1] == followed
 
 
-def test_shortcut_records_a_result_as_it_was_returned(recording):
+def test_result_is_recorded_before_the_caller_can_mutate_it(recording):
     get = recording.wrap(lambda key: results.pop(0), "get")
     changeable = SimpleNamespace(key="a/1", value="2", create_revision=2, mod_revision=3, version=2, lease=0)
     results = ["1", changeable]
@@ -183,14 +183,14 @@ def test_all_keys_of_a_transaction_are_followed_from_the_revisions_that_it_reads
 
 @pytest.mark.parametrize("is_down", [False, True])
 @pytest.mark.parametrize(("name", "argument"), [("compact", 5), ("Compact", rpc.CompactionRequest())])
-def test_account_catches_up_before_a_compaction(recording, name, argument, is_down):
+def test_store_follower_catches_up_before_a_compaction(recording, name, argument, is_down):
     recording.follower.is_down = is_down
     wrapped = recording.wrap(SimpleNamespace(**{name: lambda *arguments: recording.follower.steps[1:]}))
     assert getattr(wrapped, name)(argument, None) == [("catch up", REVISION)] * (not is_down)
     assert not recording.records(UnrecordedMethod)
 
 
-def test_only_known_methods_count_as_unable_to_write(recording):
+def test_unrecorded_method_is_assumed_to_write_unless_it_is_known_not_to(recording):
     call = recording.wrap(lambda request: None)
     for request in (rpc.LeaseGrantRequest(), rpc.LeaseGrantRequest(), rpc.AlarmRequest()):
         call(request)
@@ -200,7 +200,7 @@ def test_only_known_methods_count_as_unable_to_write(recording):
     assert methods == [("LeaseGrant", False), ("Alarm", True), ("keep", False), ("Status", False)]
 
 
-def test_problem_does_not_quote_an_error_of_the_program(recording):
+def test_recording_problem_omits_the_exception_text_of_the_program(recording):
     class Result:
         @property
         def header(self):
@@ -334,14 +334,14 @@ def test_update_with_a_value_that_cannot_be_read_is_not_taken_for_its_earlier_wr
     assert (call.request, call.outcome) == (Range("a"), "unknown") and not recording.records(UnrecordedMethod)
 
 
-def test_write_after_the_decision_of_an_update_is_its_attempt(recording):
+def test_put_within_an_update_is_not_recorded_as_a_separate_call(recording):
     put = recording.wrap(lambda key, value: 7, "put")
     update = recording.wrap(lambda key, decide: put(key, decide(None)), "update")
     update(key="a", decide=lambda current: "1")
     assert len(recording.calls()) == 1 and not recording.records(UnrecordedMethod)
 
 
-def test_only_a_method_of_the_client_counts_as_a_further_write_within_a_call(recording):
+def test_helper_method_called_within_a_put_is_not_recorded_as_a_possible_write(recording):
     helper = recording.wrap(SimpleNamespace(log=lambda text: None, stop=False))
     recording.wrap(lambda key, value: helper.log("writing"), "put")("a", "1")
     assert helper.stop is False and not recording.records(UnrecordedMethod)

@@ -153,7 +153,7 @@ async def test_compaction_that_overtakes_the_streams_leaves_a_hole(overtaken):
 
 
 @in_virtual_time
-async def test_range_is_behind_after_a_hole_of_one_revision_until_it_has_its_new_snapshot():
+async def test_range_stays_incomplete_after_a_compaction_has_skipped_one_revision():
     async with following() as store:
         await store.send(0, canceled=True, compact_revision=7)
         store.channels[1].responses.put_nowait(watch_response(canceled=True, compact_revision=7))
@@ -177,7 +177,7 @@ async def test_compaction_leaves_no_hole_if_another_member_sends_the_events_in_t
 
 @pytest.mark.parametrize(("compact_revision", "spans"), [(6, [(6, 13)]), (13, [(13, 13)]), (20, [])])
 @in_virtual_time
-async def test_account_begins_at_the_oldest_revision_that_the_store_has(compact_revision, spans):
+async def test_following_starts_at_the_compact_revision_if_the_store_has_compacted(compact_revision, spans):
     async with following(StoreUnavailable("no leader"), compact_revision=compact_revision) as store:
         await store.send(0, 13)
         assert (store.snapshots(), store.spans()) == ([compact_revision], spans)
@@ -193,7 +193,7 @@ async def test_keys_that_the_store_refuses_to_read_are_a_problem_and_are_not_wai
 
 
 @in_virtual_time
-async def test_account_is_complete_although_the_last_snapshot_fails():
+async def test_followed_span_is_complete_although_the_last_snapshot_fails():
     async with following() as store:
         await store.send(0, 6)
         store.compact_revision = 9
@@ -202,7 +202,7 @@ async def test_account_is_complete_although_the_last_snapshot_fails():
 
 
 @in_virtual_time
-async def test_events_that_wait_are_written_with_the_spans():
+async def test_buffered_events_are_written_together_with_the_spans():
     async with following() as store:
         await store.send(0, watch_id=-1, at=5)
         store.channels[1].responses.put_nowait(watch_response(6))

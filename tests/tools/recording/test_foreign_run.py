@@ -68,7 +68,9 @@ def test_only_a_pipe_is_not_read_beyond_the_end_of_the_run(follower, is_live):
         ([END], True, ""),
     ],
 )
-def test_store_is_blamed_for_a_missing_account_only_if_the_history_is_whole(follower, records, is_down, problem):
+def test_wrong_or_unreachable_store_is_reported_only_for_a_complete_nonempty_history(
+    follower, records, is_down, problem
+):
     follower.is_down = is_down
     problems = [record.text for record in completed(*records) if isinstance(record, RecordingProblem)]
     assert [problem in text for text in problems] == [True] * bool(problem)

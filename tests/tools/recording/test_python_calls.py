@@ -72,7 +72,7 @@ def test_arguments_that_name_no_request_are_refused(kind, arguments, reason):
 @pytest.mark.parametrize(
     ("current", "condition"), [(None, Compare("a", "mod", 0)), (b"0", Compare("a", "value", "0"))], ids=["new", "value"]
 )
-def test_update_is_held_to_the_absence_or_the_bare_value_that_it_has_read(current, condition):
+def test_update_is_recorded_as_a_txn_that_compares_the_absence_or_the_value_it_has_read(current, condition):
     assert update_request("a", current, "1", "program") == Txn((condition,), (PUT,))
 
 
@@ -111,7 +111,7 @@ def read(*kvs: KeyValue, revision: int = 0, omitted: int = 0) -> CallResponse:
         (Txn(CONDITION), rpc_pb2.TxnResponse(header={"revision": 7}), CallResponse(7, (), False)),
     ],
 )
-def test_answer_has_only_what_the_result_tells(request_, result, answer):
+def test_recorded_response_has_only_the_fields_that_the_result_provides(request_, result, answer):
     assert answer_from(request_, result) == answer
 
 
@@ -145,7 +145,7 @@ def test_result_that_can_mean_several_things_is_refused(request_, result):
     ids=["one deletion", "sum of two deletions", "nested", "a read is missing"],
 )
 @pytest.mark.parametrize("succeeded", [True, False])
-def test_result_of_the_clients_transaction_is_shared_out_only_where_that_is_certain(branch, results, succeeded):
+def test_txn_result_is_split_into_operation_results_only_where_that_is_unambiguous(branch, results, succeeded):
     request = Txn(CONDITION, success=branch) if succeeded else Txn(CONDITION, failure=branch)
     result = SimpleNamespace(succeeded=succeeded, revision=7, ranges=[PAGE], deleted=2)
     assert answer_from(request, result) == CallResponse(7, results, succeeded)

@@ -153,7 +153,7 @@ def test_block_with_other_writers_warns_of_a_change_that_is_left_over(endpoint, 
     assert shown[0].filename == __file__
 
 
-def test_only_writer_is_held_to_every_change_of_its_keys(endpoint, client):
+def test_unrecorded_put_under_the_prefix_of_an_only_writer_fails_verification(endpoint, client):
     with (
         pytest.raises(AssertionError, match=r'(?s)no recorded call has put "a/2".*the program is wrong'),
         verified_calls(endpoint, prefix="a/") as recorder,
@@ -164,7 +164,7 @@ def test_only_writer_is_held_to_every_change_of_its_keys(endpoint, client):
         client.put("a/2", "bypassed")
 
 
-def test_own_update_may_return_any_version(endpoint, client):
+def test_custom_update_that_returns_the_old_value_passes_verification(endpoint, client):
     def update(key, decide):
         old = client.get(key)
         client.put(key, decide(old))
@@ -202,7 +202,9 @@ def test_update_that_returns_false_has_failed(endpoint, client, tmp_path):
 
 
 @pytest.mark.parametrize("meanwhile, code", [(("busy", "idle"), 0), (("busy",), 1)], ids=str)
-def test_own_update_is_held_to_the_value_that_it_has_read(endpoint, client, tmp_path, meanwhile, code):
+def test_custom_update_fails_verification_if_the_value_it_read_was_changed_meanwhile(
+    endpoint, client, tmp_path, meanwhile, code
+):
     def update(key, decide):
         new = decide(client.get(key))
         for value in meanwhile:
@@ -220,7 +222,7 @@ def test_own_update_is_held_to_the_value_that_it_has_read(endpoint, client, tmp_
     [("a", {}, "program"), ("a", {"value": b"1"}, "client"), ("/registry/secrets/a", {"value": b"1"}, "program")],
     ids=["without a value", "of the client", "of a Secret"],
 )
-def test_update_is_held_to_the_revision_that_it_has_read(key, fields, layer):
+def test_update_is_recorded_with_a_comparison_of_the_mod_revision_it_has_read(key, fields, layer):
     (condition,) = update_request(key, SimpleNamespace(mod_revision=5, **fields), "2", layer).compare
     assert (condition.target, condition.value) == ("mod", 5)
 
@@ -433,7 +435,7 @@ def test_report_names_the_methods_that_are_not_recorded(endpoint, client, tmp_pa
 
 
 @pytest.mark.parametrize("name", ["cancel", "status"])
-def test_own_method_can_write_whatever_its_name(endpoint, client, tmp_path, name):
+def test_custom_method_named_cancel_or_status_leaves_the_run_unjudged(endpoint, client, tmp_path, name):
     with CallRecorder(tmp_path / "history", endpoint) as recorder:
         orders = recorder.wrap(SimpleNamespace(put=client.put, **{name: lambda key: client.put(key, name)}))
         orders.put("a", "new")
@@ -466,7 +468,7 @@ def foreign_history(client: StoreClient, *, attempts: int) -> Iterator[str]:
     yield json.dumps({"type": "end", "at_s": 3, "revision": revisions[-1]}) + "\n"
 
 
-def test_history_of_another_language_gets_its_account_from_the_store(endpoint, client):
+def test_history_of_another_language_is_verified_against_the_store_until_compaction(endpoint, client):
     def exit_code(history: str) -> int:
         return CliRunner().invoke(command, ["-", "--endpoints", endpoint], input=history).exit_code
 
@@ -508,7 +510,7 @@ def _put_under_lock(inner, key, value):
         (_put_under_lock, "lock"),
     ],
 )
-def test_inner_write_of_other_keys_is_named_and_not_accused(endpoint, client, tmp_path, write, unrecorded):
+def test_nested_write_of_other_keys_leaves_the_run_unjudged_and_is_named(endpoint, client, tmp_path, write, unrecorded):
     with CallRecorder(tmp_path / "history", endpoint, prefix="a/") as recorder:
         inner = recorder.wrap(client)
 
@@ -523,7 +525,7 @@ def test_inner_write_of_other_keys_is_named_and_not_accused(endpoint, client, tm
     assert (code, names) == ((3, [f"{unrecorded} (within another recorded call)."]) if unrecorded else (0, []))
 
 
-def test_inner_call_with_a_key_of_the_outer_write_is_an_attempt(endpoint, client, tmp_path):
+def test_nested_call_on_the_key_of_the_outer_write_passes_without_a_note(endpoint, client, tmp_path):
     with CallRecorder(tmp_path / "history", endpoint, prefix="a/") as recorder:
         inner = recorder.wrap(client)
         recorder.wrap(lambda key, decide: inner.update(key, decide), "update")("a/1", lambda kv: "1")
@@ -549,7 +551,7 @@ def test_checkpoint_of_a_wrapped_watch_is_not_accused(endpoint, client, tmp_path
     assert code == 3 and report["notes"][0].endswith(": put (within another recorded call).")
 
 
-def test_client_answers_for_its_calls_and_its_update_is_one_write_at_its_revision(endpoint, client, tmp_path):
+def test_client_calls_are_recorded_in_the_client_layer_and_a_retried_update_as_one_write(endpoint, client, tmp_path):
     def interfere(kv):
         if not kv:
             client.put("a", "other")
@@ -567,9 +569,7 @@ def test_client_answers_for_its_calls_and_its_update_is_one_write_at_its_revisio
     assert calls == [("client", revision, ()), ("client", revision + 1, ())]
 
 
-def test_watch_of_the_client_owes_the_changes_after_its_creation_and_ends_only_by_being_closed(
-    endpoint, client, tmp_path
-):
+def test_client_watch_records_its_created_revision_and_ends_as_closed(endpoint, client, tmp_path):
     revision = client.put("a", "earlier")
     with CallRecorder(tmp_path / "history", endpoint, only_writer=False) as recorder, StoreClient(endpoint) as other:
         watch = recorder.wrap(other).watch("a")

@@ -19,7 +19,7 @@ def create(key: bytes, **fields) -> rpc.WatchRequest:
 
 
 @pytest.mark.parametrize(("is_stopped", "end"), [(False, "ended"), (True, "closed")])
-def test_events_end_as_meant_only_if_the_caller_has_set_its_flag(recording, is_stopped, end):
+def test_watch_that_runs_out_is_recorded_as_closed_only_if_the_stop_event_is_set(recording, is_stopped, end):
     stop = threading.Event()
     if is_stopped:
         stop.set()
@@ -27,7 +27,7 @@ def test_events_end_as_meant_only_if_the_caller_has_set_its_flag(recording, is_s
     assert recording.watch_steps() == [2, 3, end]
 
 
-def test_closed_watch_owes_nothing_although_its_events_then_end(recording):
+def test_closed_watch_is_recorded_as_closed_and_not_as_ended(recording):
     watch = recording.wrap(lambda key: (event for event in EVENTS), "watch")("a")
     next(watch)
     watch.close()
@@ -41,7 +41,7 @@ def test_watch_that_cannot_be_opened_has_failed(recording):
     assert recording.watch_steps() == ["error"]
 
 
-def test_only_the_time_in_which_the_caller_waits_counts(recording):
+def test_watch_end_time_excludes_the_time_when_the_caller_was_not_reading(recording):
     def watch(key):
         yield EVENTS[0]
         recording.wrap(lambda key: None, "get")("a")  # an attempt, and no call of the program
@@ -157,7 +157,7 @@ def test_iterator_of_events_is_not_used_up_and_ends_the_record(recording):
 
 
 @pytest.mark.parametrize(("revision", "created"), [(2, 2), (6, 5)])
-def test_watch_that_goes_on_after_an_error_owes_the_changes_from_its_next_event_on(recording, revision, created):
+def test_watch_that_is_read_after_an_error_is_recorded_as_a_new_watch(recording, revision, created):
     responses = [watch_response(1, 2), None, watch_response(revision, 9)]
     watch = recording.wrap(lambda key, start_revision: map(attrgetter("events"), responses), "watch")("a", 1)
     for _ in responses:

@@ -99,7 +99,7 @@ def test_an_upgrade_finds_a_service_that_drops_its_pods_and_a_rollback_hook_that
     assert "gone" in found["upgrade:blocked:job/shop/undo"]["cause"]
 
 
-def test_all_finds_the_faults_of_values_and_of_the_next_version(
+def test_all_flag_reports_refused_values_and_a_refused_upgrade_to_the_next_version(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     use_helm(monkeypatch)
@@ -155,7 +155,7 @@ spec:
 """
 
 
-def test_all_remarks_on_production_names_what_it_skips_and_hides_the_secret_of_a_switch(
+def test_all_flag_reports_production_remarks_and_skipped_switches_and_redacts_a_secret(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     use_helm(monkeypatch)
@@ -208,7 +208,9 @@ hosts: {{ toYaml list | nindent 0 }}
 """
 
 
-def test_only_the_certain_faults_of_values_are_findings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_optional_values_and_ignored_examples_are_remarks_and_not_findings(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     use_helm(monkeypatch)
     values = {"fullnameOverride": "", "mode": "once", "annotations": {}, "tolerations": [], "ipv6": False, "tls": False}
     values |= {"monitor": {"create": False, "labels": {}}, "unused": {"tolerations": []}, "route": False, "volumes": []}

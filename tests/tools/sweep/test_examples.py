@@ -232,7 +232,7 @@ def test_a_late_retry_that_the_program_announces_is_no_finding(new_cluster: NewC
 
 
 @pytest.mark.parametrize(("name", "doubt"), [("unfinished", None), ("race", Doubt.SLOW_RETRY)])
-def test_a_difference_is_only_a_proof_if_it_outlasts_a_restart(
+def test_finding_has_no_doubt_only_if_the_difference_survives_a_restart(
     new_cluster: NewCluster, name: str, doubt: Doubt | None
 ) -> None:
     assert [found.doubt for found in swept(new_cluster, name, "broken", CLASSES[name][0]).findings] == [doubt]

@@ -281,7 +281,7 @@ def test_with_only_the_undisturbed_runs_do_not_use_up_the_budget() -> None:
     assert [each.id for each in sweep.run_with_pool(pool).findings] == [STUCK_PHASE]
 
 
-def test_repeated_undisturbed_runs_do_not_wait_for_a_problem_that_has_not_passed() -> None:
+def test_repeated_undisturbed_runs_tolerate_a_problem_that_a_longer_run_has_confirmed() -> None:
     unready, slow = outcome("Pending"), stuck()
     slow.phases[0] = unready.phases[0]
     goals = []
@@ -450,7 +450,7 @@ def test_shard_without_disturbances_is_incomplete() -> None:
     assert sorted((each.disturbances, each.is_complete) for each in results) == [(0, False), (1, True)]
 
 
-def test_a_finding_that_survives_a_patient_run_ends_the_sweep_at_once() -> None:
+def test_undisturbed_finding_confirmed_by_a_longer_run_ends_the_sweep_at_once() -> None:
     def program(_: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
         errors = ["ERROR no metrics"] if timeouts.recover_s > RunTimeouts().recover_s else []
         return replace(
@@ -471,7 +471,7 @@ def test_an_object_that_prolongs_a_deletion_explains_a_loop_better_than_its_cons
 
 
 @pytest.mark.parametrize(("is_only_slow", "ids"), [(True, []), (False, ["stuck:Website:web"])])
-def test_with_a_budget_the_disturbances_begin_while_a_problem_may_still_pass(
+def test_with_a_budget_disturbances_start_before_an_undisturbed_problem_is_confirmed(
     is_only_slow: bool, ids: list[str]
 ) -> None:
     def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
@@ -518,7 +518,7 @@ def test_an_exception_of_every_run_is_named_and_fails_the_sweep() -> None:
 
 
 @pytest.mark.parametrize("settings", [{}, {"budget_s": 3600}])
-def test_each_disturbance_is_tried_once_before_a_repetition_waits(settings: Any) -> None:
+def test_each_disturbance_is_tried_once_before_any_is_repeated(settings: Any) -> None:
     pool = InstantPool(lambda disturbance, _: outcome("Publishing" if disturbance in (SLOW, LOST) else "Running"))
     assert swept(pool, clusters=2, **settings).findings
     disturbed = [disturbance for disturbance in pool.runs if disturbance]
@@ -577,7 +577,7 @@ def test_an_announced_retry_is_not_waited_for_and_its_suspicion_says_so(monkeypa
 
 
 @pytest.mark.parametrize(("runs", "is_complete"), [(1, False), (2, True)])
-def test_all_reports_give_the_share_and_a_complete_sweep_needs_a_tenth(
+def test_reports_give_the_coverage_and_a_sweep_below_10_percent_is_incomplete(
     monkeypatch: pytest.MonkeyPatch, runs: int, is_complete: bool
 ) -> None:
     result, _ = swept_until_the_budget_ends(monkeypatch, runs, pending_retry_s=60)

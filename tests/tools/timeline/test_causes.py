@@ -64,7 +64,7 @@ def test_new_pod_is_linked_to_the_last_change_of_its_owner_and_not_to_its_creati
     assert store.cause_of(store.put(CONTROLLER, "Pod", "web-1", store.owned_by("web"))) == scaled
 
 
-def test_replacement_of_a_pod_is_not_blamed_on_a_spec_that_was_reached() -> None:
+def test_replacement_pod_is_not_linked_to_a_spec_change_that_was_already_fulfilled() -> None:
     store = Store()
     replicaset(store, "alice", 1, 1)
     replicaset(store, CONTROLLER, 1, 1, status=REACHED)
@@ -93,7 +93,7 @@ def test_waiting_pod_is_linked_to_the_deletion_of_what_it_still_lacks(is_optiona
     assert store.cause_of(waiting) == (None if is_optional or is_back else deleted)
 
 
-def test_removal_leads_to_who_has_asked_for_it_or_for_that_of_the_namespace() -> None:
+def test_removal_is_linked_to_the_deletion_request_for_the_object_or_its_namespace() -> None:
     store = Store()
     store.put("alice", "Namespace", "shop")
     store.put("alice", "Secret", "token")

@@ -65,7 +65,7 @@ def test_first_screen_has_the_successor_of_a_killed_leader_and_all_buttons(page:
         page.wait(f"return {headline}.includes({leader} + ' leads the store, and writes work')")
 
 
-def test_headline_has_what_only_status_finds(page: Browser, cluster: Cluster) -> None:
+def test_headline_reports_a_node_that_has_never_been_ready(page: Browser, cluster: Cluster) -> None:
     cluster.kubectl("apply", "-f", "-", stdin="apiVersion: v1\nkind: Node\nmetadata: {name: ghost}\n")
     try:
         page.wait_for("the cluster is not healthy", ".verdict")

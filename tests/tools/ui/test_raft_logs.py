@@ -66,11 +66,13 @@ def test_entries_of_unknown_terms_do_not_count_as_conflicts(tmp_path: Path) -> N
         (89, "It keeps entries 87 to 88, which had already reached store-1."),
     ],
 )
-def test_last_step_says_which_uncommitted_entries_survive(tmp_path: Path, new_term_at: int, ending: str) -> None:
+def test_explanation_says_which_uncommitted_entries_are_dropped_and_which_are_kept(
+    tmp_path: Path, new_term_at: int, ending: str
+) -> None:
     assert step_texts(cut_off_leader(new_term_at=new_term_at), tmp_path)[2].endswith(ending)
 
 
-def test_leader_has_what_a_follower_has_reported_a_moment_later(tmp_path: Path) -> None:
+def test_leader_indexes_are_raised_to_those_that_a_follower_of_its_term_reports_later(tmp_path: Path) -> None:
     run = Run("faults")
     report(run, "store-0", "leader", log=90, committed=89, terms={1: 1, 2: 80})
     report(run, "store-1", "follower", log=93, committed=92, terms={1: 1, 2: 80})
@@ -80,7 +82,7 @@ def test_leader_has_what_a_follower_has_reported_a_moment_later(tmp_path: Path) 
     assert (leader["logIndex"], leader["commitIndex"]) == (93, 92)
 
 
-def test_cut_from_before_the_page_is_not_said_to_have_had_no_uncommitted_entries(tmp_path: Path) -> None:
+def test_explanation_says_if_the_log_was_not_observed_during_the_partition(tmp_path: Path) -> None:
     run = Run("faults")
     run.member("store-0", "leader", 1, 0)
     run.component("store-0", "partitioned")

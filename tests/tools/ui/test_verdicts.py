@@ -91,7 +91,7 @@ def test_deleted_configmap_is_blamed_and_not_the_new_image(page: Browser, shop: 
     assert "alice" not in page.text(".problems")
 
 
-def test_repeated_change_is_that_of_its_second_author_with_all_its_fields(page: Browser, shop: Shop) -> None:
+def test_change_that_is_undone_and_made_again_is_attributed_to_the_second_author(page: Browser, shop: Shop) -> None:
     shop.run("alice", "patch", "deployment/web", "-p", UNSCHEDULABLE)
     page.wait_for("the pod exists because alice", ".problems")
     shop.run("alice", "rollout", "undo", "deployment/web")

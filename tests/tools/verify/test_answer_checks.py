@@ -31,7 +31,7 @@ def test_list_must_be_true_at_the_revision_that_it_states(revision, mistakes):
 
 
 @pytest.mark.parametrize("omitted, mistakes", [(0, []), (1, []), (2, [WRONG])])
-def test_count_of_a_page_must_be_true_if_it_is_told(omitted, mistakes):
+def test_omitted_count_of_a_page_is_checked_unless_it_is_zero(omitted, mistakes):
     run = Run(Put("b", "1"), Put("a", "1"))
     run.call(Range("a", "c", limit=1), answer=CallResponse(3, (RangeResult((run.state.get("a"),), omitted),)))
     assert run.mistakes() == mistakes
@@ -84,7 +84,7 @@ def test_store_is_blamed_for_a_read_that_goes_back_behind_its_own_answer():
 
 
 @pytest.mark.parametrize("layer, mistakes", [("client", []), ("stub", ["store: acknowledged write missing"])])
-def test_only_the_client_can_take_an_equal_put_for_its_own(layer, mistakes):
+def test_client_layer_may_return_the_revision_of_an_equal_concurrent_put_but_a_stub_may_not(layer, mistakes):
     run = Run()
     run.call(Put("a", "1"), layer=layer)
     run.call(Put("a", "1"), layer=layer, attempts=0, answer=CallResponse(2))
@@ -102,7 +102,7 @@ def test_mistake_that_rests_on_the_author_of_a_value_is_marked_as_assumed():
 
 
 @pytest.mark.parametrize("field", ["create_revision", "version"])
-def test_numbers_of_a_key_must_be_true(field):
+def test_wrong_create_revision_or_version_is_a_wrong_answer(field):
     run = Run()
     run.call(Put("a", "1"))
     run.call(Range("a"), answer=CallResponse(2, (RangeResult((replace(run.state.get("a"), **{field: 9}),)),)))
@@ -117,14 +117,14 @@ def test_false_revision_does_not_make_a_later_read_look_stale():
     assert run.mistakes() == [WRONG]
 
 
-def test_transaction_whose_answer_is_rebuilt_after_a_retry_may_count_no_key():
+def test_conditional_delete_may_report_zero_deleted_keys_after_a_retry():
     run = Run(Put("a", "1"))
     request = Txn((Compare("a", "version", 1),), (Delete("a"),))
     run.call(request, answer=CallResponse(0, (DeleteResult(0),), succeeded=True))
     assert run.mistakes(only_writer=True) == []
 
 
-def test_store_is_not_held_to_what_the_program_says_it_has_read():
+def test_read_reported_by_the_program_does_not_make_a_later_client_read_stale():
     run = Run(Put("a", "old"))
     run.call(Range("a"), answer=CallResponse(0, (RangeResult((KeyValue("a", "new"),)),)))
     run.call(Range("a"), layer="client", answer=CallResponse(0, (RangeResult((KeyValue("a", "old"),)),)))
@@ -133,7 +133,7 @@ def test_store_is_not_held_to_what_the_program_says_it_has_read():
 
 
 @pytest.mark.parametrize("layer, mistakes", [("program", []), ("client", ["store: wrong answer"])])
-def test_only_a_program_may_count_no_key_for_its_own_deletion(layer, mistakes):
+def test_wrong_deleted_count_of_zero_is_accepted_from_a_program_but_not_from_the_client(layer, mistakes):
     run = Run(Put("a", "1"))
     answer = CallResponse(run.state.revision + 1, (PutResult(), DeleteResult(0)), succeeded=True)
     run.call(Txn(success=(Put("b", "1"), Delete("a"))), answer=answer, layer=layer)
@@ -261,7 +261,7 @@ def test_false_outcome_of_a_condition_is_a_wrong_answer(succeeded, verb, stated)
 
 
 @pytest.mark.parametrize("value, stated", [("1", 2), ("2", 3)], ids=["earlier put", "other value"])
-def test_client_can_take_only_an_equal_put_during_its_call_for_its_own(value, stated):
+def test_acknowledged_put_is_missing_if_its_revision_is_an_earlier_put_or_another_value(value, stated):
     run = Run(Put("a", "1"))
     run.apply(Put("a", "other"))
     run.call(Put("a", value), layer="client", attempts=0, answer=CallResponse(stated))

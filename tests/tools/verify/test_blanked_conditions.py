@@ -13,7 +13,7 @@ BLANKED = Txn((Compare(SECRET, "value", ""), Compare("b", "version", 0)), (Put("
 
 @pytest.mark.parametrize("txn", [BLANKED, Txn(success=(Put("b", "1"), BLANKED))], ids=["outer", "inner"])
 @pytest.mark.parametrize("value", ["yes", "no"])
-def test_change_of_either_branch_belongs_to_the_transaction(txn, value):
+def test_txn_that_compares_a_secret_value_may_have_taken_either_branch(txn, value):
     run = Run(Put(SECRET, ""))
     run.apply(Txn(success=(*txn.success[:-1], Put("a", value))))
     run.call(txn, attempts=0, answer=CallResponse(run.state.revision, succeeded=True))
@@ -22,7 +22,7 @@ def test_change_of_either_branch_belongs_to_the_transaction(txn, value):
 
 
 @pytest.mark.parametrize("compare", [Compare(SECRET, "mod", 2), Compare("a", "value", "1")], ids=str)
-def test_other_conditions_are_checked(compare):
+def test_conditions_on_revisions_or_on_other_keys_are_kept_for_checking(compare):
     call = ProgramCall(1, 2, Txn((compare,), (Put("a", "2"),)), "ok", CallResponse(succeeded=True))
     notes: list[str] = []
     assert without_blanked_conditions([call], notes) == [call] and not notes

@@ -30,7 +30,7 @@ def test_store_is_not_held_to_a_revision_that_only_the_program_states():
 
 
 @pytest.mark.parametrize("later_value, stated", [("new", 0), ("new", 3), ("old", 0)])
-def test_put_that_another_writer_can_have_made_is_no_ceiling_for_an_earlier_read(later_value, stated):
+def test_later_put_that_another_writer_may_have_made_does_not_invalidate_an_earlier_read(later_value, stated):
     run = Run(Put("b", "old"))
     run.apply(Put("b", later_value) if not stated else Put("c", "other"))
     run.apply(Put("a", "1"))
@@ -39,7 +39,7 @@ def test_put_that_another_writer_can_have_made_is_no_ceiling_for_an_earlier_read
     assert not any("get" in mistake.text for mistake in run.judge().mistakes)
 
 
-def test_write_that_was_in_place_raises_no_floor():
+def test_put_of_an_unchanged_value_does_not_make_a_later_read_stale():
     run = Run(Put("a", "old"), Put("b", "1"))
     run.call(Put("b", "1"), attempts=0, answer=NOTHING)
     read(run, "a", "old")
@@ -48,7 +48,7 @@ def test_write_that_was_in_place_raises_no_floor():
     assert run.mistakes() == []
 
 
-def test_inner_transaction_without_a_result_raises_no_floor():
+def test_nested_txn_without_a_result_does_not_make_a_later_read_stale():
     run = Run(Put("a", "old"))
     request = Txn(success=(Txn((Compare("a", "version", 9),), (Put("b", "1"),)),))
     run.call(request, answer=CallResponse(succeeded=True))
@@ -58,7 +58,7 @@ def test_inner_transaction_without_a_result_raises_no_floor():
     assert run.mistakes() == []
 
 
-def test_transaction_raises_the_floor_if_any_of_its_writes_was_new():
+def test_read_of_the_old_value_is_stale_after_a_txn_with_one_new_and_one_unchanged_write():
     run = Run(Put("a", "old"), Put("b", "1"))
     run.call(Txn(success=(Put("a", "new"), Put("b", "1"))), answer=CallResponse(succeeded=True))
     read(run, "a", "old")
@@ -66,7 +66,7 @@ def test_transaction_raises_the_floor_if_any_of_its_writes_was_new():
 
 
 @pytest.mark.parametrize("layer", ["client", "stub"])
-def test_revision_of_a_write_that_the_store_has_lost_is_no_floor_for_the_write_that_gets_it(layer):
+def test_lost_put_does_not_make_the_next_put_at_the_same_revision_a_mistake(layer):
     run = Run()
     run.call(Put("a", "lost"), attempts=0, answer=CallResponse(2), layer=layer)
     run.call(Put("a", "kept"), layer=layer)

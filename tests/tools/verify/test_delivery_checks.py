@@ -27,7 +27,7 @@ def deliver_event(run: Run, event: Event) -> None:
 
 
 @pytest.mark.parametrize("kv", [KeyValue("a", "0"), KeyValue("b", "0", 2, 2, 1)], ids=["no revision", "other key"])
-def test_watch_with_an_event_that_cannot_be_its_own_is_not_judged(kv):
+def test_watch_with_an_event_without_revision_or_outside_its_range_is_not_judged(kv):
     run = watched_puts(2, start_revision=2)
     run.deliver(3)
     deliver_event(run, Event("put", kv))
@@ -36,7 +36,7 @@ def test_watch_with_an_event_that_cannot_be_its_own_is_not_judged(kv):
 
 
 @pytest.mark.parametrize("reason, is_judged", [("error", True), ("closed", False)])
-def test_watch_from_before_the_account_passes_only_if_it_was_refused(reason, is_judged):
+def test_watch_from_before_the_recorded_revisions_passes_only_if_it_ended_with_an_error(reason, is_judged):
     run = Run(Put("a", "1"), Put("a", "2"))
     run.watch("a", start_revision=3)
     run.apply(Put("a", "3"))
@@ -46,7 +46,7 @@ def test_watch_from_before_the_account_passes_only_if_it_was_refused(reason, is_
     assert not report.mistakes and report.has_passed == is_judged
 
 
-def test_watch_from_a_future_revision_owes_nothing():
+def test_silent_watch_from_a_future_revision_is_no_mistake():
     run = watched_puts(1, start_revision=9)
     run.wait(60)
     assert run.mistakes() == []
@@ -69,7 +69,7 @@ def test_watch_begins_exactly_at_its_start_revision(start, first, mistakes):
 
 
 @pytest.mark.parametrize("created, mistakes", [(0, []), (3, []), (2, [GAP])])
-def test_watch_from_now_on_owes_the_changes_after_its_creation(created, mistakes):
+def test_watch_without_a_start_revision_must_deliver_changes_after_its_created_revision(created, mistakes):
     run = watched_puts(3)
     run.records += [WatchDelivery(1, run.now_s), WatchDelivery(1, run.now_s, created_revision=created)]
     run.deliver(4)
@@ -92,7 +92,7 @@ def test_watch_from_now_on_may_deliver_some_of_the_changes_before_it(created, re
 
 
 @pytest.mark.parametrize("later_puts, mistakes", [(0, []), (1, []), (2, [SILENT])])
-def test_watch_from_now_on_that_tells_nothing_gets_time_to_open(later_puts, mistakes):
+def test_watch_without_a_start_revision_may_miss_changes_while_it_opens(later_puts, mistakes):
     run = watched_puts(1)
     run.wait(6)
     for number in range(later_puts):
@@ -109,7 +109,7 @@ def test_watch_from_now_on_that_tells_nothing_gets_time_to_open(later_puts, mist
     ],
     ids=["with the last value", "as a put"],
 )
-def test_deletion_must_be_delivered_as_one(event, mistakes):
+def test_deletion_delivered_as_a_put_event_is_wrong(event, mistakes):
     run = watched_puts(1, start_revision=3)
     run.apply(Delete("a"))
     deliver_event(run, event)
@@ -169,14 +169,14 @@ def test_watch_is_silent_only_after_its_timeout_and_a_shorter_lag_is_noted(layer
     assert (run.mistakes(), len(run.judge().notes)) == (mistakes, notes)
 
 
-def test_longer_timeout_holds_for_the_client_too():
+def test_custom_watch_timeout_also_applies_to_the_client_layer():
     run = watched_puts(1, start_revision=2, layer="client")
     run.wait(40)
     assert judge_run(run.finished(), watch_timeout_s=50).has_passed
 
 
 @pytest.mark.parametrize("end, mistakes", [("closed", []), ("ended", [SILENT])])
-def test_only_closing_a_watch_ends_the_wait_of_its_caller(end, mistakes):
+def test_undelivered_event_is_excused_if_the_watch_was_closed_but_not_if_it_ended(end, mistakes):
     run = watched_puts(1, start_revision=2)
     run.wait(0.1)
     run.end_watch(end)
@@ -194,7 +194,7 @@ def test_slow_watch_is_not_silent_while_it_delivers():
     assert run.mistakes() == []
 
 
-def test_wait_for_a_change_begins_with_that_change():
+def test_watch_timeout_counts_from_the_change_and_not_from_the_start_of_the_watch():
     run = watched_puts(0, start_revision=2)
     run.wait(60)
     run.apply(Put("a", "1"))

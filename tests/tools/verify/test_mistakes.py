@@ -23,7 +23,7 @@ def test_call_is_described_by_its_request(request_, text):
 
 
 @pytest.mark.parametrize(("count", "text"), [(4, "revisions 1, 2, 3 and 4"), (5, "5 revisions from 1 to 5")])
-def test_many_revisions_are_counted(count, text):
+def test_more_than_four_revisions_are_shown_as_a_count_and_a_range(count, text):
     assert describe_revisions(range(1, count + 1)) == text
 
 

@@ -161,7 +161,7 @@ def test_program_may_confirm_a_write_by_reading_it_and_may_add_a_marker():
     ids=str,
 )
 @pytest.mark.parametrize("deletion", [Delete("a"), Delete("a", "b"), Txn(success=(Delete("a"),))], ids=str)
-def test_deletion_is_judged(deletion, fields, mistakes):
+def test_deletion_is_a_mistake_if_acknowledged_but_missing_or_failed_but_applied(deletion, fields, mistakes):
     run = Run(Put("a", "1"))
     if isinstance(deletion, Txn) and fields.get("outcome") is None:
         fields = fields | {"answer": CallResponse(succeeded=True)}
@@ -264,7 +264,7 @@ def test_serializable_transaction_must_have_been_true_at_its_revision():
         ([], None, 6, ["watch fell silent"]),
     ],
 )
-def test_watch_is_judged(revisions, end, waits_s, mistakes):
+def test_watch_gaps_repeats_and_silence_are_reported_as_mistakes(revisions, end, waits_s, mistakes):
     run = Run()
     run.watch("a", "b", start_revision=2)
     for request in (Put("a", "1"), Put("a1", "2"), Delete("a", "b"), Put("a", "3"), Put("b", "other")):
@@ -469,7 +469,7 @@ def test_read_of_a_revision_before_the_account_is_not_judged_unless_it_has_faile
     assert not report.mistakes and "missing for 1 of the calls" in report.unjudged[0]
 
 
-def test_problem_of_the_recording_hides_no_mistake_and_needs_no_second_reason():
+def test_recording_problem_hides_no_mistake_and_is_the_only_reason_given_for_no_verdict():
     run = Run()
     run.records.append(RecordingProblem("the store cannot be read"))
     run.call(Put("a", "1"), attempts=0)
@@ -513,7 +513,7 @@ def test_read_must_not_lack_a_change_that_a_watch_has_delivered():
     assert run.mistakes() == [STALE]
 
 
-def test_lost_puts_are_named_if_another_one_shows_that_the_store_is_the_right_one():
+def test_lost_puts_are_reported_if_at_least_one_put_has_reached_the_store():
     run = Run()
     run.call(Put("a", "0"))
     for value in ("1", "2", "é"):
@@ -521,14 +521,14 @@ def test_lost_puts_are_named_if_another_one_shows_that_the_store_is_the_right_on
     assert run.mistakes() == [MISSING] * 3
 
 
-def test_recorder_is_not_suspected_of_writing_text():
+def test_non_ascii_put_is_reported_as_missing_if_the_store_has_only_its_utf8_bytes():
     run = Run()
     run.apply(Put("a", "é".encode().decode("latin-1")))
     run.call(Put("a", "é"), attempts=0)
     assert run.mistakes(has_account=True) == [MISSING]
 
 
-def test_applied_deletion_does_not_show_that_the_store_has_the_programs_values():
+def test_run_whose_puts_are_all_missing_is_not_judged_although_a_deletion_was_applied():
     run = Run(Put("a", "0"))
     run.call(Delete("a"))
     for value in "123":

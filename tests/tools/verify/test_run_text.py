@@ -21,7 +21,7 @@ OF_STORE = OF_PROGRAM._replace(culprit="store")
         ([OF_STORE, OF_PROGRAM], [], "the program and the store are wrong"),
     ],
 )
-def test_verdict_and_cure_follow_the_culprits(mistakes, unjudged, verdict):
+def test_verdict_and_advice_name_the_program_the_store_or_both(mistakes, unjudged, verdict):
     report = RunReport(mistakes=mistakes, unjudged=unjudged)
     text = " ".join(describe_run(report).split())
     assert text.endswith(f"verdict: {verdict}") and report.has_passed == (verdict == "no mistake found")

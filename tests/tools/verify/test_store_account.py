@@ -21,7 +21,7 @@ def test_key_is_known_only_during_the_span_of_its_range(key, first, last, is_cov
 @pytest.mark.parametrize(
     ("key", "end", "is_empty"), [("", "", True), ("b", "b", True), ("b", "c", False), ("b", "\0", False)]
 )
-def test_only_an_empty_range_is_known_without_being_followed(key, end, is_empty):
+def test_account_without_followed_spans_covers_only_empty_ranges(key, end, is_empty):
     assert StoreAccount([], [], []).covers(key, end, 1, 2) == is_empty
 
 
@@ -44,13 +44,13 @@ def test_event_of_two_overlapping_ranges_counts_once():
 
 
 @pytest.mark.parametrize("has_put", [False, True])
-def test_end_of_a_lease_does_nothing_but_delete(has_put):
+def test_revision_with_a_put_cannot_be_a_lease_expiry(has_put):
     events = [Event("put", FIRST), Event("delete", KeyValue("a", mod_revision=3))]
     events += [Event("put", KeyValue("b", "1", 3, 3, 1))] * has_put
     assert StoreAccount([], events, []).can_be_end_of_lease(3) != has_put
 
 
-def test_read_of_a_queue_looks_only_at_keys_of_its_time():
+def test_range_read_of_a_queue_does_not_scan_keys_of_other_revisions():
     class CountingAccount(StoreAccount):
         lookups = 0
 

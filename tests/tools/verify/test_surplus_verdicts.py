@@ -132,7 +132,7 @@ def test_all_calls_that_fit_a_change_are_named():
 
 
 @pytest.mark.parametrize("states_revision", [False, True])
-def test_keys_that_the_revision_of_a_deletion_has_deleted_are_its_deed(states_revision):
+def test_extra_keys_deleted_in_the_revision_of_a_delete_are_blamed_on_that_call(states_revision):
     run = Run(Put("a", "1"), Put("b", "1"))
     answer = run.apply(Delete("a", "\0"))
     run.call(Delete("a"), attempts=0, answer=CallResponse(answer.revision * states_revision, (DeleteResult(1),)))
@@ -140,7 +140,7 @@ def test_keys_that_the_revision_of_a_deletion_has_deleted_are_its_deed(states_re
     assert run.mistakes() == [DELETED] if states_revision else is_only_noted(run)
 
 
-def test_deletion_of_nothing_but_other_keys_is_named_with_the_open_call():
+def test_deletion_of_only_other_keys_is_reported_with_the_concurrent_delete_call():
     run = Run(Put("p/b", "1"))
     run.apply(Delete("p/a", "\0"))
     run.call(Delete("p/a"), attempts=0, source="app.py:7")
@@ -178,7 +178,7 @@ def test_end_of_a_lease_gets_a_note_if_an_open_call_can_have_deleted_its_key(ask
 
 
 @pytest.mark.parametrize("outcome, notes", [("ok", 0), ("failed", 1), ("unknown", 1)])
-def test_deletion_without_a_change_can_have_deleted_other_keys_until_it_is_acknowledged(outcome, notes):
+def test_later_deletion_of_another_key_gets_a_note_only_if_a_delete_was_not_acknowledged(outcome, notes):
     run = Run(Put("web-10", "up"))
     run.call(Delete("web-1"), outcome=outcome)
     run.call(Put("later", "1"))
@@ -232,7 +232,7 @@ def test_change_without_a_call_is_not_judged_if_an_unrecorded_method_can_have_ma
 
 
 @pytest.mark.parametrize("layer, mistakes", [("program", [TWICE] * 2), ("client", [])])
-def test_unrecorded_method_without_a_sign_of_writes_protects_only_the_store(layer, mistakes):
+def test_unrecorded_method_excuses_duplicate_puts_of_the_client_but_not_of_the_program(layer, mistakes):
     run = Run()
     run.records.append(UnrecordedMethod("lock"))
     for _ in range(2):
@@ -263,7 +263,7 @@ def test_only_writer_is_not_accused_of_the_change_of_a_call_that_could_not_be_re
     assert report.unjudged and not report.mistakes
 
 
-def test_change_between_two_equal_calls_is_rather_the_first_attempt_of_the_second():
+def test_surplus_put_between_two_equal_calls_is_blamed_on_the_second():
     run = Run()
     run.call(Put("a", "up"), takes_s=2 * SLOW_S, source="first")
     run.call(Put("a", "up"), attempts=2, source="second")
@@ -311,7 +311,7 @@ def test_late_change_can_be_that_of_a_call_of_unknown_outcome():
 
 
 @pytest.mark.parametrize(("layer", "mistakes"), [("program", ["program: wrong answer"]), ("client", [])])
-def test_put_of_the_branch_that_has_not_run_is_no_marker(layer, mistakes):
+def test_applying_both_branches_of_a_txn_is_a_wrong_answer_of_the_program(layer, mistakes):
     run = Run()
     request = Txn(success=(Put("a", "yes"),), failure=(Put("b", "no"),))
     run.call(request, attempts=0, answer=CallResponse(succeeded=True), layer=layer)
@@ -372,14 +372,14 @@ def test_failed_call_is_not_suspected_of_a_part_that_comes_after_a_later_call():
     ],
     ids=["suspected", "stub", "revision with a put", "has its change"],
 )
-def test_only_a_deletion_of_the_program_without_a_change_is_suspected_of_deleting_other_keys(fields, others, notes):
+def test_deletion_of_other_keys_gets_a_note_only_for_a_program_delete_without_its_own_change(fields, others, notes):
     run = Run(Put("a", "1"), Put("b", "1"))
     run.call(Delete("a"), **{"attempts": 0, "outcome": "unknown"} | fields)
     run.apply(Txn(success=tuple(others)))
     assert len(run.judge().notes) == notes
 
 
-def test_further_keys_in_the_revision_of_a_stub_are_those_of_an_unrecorded_call():
+def test_extra_keys_deleted_with_a_stub_call_are_attributed_to_an_unrecorded_call():
     run = Run(Put("a", "1"), Put("b", "1"))
     run.apply(Delete("a", "c"))
     run.call(Delete("a"), attempts=0, answer=CallResponse(), layer="stub")
@@ -394,7 +394,7 @@ def test_transaction_with_a_deletion_must_name_all_that_it_deletes():
     assert run.mistakes() == [DELETED]
 
 
-def test_revision_is_the_only_writers_if_one_of_its_keys_is_in_one_of_its_ranges():
+def test_revision_without_a_call_is_a_mistake_if_one_key_is_in_a_range_of_the_only_writer():
     run = Run()
     for prefix in "pq":
         run.call(Delete(prefix, f"{prefix}z"))
@@ -402,7 +402,7 @@ def test_revision_is_the_only_writers_if_one_of_its_keys_is_in_one_of_its_ranges
     assert run.mistakes(only_writer=True) == [NO_CALL]
 
 
-def test_marker_and_end_of_a_lease_are_no_sign_of_unrecorded_writes():
+def test_run_with_an_unrecorded_method_passes_despite_a_marker_key_and_a_lease_expiry():
     run = Run(Put("p/leased", "1", lease=7))
     run.records.append(UnrecordedMethod("lock"))
     run.apply(Delete("p/leased"))
@@ -429,7 +429,7 @@ def test_only_writer_with_a_call_that_was_not_recorded_is_told_of_a_doubtful_cha
     assert len(run.judge(only_writer=True).unjudged) == 1 + has_doubt
 
 
-def test_part_of_a_transaction_is_rather_put_down_to_a_call_without_a_change_of_its_own():
+def test_partly_applied_txn_is_attributed_to_the_call_that_has_no_change_of_its_own():
     run = Run()
     run.call(Txn(success=(Put("a", "x"), Put("b", "x"))), attempts=0, outcome="unknown", source="without")
     run.call(Txn(success=(Put("a", "x"), Put("c", "x"))), outcome="unknown", source="with")

@@ -61,7 +61,7 @@ def test_results_that_cannot_be_told_apart_are_not_checked():
 
 
 @pytest.mark.parametrize(("key", "mistakes"), [("a", []), ("missing", ["program: acknowledged write missing"])])
-def test_put_that_keeps_the_value_needs_only_its_key(key, mistakes):
+def test_put_with_ignore_value_needs_no_change_if_its_key_exists(key, mistakes):
     run = Run(Put("a", "1"))
     request = Txn((Compare("a", "value", "1"),), (Put(key, "", ignore_value=True),))
     run.call(request, attempts=0, answer=CallResponse(succeeded=True))
@@ -75,7 +75,7 @@ def test_put_that_keeps_the_value_accounts_for_one_change_of_its_key(attempts, m
     assert run.mistakes(only_writer=True) == mistakes
 
 
-def test_skipped_transaction_needs_all_of_its_writes_in_place():
+def test_acknowledged_txn_without_a_change_is_missing_if_one_of_its_values_is_absent():
     run = Run(Put("a", "1"))
     run.call(Txn(success=(Put("a", "1"), Put("b", "1"))), attempts=0, answer=CallResponse(succeeded=True))
     assert run.mistakes() == ["program: acknowledged write missing"]

@@ -35,9 +35,7 @@ def test_only_requests_that_can_never_change_anything_are_forgotten(sent: Reques
 
 
 @pytest.mark.parametrize(("sent", "is_linearizable"), [(5, True), (4, False)])
-def test_each_of_many_equal_deletions_explains_one_lost_key_in_a_later_episode(
-    sent: int, is_linearizable: bool
-) -> None:
+def test_each_unanswered_delete_explains_at_most_one_vanished_key(sent: int, is_linearizable: bool) -> None:
     records = [*(call(Delete("a"), None, 0, 1) for _ in range(sent)), QuiescentPoint(1)]
     state = ModelState()
     for second in range(2, 12, 2):

@@ -15,7 +15,7 @@ MISSING = "program: acknowledged write missing"
 
 
 @pytest.mark.parametrize("only_writer", [False, True])
-def test_loser_of_a_race_that_returns_first_takes_the_change_of_its_last_round(only_writer):
+def test_two_racing_updates_pass_if_the_one_that_retried_returns_first(only_writer):
     run = Run()
     first = run.swap("count", "1")
     run.apply(first)
@@ -43,7 +43,7 @@ def test_update_may_skip_the_write_of_the_value_that_it_has_read():
     assert run.mistakes(only_writer=True) == []
 
 
-def test_call_that_needs_no_change_gives_it_up_to_one_that_does():
+def test_one_change_goes_to_the_conditional_create_and_not_to_an_equal_concurrent_put():
     run = Run()
     creation = run.swap("a", "1")
     run.call(Put("a", "1"), attempts=0, answer=NOTHING)
@@ -52,7 +52,7 @@ def test_call_that_needs_no_change_gives_it_up_to_one_that_does():
     assert run.mistakes(only_writer=True) == []
 
 
-def test_call_moves_to_a_later_change_to_make_room():
+def test_put_is_matched_to_the_later_change_if_an_unanswered_swap_explains_the_earlier():
     run = Run()
     run.call(run.swap("a", "1"), outcome="unknown")
     run.call(Put("a", "1"), answer=NOTHING)
@@ -60,7 +60,7 @@ def test_call_moves_to_a_later_change_to_make_room():
     assert run.mistakes(only_writer=True) == []
 
 
-def test_put_leaves_a_revision_to_the_transaction_that_explains_all_of_it():
+def test_revision_with_two_keys_is_matched_to_the_txn_and_not_to_a_concurrent_put():
     run = Run()
     run.call(Txn(success=(Put("a", "1"), Put("b", "1"))), outcome="unknown")
     run.call(Put("a", "1"), answer=NOTHING)
@@ -87,7 +87,7 @@ def test_two_deletions_cannot_both_count_the_same_key():
 
 @pytest.mark.parametrize("layer", ["program", "stub", "client"])
 @pytest.mark.parametrize("tells_results", [False, True])
-def test_inner_condition_can_fail(layer, tells_results):
+def test_successful_txn_with_a_failed_nested_condition_is_no_mistake(layer, tells_results):
     run = Run(Put("owner", "a"))
     request = Txn(success=(Txn((Compare("owner", "version", 0),), (Put("owner", "b"),)),))
     answer = run.apply(request)
@@ -119,7 +119,7 @@ def test_update_whose_earlier_round_was_applied_instead_gets_a_note():
     assert report.has_passed and "an earlier round" in report.notes[0]
 
 
-def test_call_takes_no_change_from_before_its_begin():
+def test_change_of_a_failed_put_is_not_matched_to_a_put_that_begins_later():
     run = Run()
     run.call(Put("a", "up"), answer=NOTHING)
     run.call(Put("a", "up"), outcome="failed")
@@ -129,7 +129,7 @@ def test_call_takes_no_change_from_before_its_begin():
     assert "was applied at revision 3, but" in mistake.text
 
 
-def test_update_that_states_the_revision_of_its_last_round_keeps_it():
+def test_update_whose_first_and_last_round_were_both_applied_is_reported_as_applied_twice():
     run = Run()
     first = run.swap("count", "1")
     run.apply(first)
@@ -150,7 +150,7 @@ def test_condition_on_a_key_from_before_the_run_can_hold_at_a_later_revision():
 
 
 @pytest.mark.parametrize("movable", ["ax", "by"])
-def test_call_does_not_take_a_revision_that_two_others_share_if_only_one_can_move(movable):
+def test_txn_is_missing_if_its_only_fitting_revision_is_needed_by_another_call(movable):
     def claim(keys: str) -> Txn:
         return Txn((Compare(keys[0], "version", 0),), tuple(Put(key, "1") for key in keys))
 
@@ -165,7 +165,7 @@ def test_call_does_not_take_a_revision_that_two_others_share_if_only_one_can_mov
 
 
 @pytest.mark.parametrize("value, mistakes", [("idle", []), ("busy", [MISSING])])
-def test_swap_needs_a_change_unless_it_puts_the_value_that_it_has_compared(value, mistakes):
+def test_successful_swap_without_a_change_is_missing_unless_it_puts_the_compared_value(value, mistakes):
     run = Run(Put("a", "idle"))
     run.call(Txn((Compare("a", "value", "idle"),), (Put("a", value),)), attempts=0, answer=SUCCEEDED)
     assert run.mistakes() == mistakes

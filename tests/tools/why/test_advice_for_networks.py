@@ -22,7 +22,9 @@ def advice_for_client(url: str, *others: Document, variables: str = "") -> str:
         ("http://host.minik8s.internal:3000/", "--open-port 3000", False),
     ],
 )
-def test_flags_for_ports_come_with_what_they_need(url: str, flag: str, needs_root: bool) -> None:
+def test_advice_for_a_port_names_the_flag_the_restart_and_the_need_for_root(
+    url: str, flag: str, needs_root: bool
+) -> None:
     advice = advice_for_client(url)
     assert "`minik8s down`" in advice and f"`minik8s up {flag}`" in advice
     assert ("Without root, choose a port above 1023" in advice) == needs_root
@@ -39,7 +41,7 @@ def test_pod_that_waits_for_its_own_service_needs_the_target_port_at_localhost()
     assert "targetPort" in ask(documents, {"web/c": "error: cannot connect to web:80"}).advice
 
 
-def test_alias_with_a_target_port_is_changed_as_well_as_its_clients() -> None:
+def test_advice_for_an_external_name_service_with_a_target_port_changes_the_service_port() -> None:
     spec = "spec: {type: ExternalName, externalName: db.example.com, ports: [{port: 80, targetPort: 8080}]}"
     assert "make it the port of the Service" in ask([document("Service", "db", spec)]).advice
 

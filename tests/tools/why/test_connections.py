@@ -26,7 +26,9 @@ def test_first_pod_that_waits_for_its_peers_needs_another_pod_management_policy(
         ("redis-master.shop", ["blog/redis"], True),
     ],
 )
-def test_wrong_name_only_concerns_the_service_that_it_means(host: str, others: list[str], is_client: bool) -> None:
+def test_pod_with_a_wrong_host_name_counts_as_a_client_only_of_the_service_it_likely_means(
+    host: str, others: list[str], is_client: bool
+) -> None:
     client = pod("web", f"env: [{{name: CACHE, value: '{host}:80'}}]", namespace="blog")
     documents = [*service("redis"), pod("redis"), client]
     for other in others:
@@ -36,7 +38,7 @@ def test_wrong_name_only_concerns_the_service_that_it_means(host: str, others: l
     assert ("its client" in answer.cause, answer.is_healthy) == (is_client, not is_client)
 
 
-def test_pod_that_names_a_workload_beside_it_is_no_client_of_another_namespace() -> None:
+def test_host_name_that_matches_a_local_pod_is_not_blamed_on_a_service_of_another_namespace() -> None:
     client = pod("web", "env: [{name: CACHE, value: 'redis:80'}]", namespace="blog")
     assert ask([*service("redis"), pod("redis-1"), client, pod("redis", namespace="blog")]).is_healthy
 
@@ -51,7 +53,7 @@ def test_wrong_port_is_the_cause_if_the_error_only_has_the_address_of_the_servic
 
 
 @pytest.mark.parametrize("policy", ["ClusterFirst", "Default", "None"])
-def test_pod_on_the_network_of_its_node_gets_the_dns_policy_for_that(policy: str) -> None:
+def test_host_network_pod_is_advised_to_use_cluster_first_with_host_net(policy: str) -> None:
     spec = f"hostNetwork: true, dnsPolicy: '{policy}'"
     client = pod("client", "env: [{name: URL, value: 'http://web/'}]", spec, CRASHED)
     diagnosis = ask([client, *service(), pod()], {"client/c": "wget: bad address 'web'"})

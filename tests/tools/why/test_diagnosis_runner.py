@@ -255,7 +255,9 @@ def test_cause_of_the_failure_comes_before_a_missing_load_balancer(application: 
 
 
 @pytest.mark.parametrize(("status", "is_refuted"), [(200, True), (405, True), (308, False), (404, False), (503, False)])
-def test_complaint_becomes_a_hint_if_its_request_works(application: Application, status: int, is_refuted: bool) -> None:
+def test_missing_backend_is_only_a_hint_if_the_request_to_its_path_works(
+    application: Application, status: int, is_refuted: bool
+) -> None:
     ingress = application.route({"/": "web", "/api": "wbe"})
     application.status = status
     answer = application.why(ingress)
@@ -264,7 +266,9 @@ def test_complaint_becomes_a_hint_if_its_request_works(application: Application,
     assert answer.is_hint == bool(answer.assumption) == (f"gets the status {status}" in answer.cause) == is_refuted
 
 
-def test_problem_that_the_request_does_not_refute_comes_before_one_that_it_does(application: Application) -> None:
+def test_missing_backend_whose_path_was_not_tried_stays_a_problem_if_another_path_works(
+    application: Application,
+) -> None:
     ingress = application.route({"/": "absent", "/api": "wbe"})
     answer = application.why(ingress)
     assert answer.is_problem and "there is no Service shop/wbe" in answer.cause
@@ -297,7 +301,7 @@ def test_page_that_works_does_not_refute_a_failed_post_to_its_path(application: 
 
 
 @pytest.mark.parametrize(("status", "later"), [(500, "POST"), (400, "GET"), (501, "GET")])
-def test_post_is_outdated_by_a_later_one_and_its_refusal_by_any_success(
+def test_failed_post_is_ignored_after_a_successful_post_and_a_refused_one_after_any_success(
     application: Application, status: int, later: str
 ) -> None:
     application.log = [f'a - - [x] "POST / HTTP/1.1" {status} 0', f'a - - [x] "{later} / HTTP/1.1" 200 0']
@@ -341,7 +345,7 @@ def test_pod_of_another_product_only_gets_head_at_a_port_for_http(
     assert application.requests == (["HEAD /api/v1/namespaces/shop/pods/http:web:80/proxy/"] if number == 80 else [])
 
 
-def test_errors_of_earlier_questions_are_not_counted_without_an_access_log(application: Application) -> None:
+def test_asking_twice_gives_the_same_answer_although_each_request_logs_an_error(application: Application) -> None:
     web = application.expose()
     application.has_access_log = False
     application.status = 500

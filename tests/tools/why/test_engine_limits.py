@@ -24,7 +24,7 @@ def node_that_runs(what: str = "programs.images") -> Document:
         "su: can't set groups: Operation not permitted",
     ],
 )
-def test_missing_users_are_named_if_the_node_has_reported_them(log: str) -> None:
+def test_chown_or_setuid_error_is_blamed_on_uidmap_only_with_the_only_root_user_event(log: str) -> None:
     web = pod(state=CRASHED | IMAGE)
     reported = event(web, "OnlyRootUser", "Install the package uidmap")
     assert "uidmap" in ask([web, reported], {"web/c": log}).cause
@@ -62,7 +62,7 @@ def test_missing_image_can_be_loaded(reason: str) -> None:
         ("shop.localhost", "--publish 8080:80"),
     ],
 )
-def test_pod_that_cannot_reach_the_machine_or_its_ingress_is_told_the_way(host: str, advice: str) -> None:
+def test_pod_that_cannot_reach_the_machine_or_ingress_gets_the_host_name_or_flag_to_use(host: str, advice: str) -> None:
     log = {"web/c": f"curl: (7) Failed to connect to {host} port 8080"}
     assert advice in ask([pod(state=CRASHED), node_that_runs("images")], log).advice
     assert advice not in ask([pod(state=CRASHED)], log).advice

@@ -57,7 +57,7 @@ def test_lines_at_the_time_of_a_head_request_belong_to_it(method: str, status: i
     assert without_lines_around_head_requests(lines + unstamped) == kept + unstamped
 
 
-def test_repeated_questions_are_not_counted_as_repeated_errors() -> None:
+def test_repeated_failures_of_own_head_requests_do_not_change_the_answer() -> None:
     assert ask([pod()], {"web/c": FAILED * 3}) == ask([pod()], {"web/c": FAILED})
 
 

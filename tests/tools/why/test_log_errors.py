@@ -149,7 +149,9 @@ def test_long_variable_is_not_quoted_in_part() -> None:
     ],
     ids=["mistake of a client", "pages", "a write among them", "page of a form"],
 )
-def test_paths_are_named_only_if_a_request_for_them_can_refute_their_failure(requests, fails_requests, paths) -> None:
+def test_failed_paths_are_listed_only_for_server_errors_of_get_and_head_requests(
+    requests, fails_requests, paths
+) -> None:
     errors = current_errors([f'a - - [x] "{method} {path} HTTP/1.1" {status} 9' for method, path, status in requests])
     assert errors.is_clear and (errors.fails_requests, list(errors.failed_paths)) == (fails_requests, paths)
 
@@ -157,7 +159,7 @@ def test_paths_are_named_only_if_a_request_for_them_can_refute_their_failure(req
 @pytest.mark.parametrize(
     ("count", "caused", "is_clear", "fails_requests"), [(1, 0, False, False), (2, 0, True, False), (2, 1, True, True)]
 )
-def test_doubtful_line_is_clear_if_it_repeats_or_a_failed_request_has_caused_it(
+def test_ambiguous_line_counts_as_an_error_if_it_repeats_or_a_failed_request_has_caused_it(
     count, caused, is_clear, fails_requests
 ):
     errors = current_errors(["could not reach the shelf"] * count, caused=caused)

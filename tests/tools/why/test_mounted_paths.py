@@ -27,7 +27,9 @@ def test_script_that_the_runtime_cannot_start_needs_another_mode(volume: str, pa
 
 
 @pytest.mark.parametrize(("action", "is_executed"), [("sh: 1:", True), ("cannot write", False)])
-def test_name_of_a_file_does_not_say_what_was_done_with_it(action: str, is_executed: bool) -> None:
+def test_file_name_create_does_not_affect_whether_permission_denied_means_not_executable(
+    action: str, is_executed: bool
+) -> None:
     web = pod("web", MOUNT, "volumes: [{name: v, configMap: {name: s}}]", CRASHED)
     answer = ask([web, *SOURCES], {"web/c": f"{action} /s/create: Permission denied"})
     assert ("not executable" in answer.cause) == is_executed

@@ -117,7 +117,7 @@ def test_observer_does_not_wait_for_each_of_many_silent_pods(monkeypatch: pytest
 
 
 @pytest.mark.parametrize(("runtime", "is_own"), [("minik8s://1+images", True), ("containerd://2", False)])
-def test_address_of_the_built_in_controller_is_ours_unless_it_was_copied(runtime: str, is_own: bool) -> None:
+def test_ingress_address_counts_as_own_only_if_the_node_runs_the_minik8s_runtime(runtime: str, is_own: bool) -> None:
     ingress = document("networking.k8s.io/v1/Ingress", "web", "spec: {ingressClassName: own}")
     own = document("networking.k8s.io/v1/IngressClass", "own", "spec: {controller: minik8s.io/ingress-controller}")
     machine = node() | {"status": {"nodeInfo": {"containerRuntimeVersion": runtime}}}

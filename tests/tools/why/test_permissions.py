@@ -138,7 +138,9 @@ OF_ROBOT = [SUBJECTS[ROBOT]]
         ("get", "shop", [], "the Role r, which allows that and is bound to nobody"),
     ],
 )
-def test_cause_names_what_is_nearly_right(verb: str, namespace: str, others: list[Document], cause: str) -> None:
+def test_cause_names_the_role_or_binding_that_almost_grants_the_permission(
+    verb: str, namespace: str, others: list[Document], cause: str
+) -> None:
     objects = cluster_objects_from_documents([role("r", "shop", GET_PODS), *others])
     assert cause in diagnose_permission(UserAction(ROBOT, (), verb, "pods", namespace=namespace), {}, objects).cause
 

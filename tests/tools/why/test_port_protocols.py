@@ -47,7 +47,9 @@ def test_port_speaks_http_only_if_something_says_so(port: str, container: str, e
 
 @pytest.mark.parametrize("field", ["name", "appProtocol"])
 @pytest.mark.parametrize(("number", "expected"), [(8080, "http"), (8443, "https"), (7000, "tcp")])
-def test_number_decides_if_ports_for_http_and_https_lead_to_one_server(field: str, number: int, expected: str) -> None:
+def test_port_number_decides_the_scheme_if_http_and_https_ports_share_a_target(
+    field: str, number: int, expected: str
+) -> None:
     web, _ = service(ports=f"port: 443, {field}: https, targetPort: {number}")
     web["spec"]["ports"].append({"port": 80, field: "http", "targetPort": number})
     assert scheme_of(pod(), number, [web], cluster_objects_from_documents([])) == expected

@@ -32,7 +32,7 @@ WITHOUT_CHANGE = {
 }
 
 
-def test_each_situation_with_advice_makes_the_change_that_it_names() -> None:
+def test_each_situation_with_advice_has_a_step_that_follows_the_advice() -> None:
     situations = [*MISTAKES, *REPORTED, *WITH_PROGRAMS, *MORE_WITH_PROGRAMS]
     situations += [*OF_VOLUMES, *OF_QUOTAS, *OF_AUTOSCALERS, *OF_WORKLOADS, *OF_REFERENCES]
     situations += [*OF_OBJECTS, *OF_WHOLE_CLUSTER, *OF_IMAGES, *OF_STARTS, *OF_SETTINGS, *OF_SERVERS]

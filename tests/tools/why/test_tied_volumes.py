@@ -13,21 +13,21 @@ def answer(tie: str, *nodes):
     return ask([waiting, claim, volume, node("other"), *nodes])
 
 
-def test_cordoned_node_is_to_be_uncordoned_or_the_tie_to_be_ended():
+def test_cordoned_node_of_a_volume_gets_the_advice_to_uncordon_or_remove_the_annotation():
     diagnosis = answer("n1", node(state="cordoned"))
     assert "volume rows are on the node n1" in diagnosis.cause
     assert diagnosis.fix.runs == (("uncordon", "n1"),)
     assert UNTIE in diagnosis.cause
 
 
-def test_node_that_is_gone_is_to_be_brought_back_or_the_tie_to_be_ended():
+def test_missing_node_of_a_volume_gets_the_advice_to_bring_it_back_or_remove_the_annotation():
     diagnosis = answer("n1")
     assert "volume rows are on the node n1, and there is no such node" in diagnosis.cause
     assert "Bring that node back" in diagnosis.advice
     assert UNTIE in diagnosis.advice
 
 
-def test_one_of_several_nodes_with_files_is_to_be_chosen():
+def test_volume_with_files_on_several_nodes_gets_the_advice_to_choose_one():
     diagnosis = answer("n1,other", node())
     assert "different files on the nodes n1 and other" in diagnosis.cause
     assert "annotation minik8s.io/node to one node" in diagnosis.advice

@@ -265,7 +265,7 @@ def test_advice_for_a_redirect_is_added_once(status: int, advice: str, expected:
     assert with_redirect_advice(Diagnosis("it fails", advice=advice), attempt).advice == expected
 
 
-def test_other_address_is_the_answer_only_if_it_connects_and_nothing_else_is_wrong() -> None:
+def test_other_address_is_suggested_only_if_it_connects_and_the_cause_is_unknown() -> None:
     unknown = unknown_diagnosis("no connection", "Look.")
     connected = UrlAttempt(UrlResponse(200, is_connected=True), request=CURL)
     answer = with_other_way(unknown, connected)

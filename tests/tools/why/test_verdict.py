@@ -46,7 +46,7 @@ def test_problem_that_predicts_the_failure_comes_before_one_that_may_explain_it(
     assert decide_verdict(findings, ObservedRequest(RequestOutcome.FAILED, "503")) == predicting
 
 
-def test_problem_comes_before_a_hint_and_only_the_hint_needs_the_result_as_its_evidence() -> None:
+def test_problem_outranks_a_hint_and_a_lone_hint_quotes_the_failed_request_once() -> None:
     hint, problem = (
         Diagnosis("a setting is odd.").as_hint().with_effect(EffectOnRequests.FAILURE),
         Diagnosis("it fails"),
@@ -69,7 +69,7 @@ def test_request_is_listed_as_checked_only_if_the_users_url_has_worked(outcome, 
     assert not decide_verdict([Diagnosis("it is outdated")], observed).checked
 
 
-def test_request_refutes_only_a_prediction_of_failure_which_keeps_its_assumption() -> None:
+def test_successful_request_turns_only_a_predicted_failure_into_a_hint() -> None:
     worked = ObservedRequest(RequestOutcome.WORKED, "200", backend="web:80")
     finding = Diagnosis("it is outdated", assumption="you mean web")
     assert decide_verdict([finding], worked) == finding

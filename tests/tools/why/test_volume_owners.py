@@ -23,7 +23,7 @@ def held(waiting):
 
 
 @pytest.mark.parametrize("state", [CREATING, CRASHED], ids=["first start", "restart"])
-def test_pod_that_waits_for_a_holder_gets_the_way_out(state):
+def test_pod_that_waits_for_a_pod_on_a_lost_node_is_advised_to_bring_that_kubelet_back(state):
     new = pod("db", MOUNT, VOLUME, state)
     others = [node(), node("n2", state="lost"), held(new)]
     for asked in ([new, CLAIM], [CLAIM, new]):
@@ -80,7 +80,7 @@ def test_volumes_that_are_meant_to_share_their_files_are_approved():
         ("", {}, "That pod usually stops in a moment"),
     ],
 )
-def test_holder_on_a_node_that_is_ready_only_needs_time(holder_node, metadata, advice):
+def test_pod_that_waits_for_a_pod_on_a_ready_node_is_advised_to_wait(holder_node, metadata, advice):
     new = pod("db", MOUNT, VOLUME, CREATING)
     failure = held(new)
     failure["metadata"]["annotations"]["minik8s.io/holder-node"] = holder_node
@@ -116,7 +116,7 @@ def test_completed_pod_is_not_approved_beside_a_warning_about_its_files():
     ("log", "is_problem"),
     [("""ERROR cannot resolve 'shelf'\na - - [x] "GET / HTTP/1.1" 502 0""", True), ("ERROR no shelf", False)],
 )
-def test_data_beside_a_claim_yields_to_a_problem_and_keeps_a_symptom(log, is_problem):
+def test_data_beside_claim_warning_is_omitted_for_a_problem_and_added_to_a_log_error(log, is_problem):
     db = pod("db", MOUNT, VOLUME)
     answer = ask([db, CLAIM, event(db, "DataBesideClaim", "The container writes to /data")], {"db/c": log})
     assert answer.is_problem == is_problem != ("the container writes to /data" in answer.cause)
@@ -130,5 +130,5 @@ def test_path_that_only_the_machine_has_needs_extra_mounts():
 
 
 @pytest.mark.parametrize(("reason", "is_healthy"), [("ProvisioningFailed", True), ("VolumeResizeFailed", False)])
-def test_bound_claim_has_only_left_a_failed_provisioning_behind(reason, is_healthy):
+def test_bound_claim_is_healthy_despite_provisioning_failed_but_not_despite_resize_failed(reason, is_healthy):
     assert ask([CLAIM, event(CLAIM, reason, "no space") | {"type": "Warning"}]).is_healthy == is_healthy

@@ -214,7 +214,7 @@ def test_the_writer_owns_what_it_has_changed(stored):
             assert ("test", operation, write.subresource) in owners, write
 
 
-def test_no_two_places_share_a_mutable_value(trials):
+def test_fields_of_a_written_object_share_no_mutable_value(trials):
     for trial in trials:
         # As upstream, a Job's default labels are the map of its template. Webhooks and policies patch a copy.
         is_job = trial.write.resource.kind == "Job"

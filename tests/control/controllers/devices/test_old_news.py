@@ -46,7 +46,7 @@ class PodOfTaintedDevice(Scene):
 
 @pytest.mark.parametrize(("scene", "twist"), cases(ReleasedClaim, PodOfTaintedDevice))
 @in_virtual_time
-async def test_nothing_is_destroyed_on_old_news(scene, twist):
+async def test_stale_state_causes_no_destructive_write(scene, twist):
     await play(scene(), twist)
 
 

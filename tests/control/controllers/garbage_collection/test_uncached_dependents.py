@@ -100,7 +100,7 @@ async def test_a_cached_dependent_is_orphaned_although_its_kind_cannot_be_listed
 
 
 @scenario
-async def test_a_definition_is_a_dependent_and_an_owner():
+async def test_foreground_deletion_cascades_to_and_through_a_crd():
     async with in_process_cluster(controllers=[GarbageCollector]) as client:
 
         async def are_all_gone():
@@ -119,7 +119,7 @@ async def test_a_definition_is_a_dependent_and_an_owner():
 
 
 @in_virtual_time
-async def test_the_patience_for_orphaning_begins_with_the_first_failure_and_not_with_the_deletion():
+async def test_orphan_deletion_waits_for_a_failing_list_from_its_first_failure_on():
     async with collecting() as (client, transport):
         owner = await create_owner(client)
         with transport.lagging("secrets"):
@@ -161,7 +161,7 @@ async def test_a_dependent_stays_if_it_names_its_deleted_owner_by_a_version_that
 
 @pytest.mark.parametrize("api_version", ["extensions/v1beta1", "v1beta1"])
 @in_virtual_time
-async def test_such_a_dependent_stays_in_a_foreground_deletion_until_its_reference_is_corrected(api_version):
+async def test_dependent_with_an_unserved_owner_version_blocks_foreground_deletion_until_corrected(api_version):
     async with collecting() as (client, _):
         owner = await create_owner(client)
         await create_dependent(client, "child", owner | {"apiVersion": api_version})

@@ -47,7 +47,7 @@ async def test_pod_with_a_path_of_its_node_gets_the_first_node_although_that_is_
 
 
 @in_virtual_time
-async def test_wish_of_a_pod_comes_before_the_first_node():
+async def test_preferred_node_affinity_outweighs_the_default_node_for_host_paths():
     wish = {"weight": 1, "preference": {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["n3"]}]}}
     affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [wish]}}
     async with three_nodes() as cluster:
@@ -76,7 +76,7 @@ async def test_later_pod_waits_for_the_node_of_the_first(first, way_out):
 
 
 @in_virtual_time
-async def test_second_pod_follows_a_tie_that_is_not_written_yet():
+async def test_pods_that_are_scheduled_at_once_with_one_host_path_volume_get_the_same_node():
     async with three_nodes() as cluster:
         await cluster.pod("first", volumes=CLAIMED, nodeSelector={"zone": "n3"})
         await cluster.pod("second", volumes=CLAIMED)
@@ -89,7 +89,7 @@ async def test_second_pod_follows_a_tie_that_is_not_written_yet():
 
 
 @in_virtual_time
-async def test_pod_that_names_another_node_runs_there_and_leaves_the_tie():
+async def test_node_selector_overrides_the_node_annotation_of_a_volume_without_changing_it():
     async with three_nodes() as cluster:
         await create_data(cluster, meta={"annotations": {TIE: "n1"}})
         await cluster.pod("p", volumes=CLAIMED, nodeSelector={HOST: "n2"})

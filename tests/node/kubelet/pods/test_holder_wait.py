@@ -84,7 +84,7 @@ async def test_pod_waits_if_it_cannot_read_whether_the_holder_is_outdated(machin
 
 @pytest.mark.parametrize("own_state", ["terminating", "deleted"])
 @in_virtual_time
-async def test_pod_does_not_start_if_only_its_kubelet_takes_it_for_living(machine, own_state):
+async def test_container_does_not_start_if_its_pod_is_terminating_or_deleted_in_the_api(machine, own_state):
     await holder(machine, "living")
     assert not await machine.start_container(add_pod(machine, "new", "node-1", state=own_state))
 
@@ -112,7 +112,9 @@ async def test_warning_of_a_living_pod_on_another_node_advises_recreate_only_for
 @pytest.mark.parametrize("node", ["node-0", "node-1"])
 @pytest.mark.parametrize(("is_old_reader", "is_new_reader"), [(True, True), (True, False), (False, True)])
 @in_virtual_time
-async def test_reader_neither_waits_nor_is_waited_for(machine, node, is_old_reader, is_new_reader):
+async def test_pod_does_not_wait_for_a_deleted_one_if_either_mounts_the_volume_read_only(
+    machine, node, is_old_reader, is_new_reader
+):
     await holder(machine, "deleted", is_read_only=is_old_reader)
     assert await machine.start_container(add_pod(machine, "new", node, is_read_only=is_new_reader))
 
@@ -155,7 +157,7 @@ def test_container_writes_unless_its_mount_or_the_volume_is_read_only(source, co
         (["ReadOnlyMany"], False),
     ],
 )
-def test_claim_is_for_one_node_unless_several_may_write_or_none(modes, is_for_one_node):
+def test_claim_is_for_one_node_if_it_is_writable_and_not_read_write_many(modes, is_for_one_node):
     claim = msgspec.convert({"spec": {"accessModes": modes}}, PersistentVolumeClaim)
     assert holder_wait.is_for_one_node(claim) == is_for_one_node
 
@@ -244,7 +246,7 @@ async def test_pod_counts_as_a_holder_while_its_container_is_being_started(machi
 
 
 @in_virtual_time
-async def test_holder_of_the_own_node_counts_while_one_of_its_containers_runs(machine):
+async def test_pod_waits_while_a_container_of_a_deleted_pod_with_its_volume_runs_on_the_same_node(machine):
     await holder(machine, "deleted")
     containers = [SimpleNamespace(state="exited"), SimpleNamespace(state="running")]
     view = SimpleNamespace(namespace="default", name="old", containers=containers)

@@ -58,7 +58,7 @@ async def test_new_volume_is_warned_of_the_files_that_a_deleted_one_has_left_on_
 
 @pytest.mark.parametrize(("claim", "is_running"), [("data", True), ("data", False), ("same", False)])
 @in_virtual_time
-async def test_links_of_its_own_or_an_ended_pod_do_not_silence_the_warning_of_an_untied_volume(
+async def test_empty_host_path_is_warned_of_if_another_node_has_files_from_a_running_or_ended_pod(
     machine, claim, is_running
 ):
     (await start(machine, claim, "node-1") / "rows").touch()

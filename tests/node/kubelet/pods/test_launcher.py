@@ -168,7 +168,7 @@ def test_optional_object_that_cannot_be_read_does_not_count_as_missing(tmp_path,
         ("taken", "processing PVC"),
     ],
 )
-def test_claim_must_be_bound_and_the_pod_s_own_and_once_deleted_serves_only_where_it_is_mounted(tmp_path, case, why):
+def test_deleted_unbound_or_foreign_claim_is_refused_unless_it_is_deleted_while_mounted(tmp_path, case, why):
     source = {"ephemeral": {}} if case == "ephemeral" else {"persistentVolumeClaim": {"claimName": "web-v"}}
     about = {"name": "web-v", "namespace": "default", "uid": "u"}
     meta = about | {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}

@@ -49,7 +49,7 @@ def test_empty_directory_gets_a_warning_until_the_node_has_files_there(files: No
 
 
 @pytest.mark.parametrize("path", ["/etc", "missing", "cluster/kubelet"])
-def test_paths_that_extra_mounts_need_not_give_get_no_warning(files: NodeFiles, tmp_path: Path, path: str) -> None:
+def test_system_missing_and_cluster_paths_get_no_warning(files: NodeFiles, tmp_path: Path, path: str) -> None:
     assert warnings_for(files, tmp_path / path) == []
 
 

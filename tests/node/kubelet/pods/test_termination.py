@@ -205,7 +205,7 @@ def test_grace_period_is_that_of_the_deletion_or_the_pod_and_an_eviction_only_sh
 @pytest.mark.parametrize("outcome", ["success", "failure", "still running"])
 @pytest.mark.parametrize(("cause", "grace_s"), [("deletion", 30), ("force", 1), ("eviction", 5)])
 @in_virtual_time
-async def test_stop_that_is_hurried_repeats_no_hook_whatever_became_of_it(outcome, cause, grace_s):
+async def test_shortened_grace_period_does_not_run_the_pre_stop_hook_again(outcome, cause, grace_s):
     hooked = []
 
     async def run_hook(hook, target):

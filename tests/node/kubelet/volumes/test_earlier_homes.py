@@ -17,7 +17,7 @@ def home_of(cluster: Path, node: int, name: str = "data", path: str = PATH, **id
 
 @pytest.mark.parametrize("home", ["node-0", "volume_data_1"])
 @pytest.mark.parametrize("identity", [{}, {"only_node": "node-1"}, {"is_per_node": True}])
-def test_recorded_volume_has_its_directory_on_every_node_whatever_affinity_it_gets(tmp_path, home, identity):
+def test_recorded_volume_keeps_its_directory_on_any_node_and_with_any_affinity(tmp_path, home, identity):
     write_record(tmp_path, home, "data", node="node-0")
     write_files(tmp_path, "node-1")
     assert home_of(tmp_path, 1, **identity) == home
@@ -42,7 +42,7 @@ def test_record_of_a_deleted_volume_with_the_same_name_does_not_count_beside_tha
 
 
 @pytest.mark.parametrize("path", [PATH, f"{PATH}/inner", "/no"])
-def test_new_volume_is_refused_only_on_the_node_whose_directory_a_recorded_one_has(tmp_path, path):
+def test_new_volume_is_refused_if_its_directory_belongs_to_a_recorded_volume(tmp_path, path):
     write_record(tmp_path, "node-0", "data", node="node-1")
     with pytest.raises(ContainerConfigError, match=r'to the volume "data".*delete .*data\.json'):
         home_of(tmp_path, 0, "new", path)
@@ -50,7 +50,7 @@ def test_new_volume_is_refused_only_on_the_node_whose_directory_a_recorded_one_h
     assert home_of(tmp_path, 0, "unrecorded", path, is_unrecorded=True) == "node-0"
 
 
-def test_mark_leads_only_an_unrecorded_volume_to_another_node(tmp_path):
+def test_directory_marked_for_another_node_is_used_only_by_an_unrecorded_volume(tmp_path):
     write_mark(tmp_path, "node-0")
     assert home_of(tmp_path, 1, path=f"{PATH}/inner", is_unrecorded=True) == "node-0"
     assert home_of(tmp_path, 1) == "node-1"

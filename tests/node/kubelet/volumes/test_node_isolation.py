@@ -49,7 +49,9 @@ def locate(files: NodeFiles, path: str | Path, type_: str = "") -> Path:
 
 @pytest.mark.parametrize("type_", ["", "DirectoryOrCreate", "Directory", "FileOrCreate", "File", "Socket"])
 @pytest.mark.parametrize("name", ["", "notes", "missing/below", "src/../notes"])
-def test_path_is_the_nodes_whatever_the_machine_has(files: NodeFiles, machine: Path, name: str, type_: str) -> None:
+def test_host_path_resolves_in_the_node_directory_and_leaves_the_machine_unchanged(
+    files: NodeFiles, machine: Path, name: str, type_: str
+) -> None:
     before = sorted(machine.rglob("*"))
     place = locate(files, f"{machine}/{name}", type_)
     assert place.is_relative_to(files.directory)
@@ -90,7 +92,7 @@ def test_usual_directories_are_not_created_through_the_link_of_a_pod(files: Node
         ("/proc/self/root/etc", "/proc/self/root/etc", True),
     ],
 )
-def test_mounts_and_what_describes_the_machine_stay(
+def test_mounted_and_system_paths_resolve_on_the_machine_with_their_read_only_setting(
     files: NodeFiles, machine: Path, path: str, place: str, is_read_only: bool
 ) -> None:
     assert str(locate(files, path)) == place.format(machine=machine)
@@ -239,7 +241,7 @@ def test_system_logs_have_nothing_of_the_machine(files: NodeFiles, machine: Path
     assert sorted(entry.name for entry in machine.iterdir()) == ["notes", "src"]
 
 
-def test_shared_memory_is_the_nodes_and_writable_but_other_devices_are_the_machines() -> None:
+def test_dev_shm_is_per_node_and_writable_while_dev_null_comes_from_the_machine() -> None:
     isolation = NodeIsolation()
     assert isolation.machine_path(Path("/dev/shm/data")) is None and not isolation.is_read_only(Path("/dev/shm/data"))
     assert isolation.machine_path(Path("/dev/null")) == Path("/dev/null")
@@ -269,7 +271,7 @@ def test_link_from_a_writable_mount_into_a_read_only_one_is_only_read(files: Nod
 
 
 @pytest.mark.parametrize("path", ["/var/lib/kubelet", "/var/lib/kubelet/pods/other"])
-def test_usual_directory_of_a_kubelet_is_refused_with_the_true_one(files: NodeFiles, path: str) -> None:
+def test_var_lib_kubelet_is_refused_with_the_real_kubelet_directory_in_the_error(files: NodeFiles, path: str) -> None:
     with pytest.raises(ContainerConfigError, match=str(files.root)):
         locate(files, path)
 
@@ -282,7 +284,7 @@ def test_mount_of_a_read_only_path_is_read_only_with_any_propagation(files: Node
     assert mount.readOnly and bool(mount.recursiveReadOnly) == (propagation != "HostToContainer")
 
 
-def test_container_on_a_node_of_kind_gets_its_read_only_mounts_and_hears_of_a_path_of_the_machine(
+def test_read_only_extra_mount_is_applied_and_an_unmounted_machine_path_gets_a_warning(
     files: NodeFiles, machine: Path
 ) -> None:
     paths = {"source": "/src", "home": str(machine)}
@@ -310,7 +312,7 @@ def test_withheld_path_is_refused_but_not_a_path_within_it(files: NodeFiles) -> 
     assert files.locate(HostPathUse(path="/tmp/a"), pytest.fail) == files.own_path(Path("/tmp/a"))
 
 
-def test_own_path_within_a_mount_is_the_nodes(files: NodeFiles, tmp_path: Path) -> None:
+def test_unmounted_path_within_a_mount_resolves_in_the_node_directory(files: NodeFiles, tmp_path: Path) -> None:
     files = with_paths(files, mounts=[NodeMount(node_path="/no", machine_path=str(tmp_path))], own=["/no/disk"])
     assert files.locate(HostPathUse(path="/no/disk/a"), pytest.fail) == files.directory / "no/disk/a"
 
@@ -328,7 +330,7 @@ def test_volume_in_a_mount_is_created_once_and_no_missing_mount_is_created(files
         files.locate(use, pytest.fail)
 
 
-def test_volume_that_a_restore_has_brought_to_no_node_is_not_created(files: NodeFiles) -> None:
+def test_directory_of_a_volume_older_than_an_incomplete_restore_is_not_created(files: NodeFiles) -> None:
     records = HostPathRecords(files.root)
     records.mark_incomplete()
     records.begin(100)
@@ -374,7 +376,7 @@ def test_shared_memory_of_the_machine_is_only_read_through_a_link() -> None:
     assert NodeIsolation().is_read_only(Path("/proc/self/root/dev/shm"))
 
 
-def test_withheld_path_that_was_written_still_waits_within_a_read_only_mount(files: NodeFiles) -> None:
+def test_withheld_path_that_pods_wrote_is_refused_even_within_a_read_only_mount(files: NodeFiles) -> None:
     root = NodeMount(node_path="/", machine_path="/", is_read_only=True)
     with pytest.raises(ContainerConfigError, match="--mount /tmp, or"):
         locate(with_paths(files, mounts=[root], withheld=["/tmp"]), "/tmp")

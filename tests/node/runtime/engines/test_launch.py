@@ -68,7 +68,7 @@ def test_program_gets_exactly_its_variables_and_no_command_line_shows_them(tmp_p
 
 
 @pytest.mark.parametrize("env_program", ["/usr/bin/env", "/bin/false"], ids=["with env -S", "without"])
-def test_variables_are_unpacked_from_their_carriers(env_program):
+def test_program_gets_its_exact_environment_with_or_without_env_split_string(env_program):
     line = [*exact_environment.unpacking_prefix(env_program, len(VARIABLES)), "/bin/cat", "/proc/self/environ"]
     assert "marked" not in " ".join(line)
     done = subprocess.run(line, env=exact_environment.carrier_variables(VARIABLES), capture_output=True, check=True)
@@ -83,7 +83,7 @@ def test_variables_are_unpacked_from_their_carriers(env_program):
         pytest.param("trap '' PIPE; exec /usr/bin/env \"$@\"", False, id="leaves SIGPIPE ignored"),
     ],
 )
-def test_env_is_used_if_it_becomes_the_program_unchanged(tmp_path, script, is_used):
+def test_env_program_is_used_only_if_it_execs_without_changing_signal_handling(tmp_path, script, is_used):
     env_program = tmp_path / "env"
     env_program.write_text(f"#!/bin/sh\n{script}\n")
     env_program.chmod(0o755)

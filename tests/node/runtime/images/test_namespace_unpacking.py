@@ -47,7 +47,7 @@ def owner_of_data(home: Path) -> tuple[int, int]:
     return status.st_uid, status.st_gid
 
 
-def test_image_without_owners_gets_them_when_it_is_loaded_again_and_can_be_removed(home: Path) -> None:
+def test_reloading_an_image_with_subordinate_ids_restores_file_owners_and_it_can_be_removed(home: Path) -> None:
     archive = oci_archive(home / "a.tar", *image([LAYER, tar(entry("second"))]))
     assert image_command(home, "load", str(archive), has_ids=False).returncode == 0
     assert owner_of_data(home) == (NOBODY, NOBODY)

@@ -80,7 +80,7 @@ def test_a_copied_workload_is_only_scaled_if_it_has_a_ready_pod(place: str, is_s
 
 
 @pytest.mark.parametrize("provisioner", ["disks", ""])
-def test_only_nodes_with_the_same_workloads_and_no_static_volume_stand_for_each_other(provisioner: str) -> None:
+def test_node_losses_are_equivalent_only_with_the_same_workloads_and_no_static_volume(provisioner: str) -> None:
     volume = document("v1", "PersistentVolume", "data")
     volume["metadata"]["annotations"] = {"pv.kubernetes.io/provisioned-by": provisioner}
     objects = [*nodes(), *web("Deployment", 2, ["node-0", "node-1"]), volume]

@@ -34,7 +34,7 @@ def summary(workloads: Workloads) -> dict[ObjectName, object]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(10))
-def test_the_tracker_agrees_with_the_whole_state_and_names_all_that_has_changed(seed: int) -> None:
+def test_tracker_matches_a_full_recomputation_and_reports_all_affected_workloads(seed: int) -> None:
     draw = random.Random(seed)
     tracker = WorkloadTracker(state(random_objects(draw).values()))
     before = dict(tracker.workloads)

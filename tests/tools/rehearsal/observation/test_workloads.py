@@ -26,7 +26,7 @@ def test_a_daemonset_does_not_miss_its_pod_on_a_lost_node() -> None:
     assert (workload.ready, workload.is_complete) == (2, True)
 
 
-def test_the_pods_of_a_cronjob_are_neither_judged_nor_progress() -> None:
+def test_pods_of_a_cronjob_belong_to_no_workload_and_do_not_count_as_progress() -> None:
     cron_job = document("batch/v1", "CronJob", "backup")
     job = document("batch/v1", "Job", "backup-1", metadata=owned_by(cron_job), spec={})
     objects = state([cron_job, job, pod("backup-1-a", "node-0", job)])
@@ -58,7 +58,7 @@ def test_an_endpoint_that_is_only_published_is_not_ready() -> None:
     assert [*ready_endpoints(state(objects)).values()] == [set()]
 
 
-def test_the_patience_covers_the_longest_delay_of_a_probe() -> None:
+def test_timeout_exceeds_the_longest_initial_delay_of_a_probe() -> None:
     slow = pod("slow", "node-0")
     slow["spec"]["containers"][0]["readinessProbe"] = {"initialDelaySeconds": 3600}
     assert patience_s(workloads_of(state([slow])).values()) > 3600

@@ -125,7 +125,7 @@ def test_a_hook_does_not_start_before_the_secret_of_its_own_chart(cluster: Rehea
     assert "needs the Secret shop/own" in problem.explanation.cause
 
 
-def test_hooks_expired_jobs_and_adapted_objects_pass_through_a_whole_life(
+def test_chart_with_hooks_ttl_jobs_and_a_shared_claim_upgrades_and_uninstalls(
     cluster: RehearsedCluster, chart: Chart
 ) -> None:
     hook, job = (
@@ -151,7 +151,9 @@ def test_an_upgrade_does_not_adopt_what_a_hook_has_left(cluster: RehearsedCluste
 
 
 @pytest.mark.parametrize("waits", [False, True])
-def test_a_hook_only_passes_its_own_webhook_with_wait(cluster: RehearsedCluster, chart: Chart, waits: bool) -> None:
+def test_post_install_hook_passes_the_webhook_of_its_chart_only_with_wait(
+    cluster: RehearsedCluster, chart: Chart, waits: bool
+) -> None:
     pod = manifest("Pod", "web", spec={"containers": [{"name": "web", "image": "web"}]})
     pod["metadata"]["labels"] = {"app": "web"}
     service = manifest("Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 443}]})

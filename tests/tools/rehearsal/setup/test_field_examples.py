@@ -8,6 +8,6 @@ from minik8s.tools.rehearsal.setup.field_examples import example_for
 @pytest.mark.parametrize(
     ("name", "must_appear"), [("livenessProbe", False), ("lifecycle", False), ("tolerations", True)]
 )
-def test_an_example_need_not_appear_if_charts_take_only_parts_of_its_field(name: str, must_appear: bool) -> None:
+def test_examples_for_probes_and_lifecycle_need_not_appear_in_the_rendered_chart(name: str, must_appear: bool) -> None:
     example = example_for(name, 1)
     assert example and bool(example.mark) == must_appear

@@ -17,7 +17,7 @@ from tests.tools.rehearsal.objects import document
 IN_SHOP = {"namespace": "shop"}
 
 
-def test_replicas_come_first_and_the_values_of_the_user_stay() -> None:
+def test_replicas_are_tried_first_and_values_set_by_the_user_are_not_changed() -> None:
     defaults = {("metrics", "enabled"): False, ("pdb", "create"): False, ("replicaCount",): 1, ("db", "replicas"): 1}
     defaults |= {("maxReplicas",): 2, ("idle", "replicas"): 0, ("diagnosticMode", "enabled"): False, ("tls",): False}
     groups = production_candidates(defaults, {("db", "replicas"): 1})
@@ -29,12 +29,14 @@ def test_a_dot_in_a_key_is_escaped() -> None:
 
 
 @pytest.mark.parametrize(("trials_max", "expected"), [(16, "acd"), (3, "cd"), (1, "")])
-def test_a_feature_that_fails_is_left_out_within_the_trials(trials_max: int, expected: str) -> None:
+def test_failing_value_is_dropped_and_others_are_kept_as_far_as_the_trial_limit_allows(
+    trials_max: int, expected: str
+) -> None:
     values = working_values([{(name,): True for name in "abcd"}], lambda values: ("b",) not in values, trials_max)
     assert "".join(sorted(name for (name,) in values)) == expected
 
 
-def test_replicas_change_the_availability_and_containers_do_not() -> None:
+def test_availability_settings_depend_on_replicas_and_not_on_containers() -> None:
     usual = availability_settings([deployment_document()])
     assert availability_settings([deployment_document(container={"name": "metrics"})]) == usual
     assert availability_settings([deployment_document(replicas=3)]) != usual
@@ -57,7 +59,7 @@ def test_replicas_cannot_share_the_disk_of_one_node(replicas: int, mode: str, is
     assert shares_a_disk([claim, deployment]) == is_shared
 
 
-def test_the_name_of_invented_values_only_claims_what_they_set() -> None:
+def test_description_of_generated_values_mentions_replicas_only_if_they_are_set() -> None:
     feature, replicas = {("pdb", "enabled"): True}, {("replicas",): 3}
     assert describe_values(feature) == "features on"
     assert describe_values(feature | replicas) == "features on and three replicas"

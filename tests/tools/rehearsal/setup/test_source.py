@@ -80,7 +80,7 @@ def test_the_previous_version_can_be_a_git_revision(tmp_path: Path) -> None:
         ("helmfile.yaml", {"releases": []}, "helmfile --file"),
     ],
 )
-def test_a_wrapper_is_refused_with_the_command_that_renders_it(
+def test_argo_flux_and_helmfile_sources_are_refused_with_the_command_that_renders_them(
     tmp_path: Path, name: str, content: dict, command: str
 ) -> None:
     (tmp_path / name).write_text(json.dumps(content))
@@ -159,7 +159,7 @@ def test_a_git_revision_has_its_own_local_dependency(tmp_path: Path, monkeypatch
 
 @pytest.mark.long
 @pytest.mark.parametrize("major", [3, 4])
-def test_a_chart_that_insists_on_an_object_finds_it(
+def test_helm_lookup_finds_an_existing_object_only_in_its_namespace(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, major: int
 ) -> None:
     use_helm(monkeypatch, major)

@@ -28,7 +28,9 @@ from tests.tools.rehearsal.objects import RecordingBuilder, document, nodes, pod
         ),
     ],
 )
-def test_a_gap_gets_its_real_reason(kind: str, places: list[str], step: StepKind, spec: dict, remark: str) -> None:
+def test_expected_downtime_is_a_remark_that_names_its_reason(
+    kind: str, places: list[str], step: StepKind, spec: dict, remark: str
+) -> None:
     during = web(kind, len(places), [f"{place} starting" for place in places], **spec)
     problems, remarks = judge(RecordingBuilder(web(kind, len(places), places, **spec)).step(step, during).recording)
     assert (problems, [found.kind.name for found in remarks]) == ([], [remark])

@@ -66,7 +66,7 @@ def test_accepted_findings_do_not_fail_and_those_that_are_gone_are_named() -> No
     assert "web is down. Reason: a cache" in format_report(result, command)
 
 
-def test_a_report_without_findings_names_its_events_and_ends_with_what_was_not_modelled_and_the_share() -> None:
+def test_report_without_findings_lists_tried_events_unmodelled_behavior_and_coverage() -> None:
     report = format_report(concluded(), command)
     assert "3 events in 5 runs and 0 s: no findings in these events\ntried: 2 lose, 1 reinstall" in report
     assert report.endswith("Not modelled:\n  No image runs.\n\ntried 3 of 3 events")
@@ -91,7 +91,7 @@ def test_junit_and_json_have_the_finding_and_the_events() -> None:
     assert (found["seen"], found["runs"], found["command"][-2:]) == (1, 5, ["lose", "node-0"])
 
 
-def test_all_reports_give_the_shares_and_name_what_was_skipped() -> None:
+def test_text_junit_and_json_reports_give_the_coverage_and_the_skipped_checks() -> None:
     result = concluded()
     switches = TriedShare("switches", 34, [SkippedCheck("tls", "name a certificate")])
     result.outcomes.append(EventOutcome(EventName("values", "switches"), "", 0, shares=[switches]))
@@ -140,5 +140,5 @@ WEB = {"metadata": {"name": "web", "namespace": "shop"}}
         (Diagnosis("", advice="See the reason for each node below."), ""),
     ],
 )
-def test_the_command_of_why_becomes_the_field_to_change(diagnosis: Diagnosis, change: str) -> None:
+def test_fix_command_is_described_as_the_field_to_change(diagnosis: Diagnosis, change: str) -> None:
     assert describe_change(diagnosis) == change

@@ -61,7 +61,7 @@ def test_a_drain_that_evicts_all_pods_names_what_has_allowed_it(budgets: list, c
         ([], [], True),
     ],
 )
-def test_a_majority_that_the_budget_gives_up_is_a_remark_whatever_the_pods_run(
+def test_losing_a_majority_of_pods_is_only_a_remark_if_the_disruption_budget_allows_it(
     budgets: list, arguments: list[str], is_finding: bool
 ) -> None:
     before = web("StatefulSet", 3, SPREAD) + budgets

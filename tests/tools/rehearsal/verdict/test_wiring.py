@@ -65,7 +65,9 @@ CASES = {
 
 
 @pytest.mark.parametrize(("objects", "expected"), CASES.values(), ids=CASES)
-def test_only_a_certain_fault_is_a_problem(objects: list[dict], expected: list[str]) -> None:
+def test_mismatch_between_objects_is_a_problem_only_if_nothing_else_could_resolve_it(
+    objects: list[dict], expected: list[str]
+) -> None:
     assert [
         f"{found.kind.name} {found.subject.kind}" for found in SourceWiring([WEB, *objects], []).check()
     ] == expected

@@ -24,7 +24,7 @@ def document(kind: str, name: str = "web", **fields: Any) -> Document:
     return {"kind": kind, "metadata": {"name": name, "uid": kind, "labels": {"app": "web"}}} | fields
 
 
-def test_a_name_is_changed_and_other_values_are_removed() -> None:
+def test_field_update_changes_a_generated_name_and_removes_other_values() -> None:
     assert with_field_updated([f'spec.text="{MARK}"'], f'spec.text="{MARK}"') == ['spec.text="minik8s-sweep-bcdg"']
     assert with_field_updated([MOUNTS, "spec.copies=2"], MOUNTS) == ["spec.copies=2"]
     assert with_field_updated([MOUNTS, "spec.copies=2"], "spec.copies=2") == [MOUNTS]
@@ -36,7 +36,7 @@ def test_a_feature_stays_on_while_its_reference_changes() -> None:
     assert with_field_updated(changes, TLS) == [TLS.replace("bcdz", "bcdb"), *changes[1:]]
 
 
-def test_mounts_go_before_their_volumes_and_never_lack_them() -> None:
+def test_mounts_are_updated_before_volumes_and_both_are_always_in_the_same_spec() -> None:
     changes = [VOLUMES, MOUNTS, *(f"spec.field{number}=1" for number in range(20))]
     fields = fields_to_update(changes)
     specs = [*specs_for_fields(fields, changes)]
@@ -49,7 +49,9 @@ def test_mounts_go_before_their_volumes_and_never_lack_them() -> None:
     ("change", "remaining", "marks"),
     [(MOUNTS, "", {MARK}), (MOUNTS, VOLUMES, set()), ("spec.port=30123", "", {"30123"}), ("spec.copies=2", "", set())],
 )
-def test_only_values_of_its_own_show_where_a_field_has_arrived(change: str, remaining: str, marks: set[str]) -> None:
+def test_only_distinctive_values_that_no_other_field_has_are_traced(
+    change: str, remaining: str, marks: set[str]
+) -> None:
     assert lost_marks(change, remaining) == marks
 
 
@@ -71,7 +73,7 @@ def test_an_object_must_not_keep_a_value_that_the_spec_has_lost() -> None:
     ],
     ids=["history", "task", "immutable", "hashed name", "status", "record", "other number"],
 )
-def test_some_places_may_keep_it(kept: Document) -> None:
+def test_jobs_claim_templates_statuses_and_similar_places_may_keep_an_old_value(kept: Document) -> None:
     assert not outdated_fields([kept], {MARK, "30123"}, NAMES)
 
 

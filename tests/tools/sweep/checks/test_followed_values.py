@@ -14,7 +14,9 @@ TARGET = ObjectId(("Website", "default", "web"))
     ("field", "has_arrived", "is_lost"),
     [("spec.tolerations", False, True), ("spec.tolerations", True, False), ("spec.backup.tolerations", False, False)],
 )
-def test_a_value_for_the_whole_resource_must_reach_an_object(field: str, has_arrived: bool, is_lost: bool) -> None:
+def test_top_level_value_that_reaches_no_object_is_reported_as_lost(
+    field: str, has_arrived: bool, is_lost: bool
+) -> None:
     path = tuple(field.split("."))
     value = kubernetes_value(path, {})
     changes, made = [format_addition(path, value)], [{"spec": value if has_arrived else {}}]
@@ -22,7 +24,7 @@ def test_a_value_for_the_whole_resource_must_reach_an_object(field: str, has_arr
 
 
 @pytest.mark.parametrize(("stored", "ids"), [(True, ["dropped:Website:web:spec.public"]), (False, [])])
-def test_false_must_not_return_to_its_default(stored: bool, ids: list[str]) -> None:
+def test_false_that_is_reset_to_its_default_true_is_reported(stored: bool, ids: list[str]) -> None:
     schema = {"properties": {"spec": {"properties": {"public": {"default": True}}}}}
     assert [
         lost.id for lost in reset_defaults(["spec.public=false"], {"spec": {"public": stored}}, schema, TARGET)

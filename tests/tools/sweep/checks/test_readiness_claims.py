@@ -56,7 +56,7 @@ def test_a_resource_must_not_say_that_it_works_without_a_ready_pod(status: Docum
         {},
     ],
 )
-def test_a_status_that_says_nothing_about_the_current_pods_is_true_of_a_running_unready_pod(status: Document) -> None:
+def test_unready_pod_does_not_contradict_a_status_that_makes_no_current_readiness_claim(status: Document) -> None:
     assert not untrue(status, owned_pod({"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}))
 
 
@@ -67,7 +67,7 @@ def test_pods_without_an_owner_count_unless_the_user_has_applied_them() -> None:
     assert not untrue(READY, usual=(applied,))
 
 
-def test_a_claim_must_be_bound_if_it_usually_is() -> None:
+def test_ready_status_is_untrue_if_a_usually_bound_pvc_is_pending() -> None:
     bound, pending = (document("PersistentVolumeClaim", "Website", status={"phase": p}) for p in ("Bound", "Pending"))
     expected = "untrue:Website:web:claims Ready=True: PersistentVolumeClaim web is not bound"
     assert untrue(READY, pending, usual=(bound,)) == [expected]

@@ -27,7 +27,9 @@ def conditions(*texts: str) -> dict:
         ({"phase": "Ready", "leader": "bob"}, {"phase": "Ready", "leader": "alice"}, False, False),
     ],
 )
-def test_what_counts_as_a_report(status, usual, with_same_spec, with_other_spec):
+def test_status_reports_a_failure_only_if_it_says_something_new_compared_with_undisturbed_runs(
+    status, usual, with_same_spec, with_other_spec
+):
     history = [{"phase": "Failed"}, usual]
     assert bool(_new_statements(status, usual, history, False)) == with_same_spec
     assert bool(_new_statements(status, usual, history, True)) == with_other_spec

@@ -55,7 +55,9 @@ def request(verb: str, code: int, message: str = "", at: str = "1") -> LoggedReq
         ),
     ],
 )
-def test_a_refusal_is_due_to_the_spec_if_it_is_about_its_values(change: str, reason: str, is_due: bool) -> None:
+def test_invalid_object_is_blamed_on_the_generated_spec_if_the_error_concerns_its_values(
+    change: str, reason: str, is_due: bool
+) -> None:
     (refusal,) = refused_objects([request("create", 422, f'Service "web" is invalid: {reason}')], [], NAMES)
     assert is_due_to_spec(refusal, [change], apply_changes({"spec": {}}, [change]), SCHEMA) == is_due
 
@@ -64,7 +66,9 @@ def test_a_refusal_is_due_to_the_spec_if_it_is_about_its_values(change: str, rea
     ("item", "is_due"),
     [('{"url":"a"}', True), ('{"url":"a","port":{}}', True), ('{"url":"a","port":{"number":1}}', False)],
 )
-def test_items_with_all_their_fields_excuse_no_missing_value(item: str, is_due: bool) -> None:
+def test_required_value_error_is_blamed_on_the_spec_only_if_its_list_item_is_incomplete(
+    item: str, is_due: bool
+) -> None:
     domains = {"items": {"properties": {"url": {}, "port": {"properties": {"number": {}}}}}}
     change = f"spec.domains+=[{item}]"
     schema = {"properties": {"spec": {"properties": {"domains": domains, "title": {}}}}}
@@ -161,5 +165,5 @@ def test_the_inputs_that_only_another_sample_names_are_created() -> None:
         ("spec.settings.level: expected string, got a number", 0),
     ],
 )
-def test_some_errors_are_no_rejection_of_the_spec(error: str, count: int) -> None:
+def test_go_type_errors_count_as_failures_of_the_program_and_validation_errors_do_not(error: str, count: int) -> None:
     assert len(own_failures([Rejection("the program logs", error)])) == count

@@ -33,7 +33,9 @@ NAMES = NamePatterns([["web"]])
         (DifferenceKind.CHANGED, "Website", "status.phase", True),
     ],
 )
-def test_data_immutable_fields_and_rollouts_may_stay(kind: DifferenceKind, of: str, path: str, does_harm: bool) -> None:
+def test_leftover_secrets_immutable_fields_and_rollout_status_are_harmless_differences(
+    kind: DifferenceKind, of: str, path: str, does_harm: bool
+) -> None:
     difference = Difference(kind, 0, ObjectId((of, "", "web")), path, expected="1", actual="2")
     assert does_lasting_harm(difference, ObjectId(("Website", "", "web"))) == does_harm
 

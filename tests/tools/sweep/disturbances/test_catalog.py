@@ -78,7 +78,7 @@ def test_a_program_whose_task_never_starts_has_not_finished() -> None:
     assert [with_task(each).is_finished for each in ("Succeeded", "Pending")] == [True, False]
 
 
-def test_the_pods_of_a_workload_are_derived_also_beside_those_of_the_program() -> None:
+def test_pod_of_a_workload_counts_as_derived_and_a_pod_of_the_program_does_not() -> None:
     pods = [each for each in with_task("Succeeded").usual_objects if each.kind == "Pod"]
     derived = {each.name: is_derived_object_id(each, with_task("Succeeded")) for each in pods}
     assert derived == {"web-0": True, "web": False}
@@ -94,7 +94,7 @@ def test_the_pods_of_a_workload_are_derived_also_beside_those_of_the_program() -
         ({"spec": {"image": "login", "text": "the login"}}, False),
     ],
 )
-def test_the_order_is_disturbed_for_objects_to_which_a_resource_refers(fields: Document, is_referenced: bool) -> None:
+def test_referenced_secret_is_applied_late_and_deleted_first(fields: Document, is_referenced: bool) -> None:
     manifest = [document("Website", **fields), document("Secret", "login"), document("Namespace", "login")]
     runs = replace(undisturbed(manifest=manifest), names=NamePatterns([["web", "web-0", "login"]]))
     of_order = [each for each in planned(runs) if each.endswith("/login")]
@@ -220,7 +220,7 @@ def test_rejection_reported_in_status_or_an_event_is_not_harmful(
 
 
 @pytest.mark.parametrize(("reason", "count"), [("FailedSoFar", 0), ("Odd", 1)])
-def test_a_state_through_which_undisturbed_runs_pass_reports_nothing(reason: str, count: int) -> None:
+def test_failure_condition_that_undisturbed_runs_also_pass_through_is_not_reported(reason: str, count: int) -> None:
     runs, earlier = undisturbed(), WEBSITE | {"status": condition("Served", "False", "FailedSoFar")}
     runs.runs[0].phases[0][0] = WEBSITE | {"status": condition("Served", "True")}
     runs.runs[0].changes.append(StoreChange("websites/web", json.dumps(earlier).encode(), False, 2, 0.0))
@@ -449,14 +449,14 @@ def test_only_a_deliberate_denial_of_a_namesake_is_no_failure(error: str, is_kep
     assert bool(run.outcome.failure) == is_kept
 
 
-def test_a_write_times_out_only_if_it_has_many_occurrences() -> None:
+def test_timeout_is_planned_only_for_a_write_that_is_repeated_often() -> None:
     conflict = LoggedRequest("update", "websites/status", "default", "web", code=409)
     for count in (2, 3):
         ids = planned(undisturbed(*[conflict, conflict, conflict, write("update", "websites/status")] * count))
         assert ("timed-out:update:websites/status:default/web:1" in ids) == (count == 3)
 
 
-def test_the_idle_resource_is_created_again_for_each_watched_kind_that_it_owns() -> None:
+def test_idle_recreation_is_planned_only_for_watched_kinds_that_the_resource_owns() -> None:
     ids = planned(undisturbed(LoggedRequest("watch", "statefulsets"), LoggedRequest("watch", "pods")))
     (own,) = [each for each in ids if each.startswith("idle-recreated")]
     assert own == "idle-recreated:start/watch:statefulsets:/:1" and parse_disturbance(own).distorts_watches
@@ -544,11 +544,11 @@ def test_addresses_may_be_handed_out_anew_after_the_resource_was_created_again()
     assert not relevant_differences(recreation, StateAfterStep(0, 1, []), [exchanged])
 
 
-def test_the_kind_updated_selects_only_generated_specs() -> None:
+def test_disturbance_kind_updated_expands_to_the_four_kinds_for_generated_specs() -> None:
     assert {*expand_disturbance_kinds(["updated"])} == {"created", "updated", "updated-to", "field-updated"}
 
 
-def test_a_long_name_does_not_need_the_objects_of_the_manifest_to_change() -> None:
+def test_long_name_run_does_not_report_the_objects_of_the_manifest_as_missing() -> None:
     namespace = document("Namespace", "shop")
     run = Mock(undisturbed=undisturbed(manifest=[WEBSITE, namespace]), outcome=RunOutcome(disturbed_at="1"))
     run.undisturbed.runs[0].phases[0].append(namespace)
@@ -571,7 +571,7 @@ TOO_LONG = 'Service "webxxx" is invalid: metadata.name: must be no more than 63 
         (0, "", []),
     ],
 )
-def test_a_long_name_is_only_excused_by_a_refusal_in_the_words_of_the_program(
+def test_long_name_counts_as_rejected_only_if_the_program_says_so_and_does_not_retry(
     attempts: int, report: str, kinds: list[str]
 ) -> None:
     reports = [Difference("reported", actual=report)] * bool(report)

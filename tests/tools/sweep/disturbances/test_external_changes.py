@@ -47,7 +47,7 @@ def disturbed_run() -> Any:
         (workload("A") | {"kind": "Job"}, []),
     ],
 )
-def test_only_parts_that_are_set_and_may_change_are_removed(one: Document, parts: list[str]) -> None:
+def test_only_fields_that_are_set_and_mutable_are_removed(one: Document, parts: list[str]) -> None:
     assert [*map(".".join, removable_parts(one))] == parts
 
 
@@ -64,7 +64,7 @@ def test_missing_parts_are_named_unless_a_crash_explains_them(log: list[str], te
     assert [each.actual for each in found] == texts
 
 
-def test_one_of_several_variables_stays_and_the_others_count_as_missing() -> None:
+def test_removal_keeps_the_first_env_variable_and_the_others_are_reported_as_missing() -> None:
     original = workload("A", "B")
     assert without_parts(original) == workload("A")
     assert [len(missing_parts(original, each)) for each in (workload("A"), None, original)] == [1, 1, 0]

@@ -47,7 +47,9 @@ def synced(state: str, reason: str = "") -> Document:
         (synced("False", "CreationFailed"), {}, []),
     ],
 )
-def test_a_lasting_failure_must_show_somewhere(status: Document, shown: Document, expected: list[str]) -> None:
+def test_persistent_create_failure_is_classified_by_what_status_and_log_report(
+    status: Document, shown: Document, expected: list[str]
+) -> None:
     assert judged(StateAfterStep(0, 1, [document("Website", status=status)]), **shown) == expected
 
 

@@ -26,7 +26,7 @@ def conditions(**states: str) -> Document:
         ({"phase": "Ready", "updatedReplicas": 1}, {"updatedReplicas": 0, "observedGeneration": 2}, ""),
     ],
 )
-def test_only_a_status_for_the_new_spec_without_a_reaction_claims_too_much(
+def test_status_must_not_claim_ready_for_a_new_generation_while_the_update_is_held(
     before: Document, after: Document, claim: str
 ) -> None:
     old = document("Website", metadata={"generation": 1}, status=before)

@@ -33,7 +33,7 @@ def website(phase: str) -> Document:
         ([website("Ready")], [website("Ready")], [website("Failed")], "unready:Website:web"),
     ],
 )
-def test_a_missed_effect_is_named(
+def test_change_that_an_interrupted_update_has_missed_is_reported(
     before: list[Document], complete: list[Document], interrupted: list[Document], finding: str
 ) -> None:
     references = [Update(before, complete)] * 2
@@ -46,7 +46,7 @@ def test_an_effect_of_only_the_first_update_is_not_expected() -> None:
     assert not missed_effects(references[1], references, NAMES)
 
 
-def test_a_job_that_the_references_have_caught_on_its_way_is_not_expected() -> None:
+def test_job_that_exists_only_in_the_reference_runs_is_not_reported_as_missing() -> None:
     assert not missed_effects(Update([], []), [Update([], [document("Job")])] * 2, NAMES)
 
 

@@ -49,6 +49,8 @@ def test_a_resource_whose_spec_has_its_own_name_gets_no_second_one() -> None:
         ("status.failedReplicas", "0", "1", False),
     ],
 )
-def test_only_the_usual_state_and_counts_must_stay(path: str, usual: str, actual: str, is_wrong: bool) -> None:
+def test_second_resource_must_not_change_the_ready_condition_or_ready_count_of_the_first(
+    path: str, usual: str, actual: str, is_wrong: bool
+) -> None:
     difference = Difference(DifferenceKind.CHANGED, 0, object_id(WEBSITE, NAMES), path, usual, actual)
     assert changes_overall_health(difference) == is_wrong

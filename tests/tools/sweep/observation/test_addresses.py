@@ -22,7 +22,7 @@ def harm(web: int, api: int, *earlier: Document) -> str:
     return describe_effect(differences) if any(map(is_harmful, differences)) else ""
 
 
-def test_another_order_of_the_allocation_does_no_harm() -> None:
+def test_another_ip_address_from_the_start_is_harmless() -> None:
     assert not harm(2, 1, service("web", 2))
 
 
@@ -30,7 +30,7 @@ def test_an_address_that_goes_to_another_object_is_lost() -> None:
     assert harm(2, 1, service("web", 1)) == "Service web loses its address 192.0.2.1 to another one"
 
 
-def test_neither_a_deleted_namesake_nor_a_later_step_shows_a_loss() -> None:
+def test_ip_address_of_a_deleted_namesake_or_from_a_later_step_does_not_count_as_lost() -> None:
     assert not harm(2, 1, service("web", 1, "deleted"))
     assert not harm(2, 1, service("web", 2), service("web", 1))
 

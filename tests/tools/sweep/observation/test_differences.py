@@ -87,7 +87,7 @@ def test_becoming_ready_does_no_harm() -> None:
 
 
 @pytest.mark.parametrize("condition", ["ComponentRedisReady", "NodesHealthy", "NotebookReady", "ComponentsCreated"])
-def test_a_part_that_gets_further_than_in_the_undisturbed_runs_does_no_harm(condition: str) -> None:
+def test_additional_true_condition_is_harmless_and_a_missing_one_is_harmful(condition: str) -> None:
     path = f"status.conditions[{condition}].status"
     assert not is_harmful(changed(path, "", '"True"'))
     assert is_harmful(changed(path, '"True"', ""))

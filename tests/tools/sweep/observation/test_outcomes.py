@@ -135,7 +135,7 @@ def test_an_unchanged_object_of_the_base_state_is_compared_as_it_was() -> None:
     assert said(Baseline([run(changed(key="old"))] * 2), run()) == []
 
 
-def test_the_status_of_a_resource_that_only_then_becomes_ready_does_no_harm() -> None:
+def test_status_differences_are_harmless_if_a_usually_unavailable_resource_becomes_available() -> None:
     def website(available: str, replicas: int) -> RunOutcome:
         status = {"conditions": [{"type": "Available", "status": available}], "availableReplicas": replicas}
         return run(thing("a", "Website") | {"status": status})
@@ -146,7 +146,7 @@ def test_the_status_of_a_resource_that_only_then_becomes_ready_does_no_harm() ->
     assert Exemptions().is_failure(baseline.differences(website("False", 2)))
 
 
-def test_neither_an_unknown_readiness_nor_another_condition_hides_a_loss() -> None:
+def test_failed_phase_or_lost_availability_is_a_failure_whatever_the_ready_condition_says() -> None:
     def website(phase: str, **conditions: str) -> RunOutcome:
         status = {"phase": phase, "conditions": [{"type": key, "status": value} for key, value in conditions.items()]}
         return run(thing("a", "Website") | {"status": status})
@@ -165,7 +165,7 @@ def test_the_state_after_a_deletion_that_is_always_stuck_is_not_compared() -> No
     assert said(baseline, RunOutcome([[], [stuck]], ["apply"])) == [("missing", "ConfigMap a", "", "0")]
 
 
-def test_an_object_that_belongs_to_garbage_is_not_counted_as_created_again() -> None:
+def test_dependent_of_a_deleted_owner_is_not_counted_as_recreated() -> None:
     def created(kind: str, uid: str, owner: str = "") -> StoreChange:
         metadata = {"name": "a", "uid": uid, "ownerReferences": [{"uid": owner}] if owner else []}
         return StoreChange(kind, json.dumps({"kind": kind, "metadata": metadata}).encode(), True, 1, 0.0)

@@ -45,7 +45,7 @@ def test_field_path_reported_for_a_write_loop_works_as_an_ignore_pattern() -> No
     assert [each.revision for each in objects.new_changes()] == [0, 6]
 
 
-def test_a_list_that_grows_by_equal_items_reaches_no_new_state() -> None:
+def test_state_fingerprint_ignores_further_duplicates_in_a_list() -> None:
     def state(*names: str) -> tuple[str, int]:
         document = {"kind": "Website", "metadata": {}, "status": {"pools": [{"name": each} for each in names]}}
         return state_fingerprint(StoreChange("websites/shop", json.dumps(document).encode(), False, 1, 0.0))

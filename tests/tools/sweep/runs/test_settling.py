@@ -135,7 +135,7 @@ def test_a_loop_that_a_busy_machine_slows_down_is_detected_in_real_time() -> Non
     assert (decision, end_s) == (WaitDecision.ENDLESS, 60)
 
 
-def test_only_a_pause_that_ends_with_a_change_counts_as_one_of_the_program() -> None:
+def test_longest_pause_counts_only_pauses_that_end_with_a_change() -> None:
     settling = SettleDetector(TIMEOUTS, ActivityTracker(TIMEOUTS), 0.0)
     for now_s, observed in ((1.0, change(1.0)), (11.0, change(11.0)), (60.0, {})):
         settling.decide(ActivitySample(now_s, 0.0, **observed))
@@ -159,7 +159,9 @@ def test_the_time_in_which_requests_are_refused_does_not_make_a_run_endless() ->
 
 
 @pytest.mark.parametrize(("pause_s", "wait_s"), [(0, 20), (30, 60), (60, 90)])
-def test_the_waits_after_a_vain_one_are_longer_than_a_pause_of_the_same_run(pause_s: float, wait_s: float) -> None:
+def test_recovery_timeout_after_an_unsuccessful_wait_is_twice_the_longest_pause_within_limits(
+    pause_s: float, wait_s: float
+) -> None:
     assert RunTimeouts(recover_s=90, recover_again_s=20).after_vain_wait(pause_s).recover_s == wait_s
 
 

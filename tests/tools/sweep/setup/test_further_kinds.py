@@ -22,7 +22,7 @@ from tests.tools.install.manifests import resource, write_manifests
 
 
 @pytest.mark.long
-def test_a_secret_a_second_kind_and_a_harmless_kind_of_another_project_are_added(
+def test_sample_gets_its_secret_a_second_kind_and_a_crd_of_another_project(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if reason := why_no_sandbox():
@@ -86,7 +86,9 @@ def test_a_sample_of_a_kind_that_the_operator_does_not_watch_is_left_out() -> No
         ("it has printed nothing", ["Certificate", "Issuer", "ServiceMonitor"]),
     ],
 )
-def test_the_group_that_the_operator_has_used_or_named_last_is_blamed(evidence: str, expected: list[str]) -> None:
+def test_failure_is_blamed_on_the_api_group_that_the_operator_mentioned_last(
+    evidence: str, expected: list[str]
+) -> None:
     groups = {"Certificate": "certs.example", "Issuer": "certs.example", "ServiceMonitor": "metrics.example"}
     definitions = [schemaless_definition(group, kind, f"{kind.lower()}s", ["v1"]) for kind, group in groups.items()]
     assert [each["spec"]["names"]["kind"] for each in blamed_definitions(definitions, evidence)] == expected

@@ -32,5 +32,5 @@ def request(verb: str, resource: str, namespace: str = "", name: str = "", code:
         ([request("watch", "sites")], ""),
     ],
 )
-def test_the_requests_tell_what_a_program_waits_for(requests: list[LoggedRequest], expected: str) -> None:
+def test_idle_program_is_explained_from_its_api_requests(requests: list[LoggedRequest], expected: str) -> None:
     assert awaited_by_program(requests, [SAMPLE], "default") == expected

@@ -184,13 +184,13 @@ def test_the_mounts_in_a_list_of_config_maps_name_objects_that_the_run_creates()
     assert created == [("ConfigMap", names[0]), ("ConfigMap", names[1])]
 
 
-def test_a_feature_gets_its_host_and_is_also_tried_without_it() -> None:
+def test_ingress_block_is_generated_with_a_host_and_also_with_only_its_switch() -> None:
     generated = [each["ingress"] for each in specs({}, ingress=block(enabled=SWITCH, host=TEXT, annotations=STRINGS))]
     assert all(each["host"].endswith(".invalid") for each in generated if "annotations" in each)
     assert {"enabled": True} in generated
 
 
-def test_both_items_get_their_strings_if_the_schema_requires_nothing() -> None:
+def test_two_generated_list_items_get_distinct_strings_in_optional_fields() -> None:
     users = specs({}, users={"type": "array", "items": block(name=TEXT, password=TEXT)})[0]["users"]
     assert len({each[name] for each in users for name in ("name", "password")}) == 4
 

@@ -80,7 +80,7 @@ def test_several_changes_are_separated_outside_of_their_values() -> None:
         split_changes("spec.a=1 spec.b=2")
 
 
-def test_a_change_depends_on_those_of_the_blocks_in_which_it_lies() -> None:
+def test_change_of_a_nested_field_requires_the_change_that_adds_its_parent() -> None:
     block, within, other = changes = ['spec.a+={"enabled":true}', "spec.a.b=1", "spec.ab=1"]
     assert with_prerequisites([within], changes) == [block, within]
     assert without_changes(changes, [block]) == [other]

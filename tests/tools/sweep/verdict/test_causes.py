@@ -50,7 +50,9 @@ def test_the_place_of_a_crash_and_a_stuck_pod_follow_the_first_sentence() -> Non
 
 
 @pytest.mark.parametrize(("kind", "traces"), [(unknown_fields.CHECK, [PANIC]), (DifferenceKind.DANGLING, [])])
-def test_what_follows_a_wrong_field_is_not_its_cause(kind: str, traces: list[StackTrace]) -> None:
+def test_finding_about_a_wrong_field_lists_no_later_crash_or_pod_problem_as_its_cause(
+    kind: str, traces: list[StackTrace]
+) -> None:
     outcome = run(diagnoses={0: ["Pod web waits"]}, stack_traces=traces)
     found = Finding(None, [Difference(kind, path="spec.host")], [], 1, 1, outcome=outcome)
     explain_finding(found, [])

@@ -37,11 +37,11 @@ def test_an_object_with_the_name_of_a_deleted_resource_must_not_stay() -> None:
     [document("Role", "websites"), document("Secret"), document("Role", owner="Website")],
     ids=["shared", "data", "not collected yet"],
 )
-def test_other_objects_may_stay(made: Document) -> None:
+def test_shared_objects_secrets_and_owned_objects_may_remain_after_deletion(made: Document) -> None:
     assert not mistakes(made, is_left=True)
 
 
-def test_no_word_in_the_spec_hides_an_object_that_stays() -> None:
+def test_leftover_object_is_reported_although_the_spec_contains_the_word_keep() -> None:
     assert mistakes(document("Role"), is_left=True, resource=WEBSITE | {"spec": {"image": "housekeeping:1"}})
 
 

@@ -50,7 +50,7 @@ REFUSED = Difference("refused", code=422)
         ("updated", REFUSED, RunOutcome(spec_changes=["spec.a=1"], spec_updates=1), None),
     ],
 )
-def test_only_what_no_intent_explains_is_a_proof(
+def test_difference_is_doubted_if_it_may_be_intended_or_a_restart_fixes_it(
     kind: str, difference: Difference, run: RunOutcome, doubt: Doubt | None
 ) -> None:
     assert doubt_about(Disturbance(kind) if kind else None, [difference], run) is doubt
@@ -68,7 +68,9 @@ def test_only_what_no_intent_explains_is_a_proof(
         (FailurePolicy(kinds=["requests"]), "lost", Doubt.SLOW_RETRY, False),
     ],
 )
-def test_flags_decide_what_fails(policy: FailurePolicy, kind: str, doubt: Doubt | None, fails: bool) -> None:
+def test_doubtful_finding_fails_the_sweep_only_if_strict_or_its_kind_is_named(
+    policy: FailurePolicy, kind: str, doubt: Doubt | None, fails: bool
+) -> None:
     assert policy.fails_on(Disturbance(kind), doubt) is fails
 
 
@@ -76,7 +78,7 @@ def slow_to_retry(disturbance: Disturbance | None, timeouts: RunTimeouts) -> Run
     return replace(outcome("Failed"), is_mended_by_restart=bool(timeouts.restart_s)) if disturbance else outcome()
 
 
-def test_a_program_that_is_slow_to_retry_has_one_question_in_each_report() -> None:
+def test_slow_retry_is_reported_as_one_question_and_as_a_finding_if_strict() -> None:
     result = swept(slow_to_retry)
     assert (result.findings, [question.id for question in result.questions], result.is_complete) == (
         [],
@@ -89,12 +91,12 @@ def test_a_program_that_is_slow_to_retry_has_one_question_in_each_report() -> No
     assert [found.id for found in swept(slow_to_retry, is_strict=True).findings] == [STUCK_PHASE]
 
 
-def test_a_question_does_not_hide_a_finding_with_the_same_effect() -> None:
+def test_certain_finding_replaces_a_question_with_the_same_effect() -> None:
     result = swept(lambda one, timeouts: outcome("Failed") if one == LOST else slow_to_retry(one, timeouts))
     assert ([found.disturbance for found in result.findings], result.questions) == ([LOST], [])
 
 
-def test_what_an_undisturbed_run_of_the_same_age_has_too_is_no_problem() -> None:
+def test_difference_that_an_equally_long_undisturbed_run_also_has_is_no_problem() -> None:
     def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
         return outcome("Idle" if disturbance == SLOW or timeouts.recover_s >= 90 else "Running")
 
@@ -115,7 +117,7 @@ def test_nothing_is_confirmed_without_the_undisturbed_run_of_the_same_age() -> N
 
 
 @pytest.mark.parametrize("settings", [{}, {"budget_s": 600, "hurried_wait_s": 0}])
-def test_an_undisturbed_deletion_that_a_restart_completes_is_a_question(settings: Any) -> None:
+def test_stuck_deletion_that_a_restart_completes_is_a_question_and_no_finding(settings: Any) -> None:
     def program(_: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
         return replace(stuck(), is_mended_by_restart=timeouts.recover_s == 90)
 

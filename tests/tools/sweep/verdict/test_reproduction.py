@@ -113,7 +113,7 @@ def test_probability_of_a_chance_result_is_calculated() -> None:
 
 
 @pytest.mark.parametrize("kind", ["forbidden", "reassigned", "revived"])
-def test_harm_that_the_record_of_one_run_proves_needs_no_repetition(kind: str) -> None:
+def test_forbidden_reassigned_and_revived_findings_are_confirmed_without_repetition(kind: str) -> None:
     tried, outcome = trials(*["Running"] * 5), run()
     outcome.forbidden = [Difference(kind, 0, ObjectId(("services", "", "")), "patch")]
     tried.add_first_run(SLOW, outcome)
@@ -146,7 +146,7 @@ def test_a_crash_in_the_programs_own_code_needs_no_repetition(place: str, count:
     assert len(tried.confirmed_causes) == count
 
 
-def test_in_a_hurry_one_round_of_repetitions_confirms_a_new_effect() -> None:
+def test_two_repetitions_confirm_a_new_effect_when_time_is_short() -> None:
     tried = trials(*["Running"] * 5)
     tried.add_first_run(SLOW, run("Pending"))
     ((trial, count),) = tried.next_repetitions(is_hurried=True)

@@ -107,7 +107,7 @@ def test_a_new_effect_is_repeated_before_one_from_which_the_program_has_recovere
     assert next(runs.start_attempts(0)) is new
 
 
-def test_with_a_budget_generated_specs_wait_for_the_lost_responses() -> None:
+def test_with_a_budget_lost_responses_run_before_generated_specs() -> None:
     runs, spec = RunSchedule(3, 1, 90, has_budget=True), parse_disturbance("updated:Website:default/web:spec.copies=1")
     runs.queue_attempts([PlannedRun(spec, spec_rank=0), PlannedRun(LOST), PlannedRun(LOST)])
     assert [run.disturbance for run in runs.start_attempts(0)] == [LOST, LOST, spec]

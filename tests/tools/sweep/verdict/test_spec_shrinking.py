@@ -52,7 +52,7 @@ def test_a_spec_without_a_problem_needs_one_run() -> None:
     assert shrink(lambda fields: None) == ([], 1)
 
 
-def test_a_leftover_that_names_its_field_needs_one_run_with_it_and_one_without() -> None:
+def test_leftover_that_names_its_field_is_shrunk_in_three_runs() -> None:
     assert shrink(lambda fields: leftover("m") if "m" in fields else None) == ([("updated", "m")], 3)
 
 
@@ -65,7 +65,7 @@ def test_problems_that_hide_each_other_are_all_found() -> None:
     assert runs <= len(CHANGES)
 
 
-def test_an_obstacle_of_all_specs_does_not_lead_to_a_run_for_each_field() -> None:
+def test_problem_that_all_specs_have_does_not_lead_to_a_run_for_each_field() -> None:
     suspicions, runs = shrink(lambda fields: "no license")
     assert (suspicions, runs < 30) == ([], True)
 
@@ -99,7 +99,7 @@ def follow_refusal(shrinker: SpecShrinker, changes: list[str]) -> list[list[str]
     return [split_changes(each.change) for each in steps.further]
 
 
-def test_a_spec_with_a_known_obstacle_only_loses_its_cause() -> None:
+def test_spec_with_a_known_refused_field_is_retried_without_only_that_field() -> None:
     shrinker = SpecShrinker(Baseline([RunOutcome([[], []])]), [])
     follow_refusal(shrinker, CHANGES[:1])
     assert follow_refusal(shrinker, CHANGES) == [CHANGES[1:]]

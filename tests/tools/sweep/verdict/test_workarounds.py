@@ -69,7 +69,9 @@ def with_completed_server() -> RunOutcome:
     ],
     ids=["loop", "write", "needed read", "optional read", "informer", "kind", "server"],
 )
-def test_an_obstacle_hides_no_other_bug(hindered: Callable[[], RunOutcome], ids: list[str], how: str) -> None:
+def test_sweep_works_around_a_problem_of_undisturbed_runs_and_finds_the_next_bug(
+    hindered: Callable[[], RunOutcome], ids: list[str], how: str
+) -> None:
     result = swept_after(hindered())
     assert ([each.id for each in result.findings], result.is_complete) == ([*ids, STUCK_PHASE], True)
     assert f"the sweep went on\n  {how}\n" in format_report(result)

@@ -84,7 +84,9 @@ def test_program_and_its_commands_reach_only_their_own_files(tmp_path: Path) -> 
     ("version", "call"),
     [(1, "os.truncate(file, 0)"), (1, "os.open(file, os.O_TRUNC)"), (5, "os.kill(1, 0)"), (0, "os.kill(-1, 0)")],
 )
-def test_filter_closes_what_an_older_landlock_leaves_open(tmp_path: Path, version: int, call: str) -> None:
+def test_seccomp_filter_denies_truncate_and_kill_with_an_older_landlock(
+    tmp_path: Path, version: int, call: str
+) -> None:
     (tmp_path / "file").write_text("mine")
     record = {"env": {}, "cwd": str(tmp_path), "is_confined": False, "uid": 0, "gid": 0, "groups": []}
     record["filter"] = system_calls.build_filter(os.uname().machine, version).hex()

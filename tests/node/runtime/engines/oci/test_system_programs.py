@@ -17,7 +17,7 @@ def test_directory_with_a_hidden_path_is_replaced_by_its_other_public_entries(tm
 
 
 @pytest.mark.parametrize("is_home", [True, False], ids=["a home", "a cluster's data"])
-def test_private_directory_among_the_systems_is_left_out(
+def test_home_or_cluster_data_under_usr_share_is_not_mounted(
     is_home: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     place = next(path for path in Path("/usr/share").iterdir() if path.is_dir() and not path.is_symlink())

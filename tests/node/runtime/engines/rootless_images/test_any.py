@@ -56,7 +56,7 @@ def test_pod_imports_packages_but_cannot_change_them_or_reach_the_machine(tmp_pa
         asyncio.run(main())
 
 
-def test_only_user_of_a_node_gets_the_number_of_run_as_user(tmp_path: Path) -> None:
+def test_run_as_user_is_applied_with_a_warning_if_the_node_has_only_one_uid(tmp_path: Path) -> None:
     async def main() -> None:
         async with running_runtime(tmp_path, prefix=("unshare", "--user", "--map-root-user")) as runtime:
             pod = runtime.sandbox_config("web")
