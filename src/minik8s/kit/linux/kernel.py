@@ -8,10 +8,8 @@ import ctypes
 import errno
 import os
 import re
-import tempfile
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future
 from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
@@ -157,6 +155,8 @@ def is_mounted(path: Path) -> bool:
 
 def call_in_new_thread(function: Callable[[], T]) -> T:
     """Calls `function` in a new thread and waits for its result. The thread ends with the call."""
+    from concurrent.futures import Future  # The first process of each pod imports this module, and does not need it.
+
     future: Future[T] = Future()
 
     def run() -> None:
@@ -189,6 +189,8 @@ def unescape_mount_path(text: bytes) -> bytes:
 
 def may_mount() -> bool:
     """Returns whether this process can mount file systems. Root within a container often cannot."""
+    import tempfile  # The first process of each pod imports this module, and does not need it.
+
     with tempfile.TemporaryDirectory(prefix="minik8s-") as directory:
         try:
             mount("tmpfs", Path(directory), "tmpfs")

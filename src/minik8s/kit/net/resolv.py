@@ -1,9 +1,9 @@
 """Parses the DNS client configuration in resolv.conf. Pure."""
 
-import msgspec
+from typing import NamedTuple
 
 
-class ResolvConf(msgspec.Struct, frozen=True):
+class ResolvConf(NamedTuple):
     """The settings in resolv.conf. As in glibc, the last `search` and `options` lines apply."""
 
     nameservers: tuple[str, ...] = ()

@@ -4,12 +4,17 @@
 has mapped the IDs. It may only import the standard library.
 """
 
+from __future__ import annotations
+
 import ctypes
 import os
-import subprocess
 import sys
-from collections.abc import Sequence
-from typing import Any
+
+TYPE_CHECKING = False  # Each pod starts by this script, and these imports would double its time.
+if TYPE_CHECKING:
+    import subprocess
+    from collections.abc import Sequence
+    from typing import Any
 
 _CLONE_NEWUSER = 0x10000000
 _PR_SET_DUMPABLE = 4
@@ -21,8 +26,10 @@ def run(command: Sequence[str]) -> int:
         return process.wait()
 
 
-def start(command: Sequence[str], *, descriptors: Sequence[int] = (), **options: Any) -> "subprocess.Popen[bytes]":
+def start(command: Sequence[str], *, descriptors: Sequence[int] = (), **options: Any) -> subprocess.Popen[bytes]:
     """Starts the command with the options of Popen. It inherits `descriptors`. Raises OSError."""
+    import subprocess
+
     from minik8s.kit.rootless import id_mappings
 
     # The child reports on one pipe that it has its namespace, and learns from the other that its IDs are mapped.

@@ -6,12 +6,14 @@ broker starts it, outside of the namespaces, and it ends with the broker.
 
 import ipaddress
 import signal
-import subprocess
-import tempfile
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from minik8s.kit.linux import kernel
+
+if TYPE_CHECKING:
+    import subprocess
 
 LINK = "tap0"
 DEVICE = Path("/dev/net/tun")
@@ -69,6 +71,10 @@ class UserspaceNetwork:
 
     def start(self, name: str, pid: int, network: str) -> None:
         """Starts a program, and stops the previous one. Raises OSError."""
+        # Each pod has a socket broker, too, which starts no program.
+        import subprocess
+        import tempfile
+
         self.stop()
         self._name = name
         self._output = tempfile.TemporaryFile()  # noqa: SIM115 - it is read when the program has ended
