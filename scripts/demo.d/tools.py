@@ -45,7 +45,8 @@ class Cluster:
 
     def minik8s(self, command: str, *args: str, check: bool = True, capture: bool = True) -> str:
         line = [str(Path(sys.executable).with_name("minik8s")), command, "--name", self.name]
-        return _run([*line, "--data-dir", str(self.data_directory), *args], check=check, capture=capture)
+        line += ["--data-dir", str(self.data_directory), *args]
+        return _run(line, check=check, capture=capture, environment=self._environment)
 
     def kubectl(self, *args: str, check: bool = True, timeout_s: float = 90) -> str:
         line = [*self._kubectl, "--kubeconfig", str(self.kubeconfig), *args]

@@ -1,6 +1,7 @@
 """What the manual promises: the demonstration, and the figures that pages repeat."""
 
 import ast
+import os
 import re
 import subprocess
 import sys
@@ -52,6 +53,7 @@ def test_readme_figures_are_on_the_performance_page() -> None:
 @pytest.mark.parametrize("flag", ["--kills=1", "--partition"])
 def test_demo_passes_all_its_checks(flag: str) -> None:
     line = [sys.executable, str(ROOT / "scripts/demo.d/demo.py"), flag]
-    done = subprocess.run(line, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=600)
+    shell = os.environ | {"MINIK8S_ENGINE": "fake"}  # The demo sets the variables of its cluster itself.
+    done = subprocess.run(line, env=shell, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=600)
     assert done.returncode == 0, done.stdout
     assert done.stdout.rstrip().endswith("Every proof held.")
