@@ -158,6 +158,18 @@ def test_image_any_takes_volumes_at_missing_paths_among_the_systems_files(user: 
 
 
 @with_oci
+def test_pod_that_cleans_the_temporary_files_of_its_node_leaves_those_of_the_user(user: Newcomer) -> None:
+    with tempfile.TemporaryDirectory(prefix="m8s-", dir="/tmp") as name:
+        draft = Path(name, "draft")
+        draft.touch()
+        os.chown(name, user.home.stat().st_uid, -1)
+        volumes = [{"name": "scratch", "hostPath": {"path": "/tmp"}}]
+        script = f"rm -f /node/{draft.relative_to('/tmp')}"
+        user.run_pod("cleaner", script, volume_paths=("/node",), volumes=volumes)
+        assert draft.exists()
+
+
+@with_oci
 def test_pause_process_runs_without_capabilities_also_if_the_user_has_one_id(user: Newcomer) -> None:
     lines = user.run_pod("shared", "grep -E '^(Name|CapPrm)' /proc/1/status", shareProcessNamespace=True)
     assert lines == ["Name:\tpause", f"CapPrm:\t{0:016}"]

@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import socket
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -118,6 +119,27 @@ def test_arguments_go_to_the_entry_point_although_this_machine_has_such_a_progra
 def test_any_has_no_program_from_other_directories_in_the_path_of_up(own: Cluster) -> None:
     line = ["--image=any", "--image-pull-policy=Never", "--command", "--", "sh", "-c"]
     assert output_of_pod(own, "own", *line, "command -v own-program || echo absent") == "absent\n"
+
+
+@pytest.mark.parametrize("own", ["one id"], indirect=True)
+def test_command_that_only_the_machine_has_fails_in_an_image(own: Cluster) -> None:
+    output_of_pod(own, "lacking", "--image=web:1", "--command", "--", "python3", "-c", "pass")
+    ended = own.get("pod", "lacking")["status"]["containerStatuses"][0]["state"]["terminated"]
+    assert 'exec: "python3": executable file not found' in ended.get("message", "")
+
+
+@pytest.mark.parametrize("own", ["one id"], indirect=True)
+def test_shell_of_an_image_has_neither_the_files_nor_the_programs_nor_the_localhost_of_the_user(own: Cluster) -> None:
+    draft = own.data_directory / "draft"
+    draft.write_text("mine")
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        script = f"""exec 2>/dev/null
+        rm -f {draft}
+        own-program
+        busybox nc 127.0.0.1 {server.getsockname()[1]} -e echo && echo connected
+        echo done"""
+        output = output_of_pod(own, "apart", "--image=web:1", "--command", "--", "sh", "-c", script)
+    assert (output.split(), draft.exists()) == (["done"], True)
 
 
 @pytest.mark.parametrize("own", ["root", "many ids"], indirect=True)

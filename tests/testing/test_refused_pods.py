@@ -10,10 +10,18 @@ pytestmark = pytest.mark.long
 # The limit is that of the new user namespace, so it holds for these processes alone.
 FORBIDDING = 'echo 0 >/proc/sys/user/max_user_namespaces && exec "$@"'
 TEST = """
+import json
 import pytest
 from minik8s.testing import Cluster
 
 with Cluster(stores=1, apiservers=1, nodes=1, extra_config={"runtime.allow-unconfined-pods": "true"}) as cluster:
+    container = {"name": "c", "image": "any", "command": ["sleep", "1000"]}
+    container["volumeMounts"] = [{"name": "v", "mountPath": "/data"}]
+    spec = {"containers": [container], "volumes": [{"name": "v", "emptyDir": {}}]}
+    cluster.kubectl("run", "volume", "--image=any", "--overrides", json.dumps({"spec": spec}))
+    with pytest.raises(AssertionError, match='cannot mount the volume at "/data"'):
+        cluster.wait("pod/volume", "Ready", timeout="1h")
+
     cluster.kubectl("create", "deployment", "web", "--image=localhost:1/web")
     cluster.kubectl("run", "plain", "--image=any", "--", "sleep", "1000")
     cluster.wait("pod/plain", "Ready", timeout="1h")

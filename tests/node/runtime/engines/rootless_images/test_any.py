@@ -39,7 +39,7 @@ def test_pod_imports_packages_but_cannot_change_them_or_reach_the_machine(tmp_pa
     mount -o remount,bind,rw {library} && echo remounted
     rm {packages}/installed.py && echo deleted
     chmod u+r /dev/null || chmod u+r /dev/stdin && echo changed a device
-    python3 -c 'import socket; socket.create_connection({server.getsockname()})' && echo connected
+    python3 -c "import socket; socket.create_connection({server.getsockname()})" && echo connected
     echo own >/tmp/own && cat /tmp/own"""
 
     async def main() -> None:
