@@ -38,7 +38,7 @@ def readme_examples(_: System) -> str:
     finally:
         run(f"cp -r ~{USER}/.local/share/minik8s/*/logs {SHARE}/logs-readme", check=False)
         _type("minik8s down --delete")
-    return "with the engine oci, a pod answers, and a watch survives a failover"
+    return "a pod answers, and a watch survives a failover"
 
 
 def pytest_example(_: System) -> str:

@@ -6,8 +6,10 @@ import pytest
 
 from minik8s.kit.linux import kernel
 from minik8s.kit.rootless import run_as_namespace_root
+from tests.helpers.namespaces import needs_user_namespaces
 
 
+@needs_user_namespaces
 @pytest.mark.skipif(os.getuid() == 0, reason="root has all ids")
 def test_commands_run_as_root_of_the_namespace() -> None:
     assert run_as_namespace_root.run(["sh", "-c", 'test "$(id -u)" = 0']) == 0

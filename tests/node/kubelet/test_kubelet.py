@@ -7,6 +7,7 @@ import pytest
 
 from minik8s.api.core_v1 import CONFIGMAPS, EVENTS, PERSISTENTVOLUMECLAIMS, PODS, SECRETS, Pod
 from minik8s.node.kubelet.pods.launcher import PodLauncher
+from tests.helpers.namespaces import needs_user_namespaces
 from tests.helpers.waiting import until
 from tests.node.kubelet.world import World, container_state, event_reasons, in_phase, is_gone, is_ready, run, world
 from tests.node.runtime.process import running_runtime
@@ -47,6 +48,7 @@ def test_pod_runs_with_its_address_and_terminates_gracefully(tmp_path):
     run(tmp_path, scenario)
 
 
+@needs_user_namespaces
 @pytest.mark.parametrize(
     ("policy", "script", "phase", "reason", "code"),
     [
@@ -129,6 +131,7 @@ def test_container_that_cannot_start_reports_the_reason(node, container, reason,
     node.run(scenario)
 
 
+@needs_user_namespaces
 def test_configmaps_and_secrets_become_files_and_variables(node):
     async def scenario(w: World):
         secret = {"metadata": {"name": "database"}, "stringData": {"PASSWORD": "p4zz"}}
@@ -152,6 +155,7 @@ def test_configmaps_and_secrets_become_files_and_variables(node):
     node.run(scenario)
 
 
+@needs_user_namespaces
 def test_volume_is_set_up_only_when_a_container_mounts_it(node):
     async def scenario(w: World):
         volumes = [
@@ -265,6 +269,7 @@ sleep 1000 & wait
     asyncio.run(main())
 
 
+@needs_user_namespaces
 def test_restarted_kubelet_keeps_the_volumes_of_running_pods_up_to_date(tmp_path):
     async def main() -> None:
         async with world(tmp_path) as w:

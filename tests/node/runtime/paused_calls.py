@@ -18,7 +18,7 @@ class PausingEngine(ProcessEngine):
     """Pauses while a sandbox or a container starts, until `may_go_on`; with an `error` the sandbox fails then."""
 
     def __init__(self, root: Path) -> None:
-        super().__init__(RuntimeStateStore(root), EngineOptions(), SystemClock())
+        super().__init__(RuntimeStateStore(root), EngineOptions(allows_unconfined=True), SystemClock())
         self.has_begun, self.may_go_on = asyncio.Event(), asyncio.Event()
         self.error: Exception | None = None
         self.programs: list[Any] = []

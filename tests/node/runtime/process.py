@@ -171,7 +171,8 @@ async def running_runtime(home: Path, *flags: str, **who) -> AsyncIterator[Runti
 async def runtime_in_process(home: Path, options: EngineOptions | None = None) -> AsyncIterator[Runtime]:
     """The same runtime as a task, for tests that do not kill it: a new interpreter takes longer than most of them."""
     runtime = Runtime(home, POD_CIDR)
-    config = Config(listen=runtime.socket, root=home / "root", options=options or EngineOptions(), stop_grace_s=1)
+    options = options or EngineOptions(allows_unconfined=True)  # as scripts/test allows it for other runtimes
+    config = Config(listen=runtime.socket, root=home / "root", options=options, stop_grace_s=1)
     server = RuntimeServer(config, clock=SystemClock(), rng=random.Random())
     serving = asyncio.create_task(server.run())
     try:

@@ -17,6 +17,7 @@ from minik8s.node.runtime.engines.rootless_images.shared_processes import stop_p
 from minik8s.node.runtime.errors import CriCallError, operation_failed
 from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
+from tests.helpers.namespaces import needs_user_namespaces
 from tests.helpers.waiting import until
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
 from tests.node.runtime.paused_calls import Caller, PausingEngine
@@ -117,6 +118,7 @@ def test_pod_that_cannot_be_stopped_reports_the_error(tmp_path, monkeypatch):
     asyncio.run(main())
 
 
+@needs_user_namespaces
 def test_container_cannot_start_in_a_stopped_sandbox(tmp_path):
     async def main() -> None:
         engine = ProcessEngine(RuntimeStateStore(tmp_path), EngineOptions(image_dir=tmp_path / "images"), SystemClock())

@@ -7,6 +7,7 @@ import pytest
 
 from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.wire.cri import api_pb2 as cri
+from tests.helpers.namespaces import needs_user_namespaces
 from tests.helpers.waiting import until
 from tests.node.runtime.process import OWN_PROCESSES, runtime_in_process
 
@@ -20,7 +21,9 @@ def limited(limit_mib: int) -> cri.LinuxContainerConfig:
     return cri.LinuxContainerConfig(resources=resources, security_context={"namespace_options": OWN_PROCESSES})
 
 
-@pytest.mark.parametrize("has_namespaces", [True, False], ids=["namespaces", "confined"])
+@pytest.mark.parametrize(
+    "has_namespaces", [pytest.param(True, marks=needs_user_namespaces), False], ids=["namespaces", "confined"]
+)
 def test_only_a_container_above_its_current_limit_is_oom_killed(tmp_path: Path, has_namespaces: bool) -> None:
     options = EngineOptions(mount_namespaces=has_namespaces, allows_unconfined=True)
 

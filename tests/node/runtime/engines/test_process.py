@@ -11,10 +11,12 @@ from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.limits import ImageLimits
 from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
+from tests.helpers.namespaces import needs_user_namespaces
 from tests.node.runtime.images.serving import fake_registry
 from tests.node.runtime.images.tars import entry, image, tar
 
 
+@needs_user_namespaces
 def test_image_pull_enforces_the_configured_layer_size_limit(tmp_path):
     async def scenario() -> None:
         async with asyncio.timeout(120), fake_registry() as registry:
