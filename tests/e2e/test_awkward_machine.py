@@ -80,10 +80,8 @@ def test_rehearsal_of_the_tutorial_finds_the_blocked_drain(machine: AwkwardMachi
     assert "ID: upgrade-nodes:blocked:deployment/default/api" in output
 
 
-@pytest.mark.parametrize(
-    ("engine", "unenforced"), [("process", "seLinuxOptions, seccompProfile"), ("oci", "seLinuxOptions")]
-)
-def test_container_of_another_user_reads_its_files(machine: AwkwardMachine, engine: str, unenforced: str) -> None:
+@pytest.mark.parametrize("engine", ["process", "oci"])
+def test_container_of_another_user_reads_its_files(machine: AwkwardMachine, engine: str) -> None:
     machine.run(
         f"{UP} --engine {engine}; minik8s kubectl create configmap words --from-literal=word=слово\n"
         f"minik8s image build look:1 busybox --command {shlex.quote(shlex.join(['sh', '-c', LOOK]))} --output l.tar\n"
@@ -94,7 +92,7 @@ def test_container_of_another_user_reads_its_files(machine: AwkwardMachine, engi
     start_pod(machine, "group", {"runAsGroup": 5678}, image="look:1")
     assert "1234:0 0022 слово 語" in wait_for_output(machine, "logs user", "finished")
     assert "0:5678 0022 слово 語" in wait_for_output(machine, "logs group", "finished")
-    assert f"securityContext: {unenforced}\n" in wait_for_output(machine, "get events", "SecurityContextNotEnforced")
+    assert "these fields: seLinuxOptions\n" in wait_for_output(machine, "get events", "SecurityContextNotEnforced")
 
 
 def test_simulated_pod_runs_and_a_read_only_kubeconfig_stays(machine: AwkwardMachine) -> None:

@@ -77,8 +77,8 @@ Example:
 @click.option(
     "--policy-table",
     type=click.Path(dir_okay=False, path_type=Path),
-    help="File in which `minik8s proxy` says what NetworkPolicies allow. Ignored with engines other than process.  "
-    "[default: enforce none]",
+    help="File in which `minik8s proxy` says what NetworkPolicies allow. Pods wait for it. Ignored with engines other "
+    "than process.  [default: the API server refuses new NetworkPolicies]",
 )
 @click.option(
     "--cni-bin-dir",

@@ -65,7 +65,7 @@ _COPY_STARTUP_S = 300.0
 _GROUPS = {
     "Name": ("--name",),
     "Size": ("--stores", "--apiservers", "--schedulers", "--controllers", "--nodes"),
-    "Pods": ("--engine", "--simulation", "--pod-lifecycle", "--ip-families"),
+    "Pods": ("--engine", "--simulation", "--pod-lifecycle", "--ip-families", "--allow-unconfined-pods"),
     "Ports of this machine": ("--publish", "--open-port"),
     "Files": ("--mount", "--unmount", "--kubeconfig", "--data-dir"),
     "APIs and controllers": ("--kubernetes-version", "--feature-gates", "--gateway-api", "--no-cloud"),
@@ -250,6 +250,12 @@ _SUMMARIES = {
 @external_store_flags
 @extra_config
 @click.option(
+    "--allow-unconfined-pods",
+    is_flag=True,
+    help="With neither user namespaces nor Landlock, run pods of the image `any` anyway. They can do all that you can. "
+    "Short for --extra-config runtime.allow-unconfined-pods=true.",
+)
+@click.option(
     "--fault-injection",
     is_flag=True,
     help="Let `minik8s fault` fail API requests and damage store members, and `minik8s clock` move the time. It also "
@@ -325,6 +331,7 @@ def command(
     data_dir: Path | None,
     store: ExternalStore | None,
     extra_config: dict[str, str] | None,
+    allow_unconfined_pods: bool,
     fault_injection: bool,
     gateway_api: bool,
     history_limit: int | None,
@@ -338,7 +345,6 @@ def command(
 
     \b
     minik8s up                                  three store members, two API servers, two nodes
-    minik8s up --engine auto                    the same, with the best engine that this machine can run
     minik8s up --name small --stores 1 --apiservers 1 --nodes 1
     minik8s up --name b --kubeconfig ./b.yaml   a second cluster with its own kubeconfig
     minik8s up --name c --engine oci            nodes with their own networks that run images
@@ -350,6 +356,8 @@ def command(
     _check_engine_reaches(program, engine)
     installation = install.load_installation(split_program_command_lines(program), "default")
     progress = StartupProgress()
+    if allow_unconfined_pods:
+        extra_config = (extra_config or {}) | {"runtime.allow-unconfined-pods": "true"}
     settings = RequestedSettings(
         name=name,
         stores=stores,

@@ -85,6 +85,8 @@ def has_pod_user(engine: str, machine: MachineFacts, uid: int) -> bool:
 
 def _missing_users(machine: MachineFacts) -> list[MissingRequirement]:
     if machine.user and machine.users == 1:
+        if machine.mapping_error:
+            return [MissingRequirement(_SINGLE_USER, _mapping_remedy(machine), is_needed=False)]
         return [MissingRequirement(_SINGLE_USER, _more_users_command(machine), is_needed=False)]
     return []
 
@@ -120,7 +122,7 @@ def oci_setup_command(machine: MachineFacts) -> str:
     """Return one line that provides all that the engine oci lacks, with the packages that servers need."""
     packages = [PACKAGES[program] for program in machine.missing]
     steps = []
-    if machine.user and machine.users == 1:
+    if machine.user and machine.users == 1 and not machine.mapping_error:
         steps.append(_more_users_command(machine, packages))
     elif packages:
         steps.append(_install_command(replace(machine, has_sudo=False), *packages))
@@ -136,6 +138,8 @@ def single_user_warning() -> str:
     machine = collect_user_facts()
     if machine.users > 1 or not machine.user:
         return ""
+    if machine.mapping_error:
+        return f"{_SINGLE_USER}: {_mapping_remedy(machine)}"
     return f"{_SINGLE_USER}. Run this, restart the cluster, and pull or load them again: {_more_users_command(machine)}"
 
 
@@ -164,6 +168,11 @@ def _cgroups_remedy(machine: MachineFacts) -> str:
         return "run the cluster as root"
     commands = f"{_install_command(machine, 'dbus-user-session')}; sudo loginctl enable-linger {machine.user}"
     return f"{commands}, and restart the cluster"
+
+
+def _mapping_remedy(machine: MachineFacts) -> str:
+    needs = "it must be setuid root, and run without no_new_privs, by a user with the group of /etc/passwd"
+    return f"uidmap is installed, but fails ({machine.mapping_error}); {needs}"
 
 
 def _more_users_command(machine: MachineFacts, other_packages: Sequence[str] = ()) -> str:

@@ -2,7 +2,7 @@
 
 `policy/table_writer.py` fills the table from the same rules that nftables gets, and writes it to a file. The relays of
 pods read that file, and the service proxy asks the table about each endpoint. Like rules in the kernel, the file stays
-in force while its writer is down. There is no file while the cluster has no policy.
+in force while its writer is down. It contains `null` while the cluster has no policy. No pod starts before it exists.
 """
 
 import functools
@@ -134,5 +134,6 @@ def read_policy_table(file: Path) -> PolicyTable | None:
 
 
 @functools.lru_cache(1)
-def _decode_table(file: Path, _version: tuple[int, ...]) -> PolicyTable:
-    return msgspec.json.decode(file.read_bytes(), type=PolicyTable)
+def _decode_table(file: Path, _version: tuple[int, ...]) -> PolicyTable | None:
+    table: PolicyTable | None = msgspec.json.decode(file.read_bytes(), type=PolicyTable | None)
+    return table

@@ -37,10 +37,7 @@ if IS_THOROUGH:
 SIDE_BY_SIDE = 6
 LIMITS = {
     "auto": {"load_balancer_at_port_80": "1024"},
-    "process": {
-        "daemon_set_follows_config_map": "ignores hostPort",
-        "load_balancer_at_port_80": "1024",
-    },
+    "process": {"load_balancer_at_port_80": "1024"},
 }
 """The walk-throughs that do not work with an engine, and a pattern for the first line of `minik8s why`."""
 UNEXPLAINED = {

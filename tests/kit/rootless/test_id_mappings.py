@@ -1,6 +1,9 @@
 """Which ids a user's own namespace has."""
 
 import os
+import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
@@ -32,3 +35,19 @@ def test_sbin_is_added_once_and_not_the_working_directory(
     add_sbin_to_path()
     add_sbin_to_path()
     assert os.environ["PATH"] == f"{start}:/usr/local/sbin:/usr/sbin:/sbin"
+
+
+def test_user_has_one_id_and_learns_why_if_the_installed_uidmap_fails(tmp_path: Path) -> None:
+    for name in ("newuidmap", "newgidmap"):
+        (tmp_path / name).write_text("#!/bin/sh\necho not setuid >&2; exit 1\n")
+        (tmp_path / name).chmod(0o755)
+    (tmp_path / "ranges").write_text("1000:100000:65536\n")
+    script = f"""
+from pathlib import Path
+from minik8s.kit.rootless import id_mappings, run_as_namespace_root
+id_mappings._GRANTS.update(uid=Path("{tmp_path}/ranges"), gid=Path("{tmp_path}/ranges"))
+print(run_as_namespace_root.run(["true"]), id_mappings.has_only_root(), id_mappings.root_only_remedy())
+"""
+    as_user = ["unshare", "--map-user=1000", "--map-group=1000", sys.executable, "-c", script]
+    output = subprocess.check_output(as_user, env=os.environ | {"PATH": f"{tmp_path}:{os.defpath}"}, text=True)
+    assert output.startswith("0 True The package uidmap is installed, but fails (newuidmap: not setuid)")

@@ -71,8 +71,10 @@ def test_annotation_of_a_mirror_does_not_open_another_pod():
     assert not table_with(pod_at(CLIENT), other).allows_outgoing(CLIENT, CLIENT, (DB_IP, 80), "TCP")
 
 
-def test_absent_file_means_no_policies_and_a_damaged_one_allows_nothing(tmp_path: Path):
+def test_null_means_no_policies_and_a_damaged_one_allows_nothing(tmp_path: Path):
     file = tmp_path / "table"
+    assert read_policy_table(file) is None
+    file.write_bytes(b"null")
     assert read_policy_table(file) is None
     file.write_bytes(msgspec.json.encode(table_with()))
     assert read_policy_table(file) == table_with()

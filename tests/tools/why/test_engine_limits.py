@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.tools.why.cluster_states import CRASHED, RUNNING, Document, ask, document, event, node, pod
+from tests.tools.why.cluster_states import CRASHED, Document, ask, document, event, node, pod
 
 IMAGE = {"containerID": "minik8s://1", "user": {"linux": {"uid": 0}}}
 CHOWN = "chown: changing ownership of '/data': Invalid argument"
@@ -36,13 +36,6 @@ def test_chown_or_setuid_error_is_blamed_on_uidmap_only_with_the_only_root_user_
 def test_network_policy_has_no_effect_where_pods_share_the_network(runs: str, is_ignored: bool) -> None:
     policy = document("networking.k8s.io/v1/NetworkPolicy", "closed", "spec: {podSelector: {}, policyTypes: [Ingress]}")
     assert ("share the network of their machine" in ask([policy, pod(), node_that_runs(runs)]).cause) is is_ignored
-
-
-def test_host_port_without_effect_is_a_hint() -> None:
-    web = pod(container="ports: [{containerPort: 80, hostPort: 8080}]", state=RUNNING | IMAGE)
-    answer = ask([web, node_that_runs()])
-    assert answer.is_hint and "ignores hostPort" in answer.cause
-    assert ask([web, node_that_runs("images")]).is_healthy
 
 
 @pytest.mark.parametrize("reason", ["ErrImageNeverPull", "ErrImagePull"])

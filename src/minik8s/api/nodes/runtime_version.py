@@ -2,8 +2,21 @@
 
 from minik8s.api.documents import Document
 
+WITHOUT_NAMESPACES = "programs"
+WITHOUT_POLICY_TABLE = "programs.images.no-policies"
+_POLICY_OBSTACLES = {
+    WITHOUT_NAMESPACES: (
+        "share the network of their machine, which allows no user namespaces",
+        "`minik8s doctor` prints the command that allows them",
+    ),
+    WITHOUT_POLICY_TABLE: (
+        "have a runtime without --policy-table",
+        "Give the same file to that flag of `minik8s runtime` and of `minik8s proxy`",
+    ),
+}
 
-def has_pod_networks(node: Document) -> bool:
-    """Returns False if the node runs only programs of its machine, in the machine's network."""
+
+def policy_obstacle(node: Document) -> tuple[str, str] | None:
+    """Returns why no NetworkPolicy applies to a node's pods, as the rest of "the pods …", and the remedy; or None."""
     version = ((node.get("status") or {}).get("nodeInfo") or {}).get("containerRuntimeVersion") or ""
-    return not (version.startswith("minik8s://") and version.endswith("+programs"))
+    return _POLICY_OBSTACLES.get(version.rpartition("+")[2]) if version.startswith("minik8s://") else None

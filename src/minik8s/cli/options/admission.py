@@ -74,8 +74,7 @@ admission_flags = option_group(
         "--allow-loopback-endpoints",
         is_flag=True,
         help="Allow addresses of 127.0.0.0/8 in EndpointSlices, and as targets of API requests for pods/proxy and "
-        "services/proxy. Pods of `minik8s up --engine process` have such addresses. New NetworkPolicies are "
-        "then refused while the pods of a node have no networks of their own.  [default: reject them]",
+        "services/proxy. Pods of `minik8s up --engine process` have such addresses.  [default: reject them]",
     ),
 )
 """Decorator that adds the flags to a command, which passes their values on to `build_admission_config`."""

@@ -125,7 +125,7 @@ def warn_of_missing_users() -> None:
     if id_mappings.has_only_root():
         problem = "images have no user but root here, so servers such as nginx and PostgreSQL will not start"
         click.echo(
-            f"warning: {problem}. {id_mappings.ROOT_ONLY_REMEDY}. `minik8s doctor` prints the commands.", err=True
+            f"warning: {problem}. {id_mappings.root_only_remedy()}. `minik8s doctor` prints the commands.", err=True
         )
 
 

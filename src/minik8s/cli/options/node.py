@@ -29,8 +29,8 @@ allowed_unsafe_sysctls_flag = click.option(
     callback=_parse_allowed_sysctls,
     metavar="NAME,…",
     help="Sysctls that pods may set in addition to the safe ones, separated by commas. `*` at the end matches the "
-    "rest of a name, as in kernel.msg*. Pods with other ones are rejected. `minik8s runtime` sets the sysctls of pods "
-    "only with --engine oci, and ignores them with other engines.  [default: only the safe ones]",
+    "rest of a name, as in kernel.msg*. Pods with other ones are rejected.  "
+    "[default: only the safe ones]",
 )
 
 

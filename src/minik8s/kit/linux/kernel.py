@@ -37,6 +37,7 @@ CLONE_NEWPID = 0x20000000
 CLONE_NEWNET = 0x40000000
 _IN_MOVED_TO = 0x80
 _MNT_DETACH = 2
+_SYS_PIVOT_ROOT = {"x86_64": 155, "aarch64": 41}
 _PR_SET_PDEATHSIG = 1
 _PR_SET_DUMPABLE = 4
 _INSTRUCTION_BYTES = 8  # of a BPF program
@@ -92,6 +93,13 @@ def enter_namespace(namespace: Path) -> None:
         call_libc("setns", fd, 0)
     finally:
         os.close(fd)
+
+
+def replace_root(mount_point: Path) -> None:
+    """Makes a mount the root of this thread's mount namespace, and removes all mounts outside of it. Raises OSError."""
+    os.chdir(mount_point)
+    call_libc("syscall", _SYS_PIVOT_ROOT[os.uname().machine], b".", b".")
+    call_libc("umount2", b".", _MNT_DETACH)
 
 
 def die_with_parent(number: int) -> None:

@@ -7,7 +7,8 @@ from pathlib import Path
 import msgspec
 
 KERNEL_PATHS = ("/dev", "/proc", "/sys")
-SHARED_MEMORY = "/dev/shm"  # noqa: S108 (It holds the files of programs, and no devices.)
+SHARED_MEMORY = "/dev/shm"  # noqa: S108 (a mount point)
+IPC_DIRECTORIES = (SHARED_MEMORY, "/dev/mqueue")  # They hold the files of programs, and no devices.
 READ_ONLY_PATHS = (
     "/lib/modules", "/usr/lib/modules", "/etc/machine-id", "/etc/os-release", "/usr/lib/os-release", "/etc/localtime",
     "/usr/share/zoneinfo", "/etc/hosts", "/etc/resolv.conf", "/etc/passwd", "/etc/group", "/etc/ssl/certs",
@@ -60,7 +61,7 @@ def is_always_on_machine(path: Path) -> bool:
 
 def is_of_kernel(path: Path) -> bool:
     """Returns whether a normalized path is in one of the kernel's file systems."""
-    return is_within(path, KERNEL_PATHS) and not path.is_relative_to(SHARED_MEMORY)
+    return is_within(path, KERNEL_PATHS) and not is_within(path, IPC_DIRECTORIES)
 
 
 def normalized_path(path: str) -> Path:

@@ -61,6 +61,7 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     may_make_links: bool = True  # whether this user may create network devices, as carriers do
     disks_error: str = ""  # why volumes cannot be disks; "": they can, or it was not checked
     has_subordinate_ids: bool = False  # /etc/subuid and /etc/subgid have ranges for this user, which uidmap would use
+    mapping_error: str = ""  # why the installed uidmap does not give them; "": it does, or it is missing
     first_free_id: int = id_mappings.SUBORDINATE_ID_MIN  # above the ranges of all users
     containers_error: str = ""  # why a trial container did not run; "": it ran, or it was not tried
     firewall_command: str = ""  # lets nodes pass a firewall; "": none is in their way, or it was not tried
@@ -91,7 +92,7 @@ def collect_machine_facts(*, tries_container: bool = False) -> MachineFacts:
 
 
 def collect_user_facts() -> MachineFacts:
-    """Collect only the facts about the user, their IDs, the settings and the packages, which starts no process."""
+    """Collect only the facts about the user, their IDs, the settings and the packages, which is quick."""
     setting_files = {name: Path("/proc/sys", name) for name in NAMESPACE_SETTINGS}
     facts = MachineFacts(
         is_container=any(map(os.path.exists, ("/.dockerenv", "/run/.containerenv"))),
@@ -106,6 +107,7 @@ def collect_user_facts() -> MachineFacts:
         user=id_mappings.user_name_of(os.getuid()),
         users=sum(count for *_, count in id_mappings.current_user_mappings().users),
         has_subordinate_ids=id_mappings.granted_mappings() is not None,
+        mapping_error=id_mappings.mapping_error(),
         first_free_id=id_mappings.first_free_id(),
     )
 

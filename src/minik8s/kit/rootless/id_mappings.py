@@ -1,9 +1,10 @@
 """The user and group IDs in the user namespace of a rootless cluster: root, and ranges of /etc/subuid and /etc/subgid.
 
-With newuidmap (package uidmap), images can use all their users. Without it there is only root: programs that switch to
-another user fail, and all files belong to root.
+With newuidmap (package uidmap), images can use all their users. If it is missing or fails, there is only root: programs
+that switch to another user fail, and all files belong to root.
 """
 
+import functools
 import os
 import pwd
 import re
@@ -17,14 +18,13 @@ import msgspec
 
 from minik8s.kit.linux import kernel
 from minik8s.kit.linux.search_paths import SYSTEM_PATH
+from minik8s.kit.process.python_command import BARE_PYTHON
 
 PROGRAMS = {"uid": "newuidmap", "gid": "newgidmap"}
 SUBORDINATE_ID_MIN = 100_000  # as for useradd
-ROOT_ONLY_REMEDY = (
-    "Install the package uidmap, give your user ranges in /etc/subuid and /etc/subgid, restart the cluster, and load "
-    "or pull the image again"
-)
 _GRANTS = {"uid": Path("/etc/subuid"), "gid": Path("/etc/subgid")}
+# It prints 0 if it has got a user namespace, and then waits for the end of its input.
+_HOLD_NAMESPACE = f"import ctypes; print(ctypes.CDLL(None).unshare({kernel.CLONE_NEWUSER}), flush=True); open(0).read()"
 
 Span = tuple[int, int, int]
 """A range of IDs: the first ID in the namespace, the first ID outside, and the number of IDs."""
@@ -73,9 +73,39 @@ def current_user_mappings() -> IdMappings:
     if uid == 0:
         return IdMappings(_own_ranges("uid"), _own_ranges("gid"))
     root_only = IdMappings(((0, uid, 1),), ((0, gid, 1),))
-    if not all(map(shutil.which, PROGRAMS.values())):
+    if not _has_programs() or mapping_error():
         return root_only
     return granted_mappings() or root_only
+
+
+def mapping_error() -> str:
+    """Returns why the installed newuidmap does not give this user the subordinate IDs, as under no_new_privs; or ""."""
+    mappings = granted_mappings() if os.getuid() and _has_programs() else None
+    return _try_mappings(mappings) if mappings else ""
+
+
+def root_only_remedy() -> str:
+    """Returns how containers get further users."""
+    step = "Install the package uidmap, give your user ranges in /etc/subuid and /etc/subgid"
+    if error := mapping_error():
+        step = f"The package uidmap is installed, but fails ({error}). Correct that"
+    return f"{step}, restart the cluster, and load or pull the image again"
+
+
+def _has_programs() -> bool:
+    return all(map(shutil.which, PROGRAMS.values()))
+
+
+@functools.cache
+def _try_mappings(mappings: IdMappings) -> str:
+    argv = [*BARE_PYTHON, "-c", _HOLD_NAMESPACE]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        if holder.stdout and holder.stdout.readline() == b"0\n":  # Otherwise the programs are not to blame.
+            try:
+                write_id_mappings(holder.pid, mappings)
+            except OSError as error:
+                return str(error)
+    return ""
 
 
 def _own_ranges(kind: str) -> tuple[Span, ...]:
@@ -135,7 +165,8 @@ def write_id_mappings(pid: int, ids: IdMappings) -> None:
         numbers = [str(number) for span in granted for number in span]
         result = subprocess.run([PROGRAMS[kind], str(pid), *numbers], capture_output=True, text=True, check=False)
         if result.returncode:
-            raise OSError(f"{PROGRAMS[kind]}: {result.stderr.strip()}")
+            reason = result.stderr.strip().removeprefix(f"{PROGRAMS[kind]}: ") or f"exit code {result.returncode}"
+            raise OSError(f"{PROGRAMS[kind]}: {reason}")
 
 
 def _read_id_file(path: Path) -> str:

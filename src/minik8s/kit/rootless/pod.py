@@ -1,8 +1,9 @@
-"""The first process of a rootless pod with images: sets up its network, in the engine `process`.
+"""The first process of a rootless pod: sets up its network, in the engine `process`.
 
-The command is `python -m minik8s.kit.rootless.pod HOME ADDRESS PORT`. It runs in the pod's user namespace, whose IDs
-its parent maps, and creates the pod's network namespace. There, all connections that leave the pod are redirected to
-PORT. Its socket broker gives the runtime sockets in this network, and RELAY gives it those for held_handshakes.py.
+The command is `python -m minik8s.kit.rootless.pod HOME ADDRESS PORT [FILE=VALUE…]`. It runs in the pod's user
+namespace, whose IDs its parent maps, and creates the pod's network namespace, with sysctls in these files. There, all
+connections that leave the pod are redirected to PORT. Its socket broker gives the runtime sockets in this network, and
+RELAY gives it those for held_handshakes.py. It also keeps the pod's /dev/shm.
 """
 
 import os
@@ -19,6 +20,8 @@ from minik8s.kit.rootless import held_handshakes, pod_rules, socket_broker
 
 GATE = "gate"  # the file name of the broker's socket in HOME
 RELAY = "relay"  # that of the socket for `request_relay_sockets`
+SHARED_MEMORY = "shm"  # that of a link to a mount namespace, whose root directory is the pod's /dev/shm
+RELAY_PORT = 60999  # the last of the ports that the kernel gives to clients, so no server can count on it
 _RELAY_TIMEOUT_S = 60.0
 _KERNEL_MODULES = "nf_tables, nft_chain_nat, nft_ct, nft_redir and nft_reject_ipv4"
 
@@ -51,19 +54,49 @@ def request_relay_sockets(home: Path) -> RelaySockets:
     return RelaySockets(channel, *sockets)
 
 
-def main(home: Path, address: str, port: str) -> None:
+def relay_port(pid: int) -> int:
+    """Returns the PORT of a running first process, which another release may have started. Raises OSError."""
+    words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
+    with suppress(ValueError):  # It has just ended.
+        return int(words[words.index(__name__.encode()) + 3])
+    return RELAY_PORT
+
+
+def main(home: Path, address: str, port: str, *sysctls: str) -> None:
     """Sets up the network and serves sockets until it is killed. Raises OSError."""
     _set_up_network(address, port)
+    for file, _, value in (pair.partition("=") for pair in sysctls):
+        try:
+            Path(file).write_text(value)
+        except OSError as error:
+            sys.exit(f'cannot set the sysctl {file} to "{value}": {error.strerror}')
+    namespace = kernel.call_in_new_thread(_create_shared_memory)
+    (home / SHARED_MEMORY).unlink(missing_ok=True)
+    (home / SHARED_MEMORY).symlink_to(f"/proc/{os.getpid()}/fd/{namespace}")
     relays = socket_broker.open_broker_socket(home / RELAY)
     threading.Thread(target=_serve_relays, args=(relays, address), daemon=True).start()
     with socket_broker.open_broker_socket(home / GATE) as listener:
         socket_broker.serve(listener)
 
 
+def _create_shared_memory() -> int:
+    """Moves this thread to a mount namespace that has nothing but a tmpfs, and returns a descriptor of that."""
+    kernel.unshare(kernel.CLONE_NEWNS)
+    namespace = os.open("/proc/thread-self/ns/mnt", os.O_RDONLY)
+    kernel.mount("", "/", flags=kernel.MS_REC | kernel.MS_SLAVE)
+    kernel.mount("shm", "/dev", "tmpfs", kernel.MS_NOSUID_NODEV_NOEXEC, "mode=1777,size=65536k")
+    kernel.replace_root(Path("/dev"))
+    return namespace
+
+
 def _set_up_network(address: str, port: str) -> None:
     """Moves this process to a new network, in which every address is local and leads to `port`."""
     kernel.unshare(kernel.CLONE_NEWNET | kernel.CLONE_NEWIPC)
-    sysctls = {"ip_unprivileged_port_start": "0", "ping_group_range": f"0 {kernel.mapped_id_count('gid') - 1}"}
+    sysctls = {
+        "ip_local_reserved_ports": port,
+        "ip_unprivileged_port_start": "0",
+        "ping_group_range": f"0 {kernel.mapped_id_count('gid') - 1}",
+    }
     for name, value in sysctls.items():
         with suppress(OSError):
             Path("/proc/sys/net/ipv4", name).write_text(value)

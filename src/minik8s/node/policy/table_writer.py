@@ -101,10 +101,7 @@ class PolicyTableWriter:
 
     async def _write(self, table: PolicyTable | None) -> None:
         try:
-            if table:
-                replace_file(self._file, msgspec.json.encode(table), mode=0o600, is_synced=False)
-            else:
-                self._file.unlink(missing_ok=True)
+            replace_file(self._file, msgspec.json.encode(table), mode=0o600, is_synced=False)
         except OSError as error:
             self._error = f"cannot write the NetworkPolicies to {self._file}: {error.strerror}"
             log.error("changes of NetworkPolicies do not apply", path=str(self._file), error=error.strerror)

@@ -9,7 +9,6 @@ from minik8s.tools.why.connections import diagnose_failed_connections
 from minik8s.tools.why.container_settings import ContainerContext
 from minik8s.tools.why.data_beside_claim import diagnose_data_beside_claim
 from minik8s.tools.why.diagnosis import Diagnosis, EffectOnRequests
-from minik8s.tools.why.engine_limits import diagnose_ignored_fields
 from minik8s.tools.why.environment_variables import diagnose_outdated_values
 from minik8s.tools.why.log_errors import current_errors
 from minik8s.tools.why.mounted_paths import diagnose_unused_volumes
@@ -41,11 +40,7 @@ def diagnose_running_containers(pod: Document, objects: ClusterObjects) -> Diagn
     if worst and worst.is_hint:
         return worst
 
-    containers = [ContainerContext(pod, spec["name"], objects) for spec in pod["spec"]["containers"]]
-    for container in containers:
-        if ignored := diagnose_ignored_fields(container):
-            return ignored.with_symptom(worst.cause) if worst else ignored
-    unused = diagnose_unused_volumes(containers[0])
+    unused = diagnose_unused_volumes(ContainerContext(pod, pod["spec"]["containers"][0]["name"], objects))
     hint = unused.as_hint() if unused else None
     return explained_symptom(worst, hint) if worst else hint
 

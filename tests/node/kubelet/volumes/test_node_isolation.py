@@ -15,7 +15,7 @@ from minik8s.node.kubelet.volumes.claim_volumes import claim_link
 from minik8s.node.kubelet.volumes.host_path_records import HostPathRecords
 from minik8s.node.kubelet.volumes.node_files import HostPathUse, NodeFiles
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
-from minik8s.node.kubelet.volumes.read_only_mounts import with_read_only_mounts
+from minik8s.node.kubelet.volumes.read_only_mounts import has_read_only_files, with_read_only_mounts
 from minik8s.node.kubelet.volumes.system_logs import compose_system_logs
 from minik8s.node.kubelet.volumes.volumes import VolumeError
 from tests.helpers.factories import make_pod
@@ -361,7 +361,7 @@ def test_withheld_path_that_was_only_read_is_advised_for_reading(files: NodeFile
 @pytest.mark.parametrize(
     ("mount", "expected"),
     [({}, {"/v/shm": ""}), ({"subPath": "shm/a"}, {"/v": "a"}), ({"subPath": "null"}, {}),
-     ({"mountPropagation": "Bidirectional"}, {})],
+     ({"mountPropagation": "Bidirectional"}, {"/v/shm": ""})],
 )  # fmt: skip
 def test_devices_of_the_machine_come_with_the_shared_memory_of_the_node(files: NodeFiles, mount, expected) -> None:
     mounts = [{"name": "v", "mountPath": "/v", **mount}]
@@ -370,6 +370,19 @@ def test_devices_of_the_machine_come_with_the_shared_memory_of_the_node(files: N
     pod, container = asyncio.run(locate_mounts(node, pod, pod.spec.containers[0], {}))
     own = [volume.name for volume in pod.spec.volumes if volume.hostPath.path == f"{files.directory}/dev/shm"]
     assert {one.mountPath: one.subPath or "" for one in container.volumeMounts if one.name in own} == expected
+    assert all(one.mountPropagation != "Bidirectional" for one in container.volumeMounts)
+
+
+def test_message_queues_belong_to_the_node(files: NodeFiles) -> None:
+    assert locate(files, "/dev/mqueue") == files.directory / "dev/mqueue"
+
+
+@pytest.mark.parametrize(("path", "expected"), [("/etc/passwd", True), ("/m", True), ("/m/rw", False), ("/x", False)])
+def test_pod_with_read_only_files_of_the_machine_is_recognized(tmp_path: Path, path: str, expected: bool) -> None:
+    outer = NodeMount(node_path="/m", machine_path=str(tmp_path))
+    inner = NodeMount(node_path="/m/ro", machine_path=str(tmp_path / "ro"), is_read_only=True)
+    volumes = make_pod(spec={"volumes": [{"name": "v", "hostPath": {"path": path}}]}).spec.volumes
+    assert has_read_only_files(volumes, tmp_path, NodeIsolation(paths=MachinePaths(mounts=[outer, inner]))) == expected
 
 
 def test_shared_memory_of_the_machine_is_only_read_through_a_link() -> None:

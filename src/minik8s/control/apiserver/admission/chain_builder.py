@@ -88,10 +88,8 @@ def build_admission_chain(
         PolicyParamAccessCheck(around.authorizer, around.served),
     ]
 
-    if config.allow_loopback_endpoints and has_running_pods:
-        plugins.append(NetworkPolicyEnforcement())
     if has_running_pods:
-        plugins += [IngressProtectionWarning(), CorefileWarning()]
+        plugins += [NetworkPolicyEnforcement(), IngressProtectionWarning(), CorefileWarning()]
     return AdmissionChain(plugins)
 
 

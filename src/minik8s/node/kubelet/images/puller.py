@@ -15,7 +15,7 @@ from minik8s.api.syntax import image_names
 from minik8s.api.syntax.duration import format_duration
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.rootless.id_mappings import ROOT_ONLY_REMEDY
+from minik8s.kit.rootless.id_mappings import root_only_remedy
 from minik8s.node.kubelet.images import pull_secrets
 from minik8s.node.kubelet.images.pull_records import PullRecords
 from minik8s.node.kubelet.images.pull_secrets import RegistryLogin
@@ -60,7 +60,7 @@ class _ImageEvents(msgspec.Struct, frozen=True):
     def record_pulled(self, view: ImageView, message: str) -> None:
         self.record(NORMAL, "Pulled", message)
         if self.container and view.has_only_root:  # No warning: many images need no other user.
-            self.record(NORMAL, "OnlyRootUser", f"The image has no user but root on this node. {ROOT_ONLY_REMEDY}")
+            self.record(NORMAL, "OnlyRootUser", f"The image has no user but root on this node. {root_only_remedy()}")
 
 
 class ImagePuller(msgspec.Struct, frozen=True):

@@ -19,7 +19,7 @@ from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods import cri_configs, host_path_setup, machine_processes, termination_message
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
 from minik8s.node.kubelet.spec import env, security
-from minik8s.node.kubelet.volumes import subordinate_ids, volumes
+from minik8s.node.kubelet.volumes import read_only_mounts, shared_memory, subordinate_ids, volumes
 from minik8s.wire.cri.api_pb2 import (
     ContainerConfig,
     LinuxContainerSecurityContext,
@@ -49,7 +49,8 @@ async def run_options(
     if container.volumeDevices:
         block_devices = await asyncio.to_thread(volumes.container_block_devices, home, pod, container)
     mounts += await node.hosts.write_file_and_get_mounts(pod, container, pod_ips)
-    mounts += await asyncio.to_thread(termination_message.create_message_mounts, home, container, attempt)
+    if not await asyncio.to_thread(shared_memory.lacks_mount_point, container.terminationMessagePath or "", mounts):
+        mounts += await asyncio.to_thread(termination_message.create_message_mounts, home, container, attempt)
     return ContainerRunOptions(variables, mounts, block_devices)
 
 
@@ -78,6 +79,10 @@ async def container_config(
         cdi_devices=[*claimed_cdi_ids, *allocation.cdi_ids],
     )
     config.annotations.update(allocation.annotations | dict(config.annotations))  # Those of the kubelet win.
+    if node.files and (isolation := node.files.isolation):
+        home = node.pod_directory(pod.metadata.uid)
+        if await asyncio.to_thread(read_only_mounts.has_read_only_files, pod.spec.volumes or (), home, isolation):
+            config.annotations[read_only_mounts.LOCKED_MOUNTS] = "true"
     return config
 
 
@@ -105,7 +110,7 @@ async def _warn_of_unenforced_security(node: LaunchContext, pod: Pod, container:
     specified = security.specified_fields(pod, container)
     unenforced = await node.cri.unenforced_security_fields(container_id) if specified else []
     if fields := [field for field in unenforced if re.split(r"\W", field)[0] in specified]:
-        message = f"This node's engine does not enforce these fields of securityContext: {', '.join(fields)}"
+        message = f"This node's engine does not enforce these fields: {', '.join(fields)}"
         node.warn(pod, "SecurityContextNotEnforced", message, container)
 
 

@@ -27,7 +27,7 @@ from minik8s.api.volumes.volume_matching import (
     get_annotation,
 )
 from minik8s.client.events import NORMAL
-from minik8s.kit.linux.node_mounts import SHARED_MEMORY
+from minik8s.kit.linux.node_mounts import IPC_DIRECTORIES
 from minik8s.node.kubelet.pods.host_path_warnings import warn_if_hidden, warn_if_shared
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
 from minik8s.node.kubelet.pods.machine_only_paths import report_if_only_on_machine
@@ -110,9 +110,9 @@ async def locate_mounts(
             mounts = await asyncio.to_thread(
                 adapt, mounts, pod.spec.volumes or (), home, node.files.isolation, variables
             )
-        if any(mount.name == SHARED_MEMORY for mount in mounts):
-            shared_memory = Volume(name=SHARED_MEMORY, hostPath=HostPathVolumeSource(path=SHARED_MEMORY))
-            volumes.append(await locate_volume(node, pod, shared_memory, is_quiet=True))
+        for path in sorted({mount.name for mount in mounts}.intersection(IPC_DIRECTORIES)):
+            own = Volume(name=path, hostPath=HostPathVolumeSource(path=path))
+            volumes.append(await locate_volume(node, pod, own, is_quiet=True))
     logs = system_logs_place(node.files)
     log_volumes = {volume.name for volume in volumes if volume.hostPath and Path(volume.hostPath.path) == logs}
     if log_volumes and node.files:

@@ -104,9 +104,12 @@ def _set_profiles(security: cri.LinuxContainerSecurityContext, pod: Pod, contain
 
 
 def specified_fields(pod: Pod, container: Container) -> set[str]:
-    """Returns the names of the fields that are set in the securityContext of a container or of its pod."""
+    """Returns the names of the fields that are set in a container or its pod, and that concern its isolation."""
     contexts = filter(None, (container.securityContext, pod.spec.securityContext))
-    return {name for context in contexts for name, value in asdict(context).items() if value is not None}
+    fields = {name for context in contexts for name, value in asdict(context).items() if value is not None}
+    has_propagation = any(mount.mountPropagation for mount in container.volumeMounts or ())
+    others = {"hostIPC": pod.spec.hostIPC, "hostPID": pod.spec.hostPID, "mountPropagation": has_propagation}
+    return fields | {name for name, is_set in others.items() if is_set}
 
 
 def apparmor_profile(pod: Pod, container: Container) -> AppArmorProfile | None:

@@ -17,8 +17,8 @@ from pathlib import Path
 import msgspec
 
 from minik8s.kit.linux.node_mounts import (
+    IPC_DIRECTORIES,
     READ_ONLY_PATHS,
-    SHARED_MEMORY,
     MachinePaths,
     NodeMount,
     is_of_kernel,
@@ -28,7 +28,7 @@ from minik8s.kit.linux.node_mounts import (
 
 # Charts name such paths for every node. It is chance if the machine has one, too.
 _SYSTEM_DIRECTORIES = ("/etc", "/lib", "/run", "/usr", "/var/lib", "/var/log", "/var/run", "/opt/cni")
-_WRITABLE_DIRECTORIES = ("/tmp", "/var/tmp", SHARED_MEMORY)  # noqa: S108
+_WRITABLE_DIRECTORIES = ("/tmp", "/var/tmp", *IPC_DIRECTORIES)  # noqa: S108
 _USUAL_DIRECTORIES = (
     "/", "/boot", "/etc", "/home", "/lib", "/media", "/mnt", "/opt", "/root", "/run", "/srv", "/usr", "/usr/bin",
     "/usr/local", "/usr/local/bin", "/var", "/var/lib", "/var/log", "/var/run", "/lib/modules", *_WRITABLE_DIRECTORIES,

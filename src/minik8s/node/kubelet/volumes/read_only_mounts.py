@@ -13,10 +13,13 @@ from types import MappingProxyType
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Volume, VolumeMount
+from minik8s.kit.linux.node_mounts import overlap
 from minik8s.node.kubelet.volumes.claim_volumes import claim_link
 from minik8s.node.kubelet.volumes.node_files import HostPathUse
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 from minik8s.node.kubelet.volumes.volumes import VolumeError, sub_path_of
+
+LOCKED_MOUNTS = "minik8s.io/locked-mounts"  # an annotation, as CRI lets a privileged container remount its volumes
 
 
 def with_read_only_mounts(
@@ -49,6 +52,17 @@ def with_read_only_mounts(
                 inner = VolumeMount(name=mount.name, mountPath=str(inner_path), subPath=str(part.relative_to(place)))
                 by_path.setdefault(inner_path, _as_read_only(inner))
     return list(by_path.values())
+
+
+def has_read_only_files(volumes: Sequence[Volume], home: Path, isolation: NodeIsolation) -> bool:
+    """Returns whether one of a pod's volumes has files of the machine that the node may only read. Blocking."""
+    for volume in volumes:
+        place, is_read_only = place_on_machine(volume, home, isolation)
+        if place and (
+            is_read_only or any(overlap(part, _without_links(place)) for part in isolation.read_only_parts())
+        ):
+            return True
+    return False
 
 
 def place_on_machine(volume: Volume | None, home: Path, isolation: NodeIsolation) -> tuple[Path | None, bool]:

@@ -1,4 +1,7 @@
-"""Gives a container that mounts the machine's /dev the node's /dev/shm in it. The machine's has files of the user."""
+"""Gives a container that mounts the machine's /dev the node's /dev/shm and /dev/mqueue in it.
+
+The machine's have files of the user.
+"""
 
 import os
 from collections.abc import Mapping, Sequence
@@ -7,12 +10,12 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Volume, VolumeMount
-from minik8s.kit.linux.node_mounts import SHARED_MEMORY
+from minik8s.kit.linux.node_mounts import IPC_DIRECTORIES
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 from minik8s.node.kubelet.volumes.read_only_mounts import place_on_machine
-from minik8s.node.kubelet.volumes.volumes import sub_path_of
+from minik8s.node.kubelet.volumes.volumes import DirectoryMount, sub_path_of
 
-_DEVICES = Path(SHARED_MEMORY).parent
+_DEVICES = Path("/dev")
 
 
 def with_own_shared_memory(
@@ -24,10 +27,11 @@ def with_own_shared_memory(
 ) -> list[VolumeMount]:
     """Returns the mounts for the pod with the directory `home`. Blocking. Raises VolumeError.
 
-    Some may refer to a volume with the name and the hostPath SHARED_MEMORY, which the caller adds.
+    Some may refer to volumes whose names and hostPaths are among IPC_DIRECTORIES, which the caller adds.
     """
-    if isolation.machine_path(Path(SHARED_MEMORY)) or not Path(SHARED_MEMORY).is_dir():
-        return list(mounts)
+    own_directories = [
+        path for path in map(Path, IPC_DIRECTORIES) if not isolation.machine_path(path) and path.is_dir()
+    ]
     by_name = {volume.name: volume for volume in volumes}
     by_path = {Path("/", mount.mountPath): mount for mount in mounts}
     for mount_path, mount in list(by_path.items()):
@@ -35,10 +39,24 @@ def with_own_shared_memory(
         if place is None or Path(os.path.realpath(place)) != _DEVICES:
             continue
         source = Path(os.path.realpath(_DEVICES / sub_path_of(mount, variables)))
-        own = replace(mount, name=SHARED_MEMORY, subPath=None, subPathExpr=None, mountPropagation=None)
-        if source.is_relative_to(SHARED_MEMORY):
-            by_path[mount_path] = replace(own, subPath="/".join(source.relative_to(SHARED_MEMORY).parts))
-        elif source == _DEVICES and mount.mountPropagation != "Bidirectional":  # It would cover the machine's, too.
-            inner_path = mount_path / Path(SHARED_MEMORY).name
-            by_path.setdefault(inner_path, replace(own, mountPath=str(inner_path)))  # The container's own mounts win.
+        for directory in own_directories:
+            own = replace(mount, name=str(directory), subPath=None, subPathExpr=None, mountPropagation=None)
+            if source.is_relative_to(directory):
+                by_path[mount_path] = replace(own, subPath="/".join(source.relative_to(directory).parts))
+            elif source == _DEVICES:
+                if mount.mountPropagation == "Bidirectional":  # The inner mount would cover the machine's, too.
+                    by_path[mount_path] = replace(mount, mountPropagation="HostToContainer")
+                inner_path = mount_path / directory.name
+                by_path.setdefault(inner_path, replace(own, mountPath=str(inner_path)))  # Its own mounts win.
     return list(by_path.values())
+
+
+def lacks_mount_point(path: str, mounts: Sequence[DirectoryMount]) -> bool:
+    """Returns whether a file of a container is in the machine's /dev, where this user cannot create it. Blocking.
+
+    A CSI driver that mounts /dev at /dev runs without its /dev/termination-log then.
+    """
+    for mount in mounts:
+        if Path(mount.host_path) == _DEVICES and Path("/", mount.container_path) == Path("/", path).parent:
+            return not os.access(_DEVICES, os.W_OK) and not (_DEVICES / Path(path).name).exists()
+    return False

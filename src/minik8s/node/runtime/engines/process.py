@@ -10,6 +10,7 @@ import socket
 import subprocess
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
+from minik8s.api.nodes import runtime_version
 from minik8s.kit.machine.facts import collect_user_facts
 from minik8s.kit.machine.namespaces_remedy import namespaces_remedy
 from minik8s.kit.process.errors import StartError
@@ -17,7 +18,6 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.python_command import BARE_PYTHON
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines import recursive_readonly
-from minik8s.node.runtime.engines.confined import system_calls
 from minik8s.node.runtime.engines.confined.engine import ConfinedEngine
 from minik8s.node.runtime.engines.confined.limits import Confinement
 from minik8s.node.runtime.engines.confined.start import landlock_version
@@ -36,7 +36,13 @@ from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images import trial
 from minik8s.node.runtime.engines.rootless_images.engine import RootlessImageEngine
-from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings, pod_network_settings
+from minik8s.node.runtime.engines.rootless_images.pod_network_settings import (
+    PodNetworkSettings,
+    check_pod_settings,
+    pod_network_settings,
+)
+from minik8s.node.runtime.engines.rootless_images.pod_policy import wait_for_policy_table
+from minik8s.node.runtime.engines.system_call_numbers import ARCHITECTURES
 from minik8s.node.runtime.engines.unconfined_containers import is_unconfined_container
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import unimplemented
@@ -60,7 +66,9 @@ class ProcessEngine:
     def __init__(self, state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> None:
         self._confinement = _choose_confinement(options)
         """None if the node has user namespaces."""
-        self.runs = "programs" if self._confinement else "programs.images"
+        self.runs = "programs.images" if options.policy_table else runtime_version.WITHOUT_POLICY_TABLE
+        if self._confinement:
+            self.runs = runtime_version.WITHOUT_NAMESPACES
         self.info = {"namespaces": f"no: {self._confinement.reason}" if self._confinement else "yes"}
         self.warnings = {"NoNamespaces": self._confinement.warning()} if self._confinement else {}
         for warning in self.warnings.values():
@@ -99,6 +107,8 @@ class ProcessEngine:
         return True
 
     async def start_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> Sequence[str]:
+        if self._policy_table and not self._confinement:
+            await wait_for_policy_table(self._policy_table)
         addresses = self._addresses.allocate(record, config)
         self._pods[record.id] = pod_network_settings(next(iter(addresses), ""), config, self._policy_table)
         return addresses
@@ -136,7 +146,9 @@ class ProcessEngine:
         if self._confinement:
             self._confinement.check_container(bundle, is_any=is_any)
             return self._confined.prepare_container(bundle, self._confinement)
-        return self._images.prepare_container(bundle, self._pods[bundle.sandbox_id].ip, is_any=is_any)
+        settings = self._pods[bundle.sandbox_id]
+        check_pod_settings(settings)
+        return self._images.prepare_container(bundle, settings.ip, is_any=is_any)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         # After a failed preparation, the files do not tell which one has begun.
@@ -228,9 +240,14 @@ def _choose_confinement(options: EngineOptions) -> Confinement | None:
     if options.mount_namespaces:
         raise StartError(f"this host does not allow mount namespaces: {reason}")
     # Landlock alone would leave too much open.
-    version = landlock_version() if os.uname().machine in system_calls.MACHINES else 0
+    version = landlock_version() if os.uname().machine in ARCHITECTURES else 0
     return Confinement(
-        reason=reason, remedy=remedy, landlock_version=version, allows_unconfined=options.allows_unconfined
+        reason=reason,
+        remedy=remedy,
+        landlock_version=version,
+        allows_unconfined=options.allows_unconfined,
+        uid=os.getuid(),
+        groups=(os.getgid(), *os.getgroups()),
     )
 
 

@@ -1,4 +1,4 @@
-"""Finds the fields of a securityContext that an engine does not enforce for a container. Pure.
+"""Finds the fields of a pod that an engine does not enforce, and for which it does not refuse a container. Pure.
 
 The runtime lists them in the container's verbose status, and our kubelet makes a warning of them.
 """
@@ -6,13 +6,12 @@ The runtime lists them in the container's verbose status, and our kubelet makes 
 from collections.abc import Collection
 
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
-from minik8s.wire.cri.api_pb2 import SecurityProfile
+from minik8s.wire.cri.api_pb2 import MountPropagation, NamespaceMode, SecurityProfile
 
-BY_OCI = ("appArmorProfile", "seLinuxOptions")
-BY_IMAGES = (*BY_OCI, "privileged", "seccompProfile", "sysctls")
-WITHOUT_NAMESPACES = (*BY_IMAGES, "capabilities.add", "readOnlyRootFilesystem")
-WITHOUT_OTHER_USERS = ("fsGroup", "runAsGroup", "runAsUser", "supplementalGroups", "supplementalGroupsPolicy")
-PERMISSIONS_OF_USER = "runAsUser (only its number applies: without the package uidmap, permissions of files do not)"
+BY_OCI = ("appArmorProfile", "seLinuxOptions")  # as by containerd on a node without AppArmor and SELinux
+OUTGOING_MOUNTS = "mountPropagation (no mount can reach the node, so the container cannot mount: use --engine oci)"
+BY_IMAGES = (*BY_OCI, "hostIPC", "hostPID", OUTGOING_MOUNTS)
+PERMISSIONS_OF_USER = "runAsUser (only its number applies: without a working uidmap, permissions of files do not)"
 
 
 def requested_among(bundle: EngineContainerSpec, fields: Collection[str]) -> list[str]:
@@ -21,16 +20,16 @@ def requested_among(bundle: EngineContainerSpec, fields: Collection[str]) -> lis
     default = SecurityProfile.RuntimeDefault  # A profile of the node is applied, or the container is refused.
     requests = {
         "appArmorProfile": security.HasField("apparmor") and security.apparmor.profile_type == default,
-        "capabilities.add": security.capabilities.add_capabilities,
         "fsGroup": security.supplemental_groups,  # CRI has one list for this and for supplementalGroups.
-        "privileged": security.privileged,
-        "readOnlyRootFilesystem": security.readonly_rootfs,
-        "runAsGroup": security.HasField("run_as_group"),
-        "runAsUser": security.HasField("run_as_user"),
+        "hostIPC": security.namespace_options.ipc == NamespaceMode.NODE,
+        "hostPID": security.namespace_options.pid == NamespaceMode.NODE,
         "seLinuxOptions": security.selinux_options.ByteSize(),
-        "seccompProfile": security.HasField("seccomp") and security.seccomp.profile_type == default,
         "supplementalGroups": security.supplemental_groups,
-        "supplementalGroupsPolicy": security.supplemental_groups_policy,
-        "sysctls": bundle.sandbox.linux.sysctls,
+        OUTGOING_MOUNTS: has_outgoing_mounts(bundle),
     }
     return sorted(field for field in fields if requests[field])
+
+
+def has_outgoing_mounts(bundle: EngineContainerSpec) -> bool:
+    """Returns whether the node should see what the container mounts within one of its volumes."""
+    return any(mount.propagation == MountPropagation.PROPAGATION_BIDIRECTIONAL for mount in bundle.config.mounts)

@@ -89,7 +89,7 @@ def test_seccomp_filter_denies_truncate_and_kill_with_an_older_landlock(
 ) -> None:
     (tmp_path / "file").write_text("mine")
     record = {"env": {}, "cwd": str(tmp_path), "is_confined": False, "uid": 0, "gid": 0, "groups": []}
-    record["filter"] = system_calls.build_filter(os.uname().machine, version).hex()
+    record["filters"] = [system_calls.build_filter(os.uname().machine, version).hex()]
     command = [sys.executable, "-c", f"import os; file = 'file'; open('new', 'w'); {call}"]
     script = f"from {start.__name__} import run_confined; run_confined({record!r}, [], {command!r})"
     result = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True)
@@ -118,8 +118,42 @@ def test_volume_is_refused_with_the_remedy(source: str) -> None:
         confinement().check_container(container_with(source), is_any=True)
 
 
+@pytest.mark.parametrize(
+    ("field", "security", "sandbox"),
+    [
+        ("privileged", {"privileged": True}, {}),
+        ("capabilities.add", {"capabilities": {"add_capabilities": ["NET_ADMIN"]}}, {}),
+        ("runAsUser", {"run_as_user": {"value": 7}}, {}),
+        ("fsGroup", {"supplemental_groups": [7]}, {}),
+        ("sysctls", {}, {"linux": {"sysctls": {"kernel.shm_rmid_forced": "1"}}}),
+        ("hostPort", {}, {"port_mappings": [{"container_port": 80, "host_port": 8080}]}),
+    ],
+)
+def test_field_that_needs_namespaces_is_refused_with_the_remedy(field: str, security: dict, sandbox: dict) -> None:
+    config = cri.ContainerConfig(linux={"security_context": security})
+    container = EngineContainerSpec("c", Path(), config, "s", cri.PodSandboxConfig(**sandbox))
+    with pytest.raises(CriCallError, match=f"cannot apply {field}.*sudo allow$"):
+        confinement(uid=1000, groups=[1000]).check_container(container, is_any=True)
+
+
+@needs_landlock
+def test_read_only_root_and_the_default_seccomp_profile_apply(tmp_path: Path) -> None:
+    security = {"readonly_rootfs": True, "seccomp": {"profile_type": "RuntimeDefault"}}
+    script = "exec 2>/dev/null; echo >own && echo wrote; setarch -R true && echo changed; setarch --uname-2.6 echo ran"
+
+    async def main() -> None:
+        async with runtime_in_process(tmp_path, WITHOUT_NAMESPACES) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            linux = cri.LinuxContainerConfig(security_context=security)
+            await runtime.ended("uid-web", await runtime.launch(sandbox, pod, "m", "sh", "-c", script, linux=linux))
+            assert runtime.log_text("web") == "stdout F ran\n"
+
+    asyncio.run(main())
+
+
 def test_without_landlock_a_pod_runs_only_if_unconfined_ones_are_allowed() -> None:
-    with pytest.raises(CriCallError, match=r"refuses all pods.*allow-unconfined-pods.*sudo allow$"):
+    with pytest.raises(CriCallError, match=r"refuses all pods.*up --allow-unconfined-pods.*sudo allow$"):
         confinement(landlock_version=0).check_container(container_with(), is_any=True)
     allowing = confinement(landlock_version=0, allows_unconfined=True)
     allowing.check_container(container_with(), is_any=True)

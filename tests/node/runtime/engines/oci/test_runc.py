@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.node.kubelet.runtime.cri import CriError
+from minik8s.node.kubelet.volumes.read_only_mounts import LOCKED_MOUNTS
 from minik8s.node.runtime.engines.oci.cni import default_network
 from minik8s.wire.cri import api_pb2 as cri
 from tests.conformance.containerd.daemon import IMAGE
@@ -276,6 +277,42 @@ own=/sys/fs/cgroup/memory
 [ -d $own ] || own=/sys/fs/cgroup$(grep ^0:: /proc/self/cgroup | busybox cut -c4-)
 mkdir $own/init && echo $$ >$own/init/cgroup.procs && echo moved && exec sleep 1000
 """
+
+
+@pytest.mark.parametrize("program", ["runc", "crun"])
+@pytest.mark.parametrize("is_locked", [False, True], ids=["as upstream", "files of the machine"])
+def test_privileged_container_cannot_remount_what_the_node_may_only_read(tmp_path, program, is_locked):
+    for name in ("mine/inner", "scratch", "shared/new"):
+        (tmp_path / name).mkdir(parents=True)
+    mounts = [
+        cri.Mount(container_path="/mine", host_path=str(tmp_path / "mine"), readonly=True),
+        cri.Mount(container_path="/mine/inner", host_path=str(tmp_path / "scratch")),
+        cri.Mount(container_path="/s", host_path=str(tmp_path / "shared"), propagation="PROPAGATION_BIDIRECTIONAL"),
+    ]
+    script = (
+        "busybox mount -o remount,bind,rw /mine; echo >/mine/file; echo >/mine/inner/file; "
+        "busybox mount -t tmpfs tmpfs /s/new && echo propagated >/s/new/file"
+    )
+
+    async def main() -> None:
+        async with running(tmp_path, program=program) as (node, runtime):
+            pod = pod_of(runtime, "web")
+            pod.linux.security_context.privileged = True
+            security = {"privileged": True, "namespace_options": {"pid": "CONTAINER"}}
+            fields = {
+                "linux": cri.LinuxContainerConfig(security_context=security),
+                "annotations": {LOCKED_MOUNTS: "true"} if is_locked else {},
+            }
+            sandbox = await runtime.client.run_sandbox(pod)
+            await runtime.ended(
+                "uid-web", await runtime.launch(sandbox, pod, "m", "sh", "-c", script, mounts=mounts, **fields)
+            )
+            assert await node.run("cat", str(tmp_path / "shared/new/file")) == "propagated\n"
+            await node.run("umount", str(tmp_path / "shared/new"))
+
+    asyncio.run(main())
+    assert (tmp_path / "mine/file").exists() != is_locked
+    assert (tmp_path / "scratch/file").exists()
 
 
 def test_container_that_has_moved_into_an_inner_cgroup_is_stopped(tmp_path):

@@ -13,9 +13,10 @@ import pytest
 from minik8s.node.runtime.engines.engine import ProgramStartError
 from minik8s.node.runtime.engines.process_records import read_process_identity
 from minik8s.node.runtime.engines.rootless_images import engine as rooted
+from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings
 from tests.helpers.waiting import until
 
-AROUND: Any = SimpleNamespace(ip="127.0.1.1", own_ip="127.0.1.1")
+AROUND = PodNetworkSettings("127.0.1.1")
 
 
 def engine_in(home: Path, monkeypatch: pytest.MonkeyPatch, *program: str) -> rooted.RootlessImageEngine:

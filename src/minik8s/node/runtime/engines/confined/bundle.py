@@ -15,7 +15,9 @@ from minik8s.node.runtime.engines.confined.limits import Confinement
 from minik8s.node.runtime.engines.confined.start import RECORD
 from minik8s.node.runtime.engines.container_processes import MARK
 from minik8s.node.runtime.engines.engine import EngineContainerSpec, ProgramStartError
+from minik8s.node.runtime.engines.oci import seccomp
 from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
+from minik8s.node.runtime.engines.system_call_numbers import ARCHITECTURES
 
 _API_PORT = "KUBERNETES_SERVICE_PORT"
 _NOT_EXECUTABLE = 126  # the exit code with which a shell reports this
@@ -25,11 +27,13 @@ _DEVICES = tuple(f"/dev/{name}" for name in ("null", "zero", "full", "random", "
 
 
 def write_bundle(bundle: EngineContainerSpec, programs: SystemPrograms, confinement: Confinement) -> None:
-    """Writes the files. Raises OSError."""
+    """Writes the files. Raises CriCallError, OSError."""
+    security = bundle.config.linux.security_context
     root = bundle.home / "rootfs"
     (root / "tmp").mkdir(parents=True)
     readable: list[str | Path] = [*programs.visible_paths(), *_PUBLIC]
-    writable: list[str | Path] = [*_DEVICES, root, *(bundle.home / name for name in ("in", "out", "err"))]
+    writable: list[str | Path] = [*_DEVICES, *(bundle.home / name for name in ("in", "out", "err"))]
+    (readable if security.readonly_rootfs else writable).append(root)
     cwd = _below(root, bundle.config.working_dir)
     cwd.mkdir(parents=True, exist_ok=True)  # before the links, so that it is never created through one
     for mount in bundle.config.mounts:
@@ -40,9 +44,9 @@ def write_bundle(bundle: EngineContainerSpec, programs: SystemPrograms, confinem
             link.parent.mkdir(parents=True, exist_ok=True)
             link.symlink_to(mount.host_path)
 
-    security = bundle.config.linux.security_context
     machine = os.uname().machine
-    has_filter = machine in system_calls.MACHINES
+    filters = [system_calls.build_filter(machine, confinement.landlock_version)] if machine in ARCHITECTURES else []
+    filters += seccomp.requested_filters(security, (), machine)
     record = {
         "env": _environment(bundle, programs, root),
         "cwd": cwd,
@@ -52,7 +56,7 @@ def write_bundle(bundle: EngineContainerSpec, programs: SystemPrograms, confinem
         "is_confined": bool(confinement.landlock_version),
         "readable": readable,
         "writable": writable,
-        "filter": system_calls.build_filter(machine, confinement.landlock_version).hex() if has_filter else "",
+        "filters": [program.hex() for program in filters],
     }
     (bundle.home / RECORD).write_text(json.dumps(record, default=str))
 

@@ -4,7 +4,6 @@ They are programs in the machine's network, with a session of their own.
 """
 
 import asyncio
-import os
 import signal
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -52,10 +51,8 @@ class ConfinedEngine:
     def prepare_container(self, bundle: EngineContainerSpec, confinement: Confinement) -> PreparedContainer:
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         bundles.write_bundle(bundle, self._programs, confinement)
-        fields = list(unenforced_security.WITHOUT_NAMESPACES)
-        if os.getuid() != 0:
-            fields += unenforced_security.WITHOUT_OTHER_USERS
-        return PreparedContainer(SYSTEM_IMAGE_ID, unenforced=unenforced_security.requested_among(bundle, fields))
+        unenforced = unenforced_security.requested_among(bundle, unenforced_security.BY_OCI)
+        return PreparedContainer(SYSTEM_IMAGE_ID, unenforced=unenforced)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self._cpu_times.pop(bundle.id, None)

@@ -55,8 +55,8 @@ def run_confined(record: dict[str, Any], variables: list[str], command: list[str
         _restrict_files(record["readable"], record["writable"])
     if os.getuid() == 0:
         _drop_privileges(record["uid"], record["gid"], record["groups"])
-    if record["filter"]:
-        _install_filter(bytes.fromhex(record["filter"]))
+    for program in record["filters"]:
+        _install_filter(bytes.fromhex(program))
     for number in (signal.SIGPIPE, signal.SIGXFSZ):  # ignored by Python
         signal.signal(number, signal.SIG_DFL)
     os.execve(command[0], command, environment)  # noqa: S606 (what the pod says)

@@ -12,8 +12,9 @@ from pathlib import Path
 from minik8s.api.documents import Document
 from minik8s.kit.linux import kernel
 from minik8s.kit.machine.mount_flags import locked_mount_options
+from minik8s.kit.process.python_command import BARE_PYTHON
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
-from minik8s.node.runtime.engines.oci import devices, image_copies, overlay, seccomp, users
+from minik8s.node.runtime.engines.oci import devices, image_copies, locked_mounts, overlay, seccomp, users
 from minik8s.node.runtime.engines.oci.mounts import (
     TTY_GROUP,
     OciSpecMounts,
@@ -25,6 +26,7 @@ from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
 from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, granted_capabilities, render_spec
 from minik8s.node.runtime.errors import invalid_argument, operation_failed
 from minik8s.node.runtime.images.image import Image
+from minik8s.node.runtime.images.system_image import SYSTEM_IMAGE_ID
 from minik8s.wire.cri.api_pb2 import (
     LinuxContainerSecurityContext,
     Mount,
@@ -35,6 +37,7 @@ from minik8s.wire.cri.api_pb2 import (
 
 _REAL_TIME = re.compile(r"(RTMIN|RTMAX)([+-][0-9]{1,2})?")  # RTMIN+3
 STOP_SIGNAL = "org.opencontainers.image.stopSignal"
+_LOCKED_MOUNTS = "minik8s.io/locked-mounts"  # Our kubelet sets it if a volume has files that the node may only read.
 
 
 def make_bundle(
@@ -69,11 +72,23 @@ def make_bundle(
     )
     document = render_spec(config, image.config, user, mounts, isolation, host)
     document["annotations"] = {STOP_SIGNAL: image.config.stop_signal or "SIGTERM"}
-    if bundle.edits.hooks:
-        document["hooks"] = bundle.edits.hooks
+    hooks = dict(bundle.edits.hooks)
+    has_files_of_machine = image.id == SYSTEM_IMAGE_ID or _LOCKED_MOUNTS in config.annotations
+    if has_files_of_machine and "CAP_SYS_ADMIN" in granted_capabilities(config, host):
+        hooks["createContainer"] = [_locking_hook(bundle.home / "rootfs", mounts), *hooks.get("createContainer", ())]
+    if hooks:
+        document["hooks"] = hooks
     (bundle.home / "config.json").write_text(json.dumps(document))
     overlay.create_directories(bundle.home, image.layers)
     return user
+
+
+def _locking_hook(rootfs: Path, mounts: OciSpecMounts) -> Document:
+    """Returns the hook that locks the outermost read-only bind mounts, and with them all mounts within."""
+    binds = [entry for entry in mounts.entries if entry["type"] == "bind"]
+    paths = {Path(entry["destination"]) for entry in binds if not {"ro", "rro"}.isdisjoint(entry["options"])}
+    outermost = sorted(str(path) for path in paths if paths.isdisjoint(path.parents))
+    return {"path": BARE_PYTHON[0], "args": [*BARE_PYTHON, locked_mounts.__file__, str(rootfs), *outermost]}
 
 
 def _container_mounts(
@@ -81,10 +96,12 @@ def _container_mounts(
 ) -> OciSpecMounts:
     """Returns the mounts for config.json, and creates their missing sources."""
     security = bundle.config.linux.security_context
+    # Where /sys is read-only, as in a container, a user namespace cannot have a writable one.
+    has_locked_sys = kernel.is_in_user_namespace() and bool(os.statvfs("/sys").f_flag & os.ST_RDONLY)
     mounts = render_mounts(
         bundle.config.mounts,
         sandbox.etc_files(),
-        is_privileged=security.privileged,
+        is_privileged=security.privileged and not has_locked_sys,
         is_readonly=security.readonly_rootfs,
         has_tty_group=host.has_uid_or_gid(TTY_GROUP),
     )

@@ -62,7 +62,7 @@ def all_devices() -> Iterator[DeviceFile]:
 
 
 def _devices_in_directory(source: Path, target: str, access: str) -> Iterator[DeviceFile]:
-    for entry in sorted(source.iterdir()):
+    for entry in sorted(source.iterdir()) if os.access(source, os.R_OK | os.X_OK) else ():
         if str(source) == "/dev" and entry.name in _PER_CONTAINER:
             continue
         if entry.is_symlink():

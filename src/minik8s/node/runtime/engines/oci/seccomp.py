@@ -6,6 +6,11 @@ It is the same as containerd's: other calls fail with EPERM, and some are only a
 from collections.abc import Collection, Iterable
 from typing import Any
 
+from minik8s.node.runtime.engines import seccomp_filters
+from minik8s.node.runtime.engines.system_call_numbers import ARCHITECTURES as COMPILED_MACHINES
+from minik8s.node.runtime.errors import unimplemented
+from minik8s.wire.cri.api_pb2 import LinuxContainerSecurityContext, SecurityProfile
+
 Rule = dict[str, Any]
 
 # Without x32, which kernels no longer support: each architecture adds 8 ms to every start.
@@ -104,6 +109,18 @@ def runtime_default_profile(capabilities: Collection[str], machine: str) -> Rule
         rules.append({"names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": ENOSYS})
     architectures = list(ARCHITECTURES.get(machine, ()))
     return {"defaultAction": "SCMP_ACT_ERRNO", "architectures": architectures, "syscalls": rules}
+
+
+def requested_filters(
+    security: LinuxContainerSecurityContext, capabilities: Collection[str], machine: str
+) -> list[bytes]:
+    """Returns the compiled profile if a container asks for it. A privileged one gets none. Raises CriCallError."""
+    is_requested = security.HasField("seccomp") and security.seccomp.profile_type == SecurityProfile.RuntimeDefault
+    if not is_requested or security.privileged:
+        return []
+    if machine not in COMPILED_MACHINES:
+        raise unimplemented(f'the engine "process" has no seccomp profile for {machine}. Use `minik8s up --engine oci`')
+    return [seccomp_filters.compile_profile(machine, runtime_default_profile(capabilities, machine))]
 
 
 def _allow_rule(names: Iterable[str], **condition: object) -> Rule:

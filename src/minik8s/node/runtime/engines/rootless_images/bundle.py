@@ -1,6 +1,8 @@
 """Prepares the files of a container from an image, for start.py. Uses the same rules as the engine `oci`."""
 
 import json
+import os
+import stat
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -11,25 +13,29 @@ from google.protobuf import json_format
 
 from minik8s.api.documents import Document
 from minik8s.kit.rootless import id_mappings, run_as_namespace_root
+from minik8s.node.runtime.engines import seccomp_filters
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
-from minik8s.node.runtime.engines.oci import declared_volumes, etc_files, image_copies, overlay, users
+from minik8s.node.runtime.engines.oci import declared_volumes, devices, etc_files, image_copies, overlay, seccomp, users
 from minik8s.node.runtime.engines.oci.bundle import prepare_mounts, read_image_file, signal_number
 from minik8s.node.runtime.engines.oci.capabilities import from_mask, to_mask
 from minik8s.node.runtime.engines.oci.mounts import SHARED_MEMORY, TTY_GROUP, render_mounts, with_cdi_edits
 from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render_spec
+from minik8s.node.runtime.engines.rootless_images.start import OWN_DEVICES
+from minik8s.node.runtime.engines.unenforced_security import has_outgoing_mounts
 from minik8s.node.runtime.images.image import Image
 from minik8s.wire.cri.api_pb2 import DNSConfig, Mount, PodSandboxConfig, SupplementalGroupsPolicy
 
 RECORD = "run.json"  # the file in a container's directory that tells start.py what to run
 _DNS_CONFIG_ANNOTATION = "minik8s.io/image-dns-config"
+_FOR_ALL_USERS = stat.S_IROTH | stat.S_IWOTH
 
 
 def write_bundle(
-    bundle: EngineContainerSpec, image: Image, address: str, *, image_mounts: Sequence[Mount] = ()
+    bundle: EngineContainerSpec, image: Image, address: str, *, shared_memory: Path, image_mounts: Sequence[Mount] = ()
 ) -> users.ProcessUser:
     """Writes the files, and returns the program's user. Raises CriCallError if it can never run, and OSError.
 
-    `image_mounts` are the files of the image `any`.
+    `shared_memory` leads to the pod's /dev/shm. `image_mounts` are the files of the image `any`.
     """
     config = bundle.config
     security = config.linux.security_context
@@ -65,6 +71,8 @@ def write_bundle(
         "groups": list(user.groups),
         "capabilities": to_mask(process["capabilities"]["bounding"]),
         "has_no_new_privileges": security.no_new_privs,
+        "filters": [program.hex() for program in _filters(bundle, process["capabilities"]["bounding"])],
+        "shared_memory": str(shared_memory),
         "oom_score_adj": process["oomScoreAdj"],
         "hostname": hostname,
         "mounts": _with_shared_memory(spec["mounts"]),
@@ -94,15 +102,31 @@ def cluster_dns_config(sandbox: PodSandboxConfig) -> DNSConfig | None:
     return None
 
 
+def _filters(bundle: EngineContainerSpec, capabilities: Sequence[str]) -> list[bytes]:
+    """Returns the container's seccomp filters. Raises CriCallError."""
+    machine = os.uname().machine
+    filters = seccomp.requested_filters(bundle.config.linux.security_context, capabilities, machine)
+    # No mount can leave a user namespace. If a CSI driver's succeeded, its pods would write to an empty directory.
+    if has_outgoing_mounts(bundle):
+        rules = [(name, [seccomp_filters.REFUSE]) for name in ("mount", "move_mount")]
+        filters.append(seccomp_filters.compile_rules(machine, rules))
+    return filters
+
+
 def _device_mounts(bundle: EngineContainerSpec) -> list[Mount]:
     """Returns the container's devices as mounts, because no device file can be created in a user namespace.
 
-    A device on a read-only mount can still be written, but its owner and mode cannot change.
+    A device on a read-only mount can still be written, but its owner and mode cannot change. A privileged container
+    has those that all users of the machine may use, such as /dev/fuse.
     """
-    return [
-        Mount(container_path=device.container_path or device.host_path, host_path=device.host_path, readonly=True)
-        for device in bundle.config.devices
-    ]
+    sources = {}
+    covered = [Path("/", mount.container_path) for mount in bundle.config.mounts]
+    for file in devices.all_devices() if bundle.config.linux.security_context.privileged else ():
+        is_given = Path(file.path).name in OWN_DEVICES or any(map(Path(file.path).is_relative_to, covered))
+        if file.mode & _FOR_ALL_USERS == _FOR_ALL_USERS and not is_given:
+            sources[file.path] = file.path
+    sources |= {device.container_path or device.host_path: device.host_path for device in bundle.config.devices}
+    return [Mount(container_path=path, host_path=source, readonly=True) for path, source in sources.items()]
 
 
 def _user_namespace_features() -> HostFeatures:

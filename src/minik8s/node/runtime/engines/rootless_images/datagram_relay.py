@@ -9,7 +9,7 @@ dropped, and so is what finds a full buffer. Policies are asked about a flow unt
 import asyncio
 import socket
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import IPv4Address
@@ -37,6 +37,7 @@ class _OutgoingFlow:
 @dataclass(slots=True)
 class _IncomingFlow:
     client: Address  # on the machine
+    entrance: Address  # to which it has sent, and from which it expects responses
     used_s: float
 
 
@@ -49,7 +50,7 @@ class PodDatagramRelay:
         self._policy = policy
         self._visible_ip = visible_ip
         self._loop = asyncio.get_running_loop()
-        self._ports: dict[int, socket.socket] = {}
+        self._entrances: dict[Address, socket.socket] = {}
         # The flow that is longest unused comes first.
         self._outgoing: OrderedDict[tuple[Address, Address], _OutgoingFlow] = OrderedDict()  # by source and destination
         self._incoming: OrderedDict[tuple[int, Address], _IncomingFlow] = OrderedDict()  # by port and visible client
@@ -58,9 +59,10 @@ class PodDatagramRelay:
         """Sends a datagram of the pod to its destination."""
         _, port = datagram.source
         try:
-            if (incoming := self._incoming.get((port, datagram.destination))) and port in self._ports:
+            incoming = self._incoming.get((port, datagram.destination))
+            if incoming and incoming.entrance in self._entrances:
                 incoming.used_s = self._loop.time()
-                self._ports[port].sendto(datagram.data, incoming.client)
+                self._entrances[incoming.entrance].sendto(datagram.data, incoming.client)
             elif flow := self._outgoing.get((datagram.source, datagram.destination)) or self._open_flow(datagram):
                 flow.last = datagram
                 self._mark_used(flow)
@@ -70,19 +72,19 @@ class PodDatagramRelay:
         except OSError:
             self._inject(datagram, self._sockets.refused)
 
-    def update(self, ports: set[int]) -> None:
-        """Ends idle flows, and opens the pod's ports on the machine. The next call tries again where that fails."""
+    def update(self, ports: Mapping[Address, int]) -> None:
+        """Ends idle flows, and opens the pod's ports at these addresses. The next call tries again where that fails."""
         self._close_idle_flows()
-        for port in self._ports.keys() - ports:
-            self._close_socket(self._ports.pop(port))
-        for port in ports - self._ports.keys():
+        for entrance in self._entrances.keys() - ports.keys():
+            self._close_socket(self._entrances.pop(entrance))
+        for entrance in ports.keys() - self._entrances.keys():
             with suppress(OSError):
-                self._ports[port] = _open_socket((self._ip, reachable_port(self._ip, port)))
-                self._loop.add_reader(self._ports[port], self._receive_at_port, port)
+                self._entrances[entrance] = _open_socket(entrance)
+                self._loop.add_reader(self._entrances[entrance], self._receive_at_port, entrance, ports[entrance])
 
     def close(self) -> None:
         """Closes all sockets."""
-        self.update(set())
+        self.update({})
         for flow in list(self._outgoing.values()):
             self._close_flow(flow)
 
@@ -113,9 +115,9 @@ class PodDatagramRelay:
         self._mark_used(flow)
         self._inject(PodDatagram(flow.last.destination, flow.last.source, data), self._sockets.accepted)
 
-    def _receive_at_port(self, port: int) -> None:
+    def _receive_at_port(self, entrance: Address, port: int) -> None:
         try:
-            data, client = self._ports[port].recvfrom(_DATAGRAM_BYTES_MAX)
+            data, client = self._entrances[entrance].recvfrom(_DATAGRAM_BYTES_MAX)
         except OSError:
             return
         client_ip, client_port = client
@@ -126,7 +128,7 @@ class PodDatagramRelay:
             return
         if len(self._incoming) >= FLOWS_MAX:
             self._incoming.popitem(last=False)
-        self._incoming[port, visible_client] = _IncomingFlow(client, self._loop.time())
+        self._incoming[port, visible_client] = _IncomingFlow(client, entrance, self._loop.time())
         self._inject(PodDatagram(visible_client, (self._ip, port), data), self._sockets.accepted)
 
     def _inject(self, datagram: PodDatagram, sender: socket.socket) -> None:

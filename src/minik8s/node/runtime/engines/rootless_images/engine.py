@@ -36,7 +36,7 @@ from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity, write_process_identity
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images import shared_processes, start
-from minik8s.node.runtime.engines.rootless_images.pod_network import PORT, PodNetworkRelay
+from minik8s.node.runtime.engines.rootless_images.pod_network import PodNetworkRelay
 from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
@@ -79,12 +79,13 @@ class RootlessImageEngine:
         async with self._start_locks.setdefault(sandbox_id, asyncio.Lock()):  # several containers may start at once
             first_process = read_process_identity(home / _FIRST)
             if first_process is None or not first_process.is_alive():
-                first_process = await uncancellable_threads.run_to_completion(_start_first_process, home, around.own_ip)
+                first_process = await uncancellable_threads.run_to_completion(_start_first_process, home, around)
             await _wait_for_network(home, first_process)
             if sandbox_id not in self._relay_tasks:
                 sockets = await asyncio.to_thread(_request_relay_sockets, home)
                 on_change = partial(self.on_port_conflict_changed, sandbox_id)
-                relay = PodNetworkRelay(SocketBroker(home / pod.GATE), around, first_process.pid, sockets, on_change)
+                gate, port = SocketBroker(home / pod.GATE), pod.relay_port(first_process.pid)
+                relay = PodNetworkRelay(gate, around, first_process.pid, sockets, on_change, port)
                 self._relays[sandbox_id] = relay
                 self._relay_tasks[sandbox_id] = asyncio.create_task(_run_pod_network(relay, sandbox_id))
                 await asyncio.sleep(0)  # The relay must listen before a container starts.
@@ -135,7 +136,8 @@ class RootlessImageEngine:
             )
         else:
             image, mounts = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id)), []
-        user = bundles.write_bundle(bundle, image, ip, image_mounts=mounts)
+        shared_memory = self._state.sandbox_directory(bundle.sandbox_id) / pod.SHARED_MEMORY
+        user = bundles.write_bundle(bundle, image, ip, shared_memory=shared_memory, image_mounts=mounts)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
 
         fields = list(unenforced_security.BY_IMAGES)
@@ -287,11 +289,12 @@ async def _wait_for_network(home: Path, first_process: ProcessIdentity) -> None:
         raise ProgramStartError(f"the pod's network was not ready within {START_TIMEOUT_S:g} s") from None
 
 
-def _start_first_process(home: Path, ip: str) -> ProcessIdentity:
+def _start_first_process(home: Path, settings: PodNetworkSettings) -> ProcessIdentity:
     """Starts the first process of a pod. Raises ProgramStartError, OSError."""
     (home / pod.GATE).unlink(missing_ok=True)
     with (home / _LOG).open("wb") as log_file:
-        argv = [*PYTHON, "-m", pod.__name__, str(home), ip, str(PORT)]
+        sysctls = [f"{file}={value}" for file, value in settings.sysctl_files().items()]
+        argv = [*PYTHON, "-m", pod.__name__, str(home), settings.own_ip, str(pod.RELAY_PORT), *sysctls]
         # `down` finds it by the mark if its runtime was killed.
         argv = ["/bin/sh", "-c", f'export {MARK}="$0"; exec "$@"', str(home), *argv]
         process = run_as_namespace_root.start(

@@ -1,8 +1,9 @@
 """Connects the network of a pod to the machine's network, while the runtime is running.
 
-In the pod's network, all outgoing connections are redirected to PORT. outgoing_connections.py relays them through the
-machine's network, so that a pod reaches everything that the machine reaches, including Services. For each port on which
-the pod's programs listen, this module listens at the pod's address on the machine. datagram_relay.py does both for UDP.
+In the pod's network, all outgoing connections are redirected to one port. outgoing_connections.py relays them through
+the machine's network, so that a pod reaches everything that the machine reaches, including Services. For each port on
+which the pod's programs listen, this module listens on the machine: at the pod's address, and at the node's for a
+hostPort. datagram_relay.py does both for UDP.
 """
 
 import asyncio
@@ -20,7 +21,7 @@ from minik8s.kit.net.relay import RelayConnection, connect_socket, relay_accepte
 from minik8s.kit.process.listener import BACKLOG, ConnectionAcceptor, ConnectionTasks
 from minik8s.kit.rootless import held_handshakes
 from minik8s.kit.rootless.held_datagrams import parse_datagram
-from minik8s.kit.rootless.pod import RelaySockets
+from minik8s.kit.rootless.pod import RELAY_PORT, RelaySockets
 from minik8s.kit.rootless.port_owners import is_pod_or_service_address, port_owner
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.rootless.socket_broker import RESOLV_CONF, SocketBroker
@@ -29,7 +30,6 @@ from minik8s.node.runtime.engines.rootless_images.outgoing_connections import CO
 from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings
 from minik8s.node.runtime.engines.rootless_images.pod_ports import PodPortReader, PodUdpPortReader, listening_ports
 
-PORT = 1023  # in the pod's network; rarely used by programs
 DNS_PORT = 53
 MACHINE_IP = "10.0.2.2"
 """The address from which a pod sees the clients at this machine's localhost, as with slirp4netns."""
@@ -48,7 +48,7 @@ class PodNetworkRelay:
 
     `pid` is the pod's first process; `gate` creates sockets in its network. The relay owns `sockets`. Without them,
     it accepts a connection before it knows whether the destination does. `on_change` is called when `port_conflict`
-    changes.
+    changes. `relay_port` is where the pod's rules redirect to.
     """
 
     def __init__(
@@ -58,7 +58,9 @@ class PodNetworkRelay:
         pid: int,
         sockets: RelaySockets | None = None,
         on_change: Callable[[], None] = lambda: None,
+        relay_port: int = RELAY_PORT,
     ) -> None:
+        self._relay_port = relay_port
         self._gate = gate
         self._ip = surroundings.ip
         self._pid = pid
@@ -67,7 +69,8 @@ class PodNetworkRelay:
         self._sockets = sockets
         self._on_change = on_change
         self._has_machine_ip = self._ip.startswith(_LOCALHOST)
-        self._servers: dict[int, ConnectionAcceptor] = {}
+        self._servers: dict[Address, ConnectionAcceptor] = {}
+        self._ports: set[int] | None = set()  # None while one of them is not open on the machine
         self.port_conflict = ""
         """Says who has a port of the pod on the machine; "" if nobody has."""
 
@@ -82,18 +85,18 @@ class PodNetworkRelay:
                 datagrams = self._serve_outgoing_traffic(tasks, cleanup)
                 udp_ports = PodUdpPortReader(self._pid, self._ip, cleanup)
                 read_ports = self._port_reader(cleanup)
-                dns_socket = self._gate.listen(socket.SOCK_DGRAM, (_ANYWHERE, PORT))
+                dns_socket = self._gate.listen(socket.SOCK_DGRAM, (_ANYWHERE, self._relay_port))
                 transport, _ = await loop.create_datagram_endpoint(
                     lambda: _DnsForwarder(tasks, self._settings), sock=dns_socket
                 )
                 cleanup.callback(transport.close)
                 cleanup.callback(self._mirror_pod_ports, tasks, set())  # Without ports, this closes all listeners.
                 while True:
-                    ports = read_ports() - {PORT}
-                    if ports != self._servers.keys() or self.port_conflict:
+                    ports = read_ports() - {self._relay_port}
+                    if ports != self._ports:
                         self._mirror_pod_ports(tasks, ports)
                     if datagrams:
-                        datagrams.update(udp_ports.read() - {PORT})
+                        datagrams.update(self._settings.machine_addresses(udp_ports.read() - {self._relay_port}, "UDP"))
                     # All pods poll at the same moment, because waking the process costs more than polling.
                     next_poll_s = (round(loop.time() / LOOK_EVERY_S) + 1) * LOOK_EVERY_S
                     await sleep(next_poll_s - loop.time())
@@ -109,7 +112,7 @@ class PodNetworkRelay:
             loop = asyncio.get_running_loop()
             loop.add_reader(sockets.held, _relay_held_packets, sockets, outgoing, datagrams)
             cleanup.callback(loop.remove_reader, sockets.held)
-        listener = self._gate.listen(socket.SOCK_STREAM, (_ANYWHERE, PORT))
+        listener = self._gate.listen(socket.SOCK_STREAM, (_ANYWHERE, self._relay_port))
         cleanup.callback(ConnectionAcceptor(listener, outgoing.relay, tasks).close)
         return datagrams
 
@@ -120,19 +123,22 @@ class PodNetworkRelay:
 
     def _mirror_pod_ports(self, tasks: ConnectionTasks, ports: set[int]) -> None:
         """Listens on the machine on the same ports as the pod. The next call tries again where that fails."""
-        for port in self._servers.keys() - ports:
-            self._servers.pop(port).close()
+        wanted = self._settings.machine_addresses(ports, "TCP")
+        for address in self._servers.keys() - wanted.keys():
+            self._servers.pop(address).close()
         conflicts = []
-        for port in sorted(ports - self._servers.keys()):
-            address = self._ip, reachable_port(self._ip, port)
+        for address in sorted(wanted.keys() - self._servers.keys()):
+            port = wanted[address]
             try:
                 listener = socket.create_server(address, backlog=BACKLOG)
             except OSError as error:
                 # Several nodes may have this address for their pods with hostNetwork. The first pod answers there.
                 if error.errno == errno.EADDRINUSE and not self._has_machine_ip:
-                    conflicts.append(f"the pod's port {port} is in use by {port_owner(*address) or 'another program'}")
+                    name = f"port {port}" if address[0] == self._ip else f"hostPort for port {port}"
+                    conflicts.append(f"the pod's {name} is in use by {port_owner(*address) or 'another program'}")
             else:
-                self._servers[port] = ConnectionAcceptor(listener, partial(self._relay_inbound, port), tasks)
+                self._servers[address] = ConnectionAcceptor(listener, partial(self._relay_inbound, port), tasks)
+        self._ports = ports if self._servers.keys() == wanted.keys() else None
         conflict = "; ".join(conflicts)
         if conflict != self.port_conflict:
             self.port_conflict = conflict

@@ -1,10 +1,16 @@
 """Asks the cluster's NetworkPolicies (node/policy_table.py) about the connections of one pod."""
 
+import os
+from asyncio import sleep
 from pathlib import Path
 
 import msgspec
 
 from minik8s.node.policy_table import Address, PolicedConnection, PolicyTable, read_policy_table
+from minik8s.node.runtime.errors import failed_precondition
+
+_TABLE_CHECKS = 200
+_TABLE_CHECK_EVERY_S = 0.05
 
 
 class PodPolicy(msgspec.Struct, frozen=True):
@@ -25,3 +31,14 @@ class PodPolicy(msgspec.Struct, frozen=True):
 
     def _table(self) -> PolicyTable | None:
         return read_policy_table(self.file) if self.file else None
+
+
+async def wait_for_policy_table(file: Path) -> None:
+    """Waits until a proxy has said whether the cluster has policies. Raises CriCallError."""
+    for _ in range(_TABLE_CHECKS):
+        if os.path.lexists(file):
+            return
+        await sleep(_TABLE_CHECK_EVERY_S)
+    raise failed_precondition(
+        f"NetworkPolicies would not apply, as no `minik8s proxy --policy-table` has written {file}"
+    )

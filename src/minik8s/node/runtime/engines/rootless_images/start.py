@@ -19,6 +19,7 @@ import json
 import os
 import signal
 import stat
+import struct
 import sys
 import termios
 import warnings  # noqa: F401 (os.execvpe imports it, which would happen within the image)
@@ -54,12 +55,20 @@ _PROPAGATIONS = {"rprivate": 0x40000 | _MS_REC, "rslave": 0x80000 | _MS_REC, "rs
 _MNT_DETACH = 2
 _SYS_PIVOT_ROOT = {"x86_64": 155, "aarch64": 41}
 _PR_SET_PDEATHSIG = 1
+_PR_SET_SECCOMP = 22
+_SECCOMP_MODE_FILTER = 2
+_INSTRUCTION_BYTES = 8
 _PR_CAPBSET_DROP = 24
 _PR_SET_NO_NEW_PRIVS = 38
 _CAPABILITY_VERSION_3 = 0x20080522
 _DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
 _STREAMS = {"stdin": "/proc/self/fd/0", "stdout": "/proc/self/fd/1", "stderr": "/proc/self/fd/2"}
 _DEV_LINKS = {"fd": "/proc/self/fd", "ptmx": "pts/ptmx", **_STREAMS}
+OWN_DEVICES = (*_DEVICES, *_DEV_LINKS)
+_SYS_OPEN_TREE = 428
+_SYS_MOVE_MOUNT = 429
+_OPEN_TREE_CLONE = 1
+_MOVE_MOUNT_F_EMPTY_PATH = 4
 _SYS_MOUNT_SETATTR = 442
 _SYS_PIDFD_OPEN = 434
 _AT_FDCWD = -100
@@ -101,9 +110,10 @@ def start(home: Path, first: int, target: int = 0) -> NoReturn:
             os._exit(1)
         if not os.isatty(0):  # With a terminal, `_fork` has done that.
             os.setsid()
+        shared_memory = _open_shared_memory(spec)
         if not is_root:
             _mount_layers(home, spec, ",userxattr")
-        _enter_rootfs(home / "rootfs", spec)
+        _enter_rootfs(home / "rootfs", spec, shared_memory)
         if _has_capability(spec["capabilities"], _CAP_SYS_ADMIN):
             _lock_mounts()
         if spec.get("is_renumbered"):
@@ -205,7 +215,18 @@ def open_mount_source(source: str) -> Iterator[Path]:
         yield Path(f"/proc/self/fd/{descriptor}")
 
 
-def _enter_rootfs(root: Path, spec: About) -> None:
+def _open_shared_memory(spec: About) -> int | None:
+    """Returns a detached mount of the pod's /dev/shm; None in a pod that release 0.10 has started."""
+    if not os.path.lexists(spec.get("shared_memory", "")):
+        return None
+    with Path("/proc/self/ns/mnt").open() as own, Path(spec["shared_memory"]).open() as other:
+        _call_libc("setns", other.fileno(), 0)
+        mount = _call_libc("syscall", _SYS_OPEN_TREE, _AT_FDCWD, b"/", _OPEN_TREE_CLONE | os.O_CLOEXEC)
+        _call_libc("setns", own.fileno(), 0)
+    return mount
+
+
+def _enter_rootfs(root: Path, spec: About, shared_memory: int | None) -> None:
     """Applies all mounts, and makes the image the root directory."""
     os.umask(0o022)
     _mount(root, root, flags=_MS_BIND)
@@ -213,7 +234,7 @@ def _enter_rootfs(root: Path, spec: About) -> None:
         if (root / name).is_symlink():  # as in the engine `oci`
             (root / name).unlink()
     for entry in spec["mounts"]:
-        _apply_mount(root, entry)
+        _apply_mount(root, entry, shared_memory)
     for path in spec["readonly"]:
         _make_readonly(resolve_in_root(root, path))
     for path in spec["masked"]:
@@ -266,7 +287,7 @@ def _mask(path: Path) -> None:
         _bind_mount("/dev/null", path, {"ro"})
 
 
-def _apply_mount(root: Path, entry: dict[str, Any]) -> None:
+def _apply_mount(root: Path, entry: dict[str, Any], shared_memory: int | None) -> None:
     """Applies one mount of the OCI runtime specification."""
     kind = entry["type"]
     options = set(entry["options"])
@@ -286,6 +307,9 @@ def _apply_mount(root: Path, entry: dict[str, Any]) -> None:
 
     if kind == "bind":
         _bind_mount(entry["source"], target, options)
+        return
+    if entry["source"] == "shm" and shared_memory is not None:
+        _call_libc("syscall", _SYS_MOVE_MOUNT, shared_memory, b"", _AT_FDCWD, bytes(target), _MOVE_MOUNT_F_EMPTY_PATH)
         return
     flags = sum(_MOUNT_FLAGS[option] for option in options & _MOUNT_FLAGS.keys())
     data = ",".join(option for option in entry["options"] if option not in _MOUNT_FLAGS)
@@ -350,6 +374,8 @@ def _exec_program(spec: About) -> NoReturn:
         if not name or "\0" in name + value:
             raise ValueError(f"invalid environment variable {name!r}: it has no name, or contains a null byte")
     os.chdir(spec["cwd"])  # As with runc, the user needs no permission to enter it.
+    for instructions in spec.get("filters", ()):  # That needs a capability, unless privileges cannot be gained.
+        _install_filter(bytes.fromhex(instructions))
     _drop_privileges(spec)
     for number in (signal.SIGPIPE, signal.SIGXFSZ):  # ignored by Python
         signal.signal(number, signal.SIG_DFL)
@@ -361,6 +387,12 @@ def _exec_program(spec: About) -> NoReturn:
         is_missing = "/" not in program and (isinstance(error, FileNotFoundError) or not program)
         reason = "executable file not found in $PATH" if is_missing else getattr(error, "strerror", str(error)).lower()
         raise ValueError(f'exec: "{program}": {reason}') from error
+
+
+def _install_filter(program: bytes) -> None:
+    instructions = ctypes.create_string_buffer(program)
+    header = struct.pack("HP", len(program) // _INSTRUCTION_BYTES, ctypes.addressof(instructions))
+    _call_libc("prctl", _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER, header, 0, 0)
 
 
 def _drop_privileges(spec: About) -> None:
@@ -548,11 +580,13 @@ def _mount(source: Path | str, target: Path | str, kind: str = "", flags: int = 
     _call_libc("mount", *map(os.fsencode, (source, target, kind)), ctypes.c_ulong(flags), os.fsencode(data))
 
 
-def _call_libc(name: str, *arguments: object) -> None:
-    if getattr(_LIBC, name)(*arguments) == -1:
+def _call_libc(name: str, *arguments: object) -> int:
+    result: int = getattr(_LIBC, name)(*arguments)
+    if result == -1:
         number = ctypes.get_errno()
         operation = f"mount {arguments[1]}" if name == "mount" else name
         raise OSError(number, os.strerror(number), operation)
+    return result
 
 
 def main() -> None:
