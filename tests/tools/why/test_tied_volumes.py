@@ -2,7 +2,7 @@
 
 from tests.tools.why.cluster_states import ask, document, node, pod
 
-UNTIE = "remove the volume's annotation minik8s.io/node"
+UNTIE = "set the volume's annotation minik8s.io/node to ''"
 
 
 def answer(tie: str, *nodes):

@@ -7,6 +7,7 @@ TIED_NODE = "minik8s.io/node"
 """The node of the volume's first pod. It counts only while the volume has no nodeAffinity.
 
 It lists several nodes, separated by commas, if each has files that an earlier release has given to the volume.
+Only an empty value ends a tie: the API server puts back an annotation that is removed.
 """
 
 UNRECORDED = "minik8s.io/unrecorded-files"

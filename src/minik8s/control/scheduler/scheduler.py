@@ -148,7 +148,6 @@ class Scheduler:
         self._pods.add_handler(self._on_pod_change)
         if self._volumes.ties:
             self._pods.add_handler(self._volumes.ties.on_pod_change)
-            self._nodes.add_handler(self._volumes.ties.on_node_change)
         self._nodes.add_handler(self._on_node_change)
         self._namespaces.add_handler(self._on_namespace_change)
         self._services.add_handler(self._on_service_change)

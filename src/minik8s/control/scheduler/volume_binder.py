@@ -230,8 +230,6 @@ class PodVolumeBinder:
 
     def _on_storage_change(self, type_: str, old: object, new: object) -> None:
         if self.ties:
-            if isinstance(new, PersistentVolume):
-                self.ties.on_volume_change(type_, old if isinstance(old, PersistentVolume) else None, new)
             self.ties.on_storage_change()
         self.wake_waiting_pods()
         self._on_change()

@@ -3,8 +3,7 @@
     cycle: assume ─▶ claims are bound ─▶ write the annotation ─▶ the cache shows it ─▶ bind the pod
 
 A tie counts from the cycle on, so that the next replica gets the same node. A pod that is created with a `nodeName`
-passes no cycle, so its volumes are tied when the caches show them. A pod that runs on a volume's node renews a tie that
-is removed, as `kubectl replace` does in passing.
+passes no cycle, so its volumes are tied when the caches show them.
 """
 
 import asyncio
@@ -34,9 +33,6 @@ class VolumeTies:
         self._storage = storage
         self._assumed: dict[str, dict[str, str]] = {}  # the pod's UID → the volume's name → node, during its attempt
         self._placed: dict[str, Pod] = {}  # by UID: pods with a node whose volumes may still need a tie
-        self._running: dict[str, Pod] = {}  # by UID: pods with a node and claims that have not begun to end
-        self._nodes: dict[str, Node] = {}
-        self._renewed: dict[str, str] = {}  # the volume's name → node, until the tie is written again
         self._changed = asyncio.Event()  # set and replaced at every change
 
     def tied_node(self, volume: PersistentVolume) -> str:
@@ -44,7 +40,7 @@ class VolumeTies:
         if not hostpathties.needs_tie(volume, self.paths):
             return ""
         assumed = (ties[key_of(volume)] for ties in self._assumed.values() if key_of(volume) in ties)
-        return host_path_ties.tied_node(volume) or self._renewed.get(key_of(volume)) or next(assumed, "")
+        return host_path_ties.tied_node(volume) or next(assumed, "")
 
     def assume(self, pod: Pod, node: Node) -> None:
         """Counts the pod's volumes as tied to its node, but for those that are tied in the API."""
@@ -73,33 +69,10 @@ class VolumeTies:
         uid = new.metadata.uid
         if type_ == "DELETED":
             self._placed.pop(uid, None)
-            self._running.pop(uid, None)
-        elif (
-            has_ended(new) or new.metadata.deletionTimestamp
-        ):  # It must not bring back a tie that the user has removed.
-            self._running.pop(uid, None)
-        elif new.spec.nodeName and volume_matching.pod_volume_claims(new):
-            self._running[uid] = new
-            if not (old and old.spec.nodeName):
+        elif new.spec.nodeName and not (old and old.spec.nodeName) and volume_matching.pod_volume_claims(new):
+            if not (has_ended(new) or new.metadata.deletionTimestamp):  # It must not bring back a tie that has ended.
                 self._placed[uid] = new
                 self.on_storage_change()
-
-    def on_node_change(self, type_: str, old: Node | None, new: Node) -> None:
-        """Notes the state of a node."""
-        if type_ == "DELETED":
-            self._nodes.pop(key_of(new), None)
-        else:
-            self._nodes[key_of(new)] = new
-
-    def on_volume_change(self, type_: str, old: PersistentVolume | None, new: PersistentVolume) -> None:
-        """Notes a tie that was removed although a pod holds it. It counts at once, so no waiting pod slips away."""
-        if type_ == "DELETED" or not self._is_untied(new):
-            self._renewed.pop(key_of(new), None)
-        elif old and (node := self._nodes.get(host_path_ties.tied_node(old))):
-            pods = [pod for pod in self._running.values() if hostpathties.holds_ties(pod, node)]
-            claims = [claim for pod in pods for claim in volumebinding.pod_volume_needs(pod, self._storage).bound]
-            if any(claim.spec.volumeName == key_of(new) for claim in claims):
-                self._renewed[key_of(new)] = key_of(node)
 
     def on_storage_change(self) -> None:
         """Lets all that waits for the caches check them again."""
@@ -111,8 +84,6 @@ class VolumeTies:
         while True:
             changed = self._changed
             try:
-                for name, node in list(self._renewed.items()):
-                    await self._write(name, node)
                 for pod in list(self._placed.values()):
                     await self._tie_if_bound(pod)
             except StatusError as error:

@@ -10,7 +10,7 @@ from minik8s.tools.why.event_log import event_messages
 from minik8s.tools.why.pod_template import recreate_strategy_diagnosis, template_of
 from minik8s.tools.why.volume_claims import bound_volumes_of, pods_using, waiting_volumes_of
 
-UNTIE_ADVICE = f"To start on another node without the files, remove the volume's annotation {TIED_NODE}."
+UNTIE_ADVICE = f"To start on another node without the files, set the volume's annotation {TIED_NODE} to ''."
 _ATTACHMENTS = "volumeattachments.storage.k8s.io"
 _ZONE_LABELS = ("topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone")
 _OUT_OF_SERVICE = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"

@@ -1,8 +1,9 @@
 """A scheduler brings pods back to the files of their hostPaths, or lets them wait."""
 
 import pytest
+from msgspec.structs import replace
 
-from minik8s.api.core_v1 import EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS
+from minik8s.api.core_v1 import EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount
 from tests.control.scheduler.running import Cluster, scheduling
 from tests.control.storage_objects import create_claim, create_volume, set_phase
@@ -70,7 +71,7 @@ async def test_later_pod_waits_for_the_node_of_the_first(first, way_out):
         if way_out == "uncordon":
             await cordon(cluster, "n2", False)
         else:
-            await cluster.client.patch(PERSISTENTVOLUMES, "data", {"metadata": {"annotations": {TIE: None}}})
+            await cluster.client.patch(PERSISTENTVOLUMES, "data", {"metadata": {"annotations": {TIE: ""}}})
         expected = "n2" if way_out == "uncordon" else "n1"
         assert (await cluster.node_of("later"), await tie(cluster)) == (expected, expected)
 
@@ -122,43 +123,13 @@ async def test_volume_is_not_tied_in_a_mount_with_an_affinity_or_without_the_plu
         assert await tie(cluster) == ""
 
 
-DAEMON_SET = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "agent", "uid": "1"}
-
-
-@pytest.mark.parametrize(
-    ("state", "expected"), [("ready", "n2"), ("cordoned", "n2"), ("drained", ""), ("lost", ""), ("deleted", "")]
-)
+@pytest.mark.parametrize("annotations", [None, {"other": "a"}])
 @in_virtual_time
-async def test_pod_that_runs_on_the_node_of_its_volume_renews_a_tie_that_is_removed(state, expected):
+async def test_volume_that_is_replaced_while_no_pod_runs_keeps_its_tie(annotations):
     async with three_nodes() as cluster:
         await create_data(cluster, meta={"annotations": {TIE: "n2"}})
-        await cluster.pod("visitor", volumes=CLAIMED, nodeName="n1")
-        await cluster.pod("first", volumes=CLAIMED, nodeName="n2")
-        await cordon(cluster, "n2", state in ("cordoned", "drained"))
-        if state == "drained":
-            await cluster.client.patch(
-                PODS, "first", {"metadata": {"ownerReferences": [DAEMON_SET]}}, namespace="default"
-            )
-        elif state == "lost":
-            status = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
-            await cluster.client.patch(NODES, "n2", status, subresource="status")
-        elif state == "deleted":
-            await cluster.client.delete(NODES, "n2")
-        await settle(5)
-        await cluster.client.patch(PERSISTENTVOLUMES, "data", {"metadata": {"annotations": None}})
-        await settle(5)
-        assert await tie(cluster) == expected
-
-
-@in_virtual_time
-async def test_waiting_pod_does_not_slip_away_before_a_tie_is_renewed():
-    async with three_nodes() as cluster:
-        await create_data(cluster)
-        await cluster.pod("first", "4", volumes=CLAIMED, nodeName="n2")
-        await settle(5)
+        volume = await cluster.client.get(PERSISTENTVOLUMES, "data")
+        metadata = replace(volume.metadata, annotations=annotations, resourceVersion=None)
+        await cluster.client.update(PERSISTENTVOLUMES, replace(volume, metadata=metadata))
         await cluster.pod("later", volumes=CLAIMED)
-        await settle(30)
-        await cluster.client.patch(PERSISTENTVOLUMES, "data", {"metadata": {"annotations": None}})
-        await settle(30)
-        await cluster.leave("first")
         assert await cluster.node_of("later") == "n2"

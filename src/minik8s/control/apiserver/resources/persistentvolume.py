@@ -12,6 +12,7 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
 from minik8s.api.validation_causes import forbidden, invalid, not_supported, required
+from minik8s.api.volumes.host_path_ties import TIED_NODE
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
     validate_immutable,
@@ -60,6 +61,13 @@ def _default_phase(new: Document, old: Document) -> None:
 def _prepare_for_create(volume: Document) -> None:
     if created := volume["metadata"].get("creationTimestamp"):
         volume["status"]["lastPhaseTransitionTime"] = created
+
+
+def _keep_tie(new: Document, old: Document) -> None:
+    """`kubectl replace` drops annotations in passing, and the next pod would start without the volume's files."""
+    if node := (old["metadata"].get("annotations") or {}).get(TIED_NODE):
+        annotations = new["metadata"].get("annotations") or {}
+        new["metadata"]["annotations"] = {TIED_NODE: node} | annotations
 
 
 def _set_phase_transition_time(new: Document, old: Document, now: str) -> None:
@@ -235,6 +243,7 @@ PERSISTENTVOLUMES = Resource(
     default=_set_defaults,
     first_status={"phase": "Pending"},
     on_create=_prepare_for_create,
+    on_update=_keep_tie,
     stamp_status=_set_phase_transition_time,
     default_status=_default_phase,
     validate=_validate,

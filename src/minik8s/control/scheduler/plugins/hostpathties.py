@@ -61,17 +61,6 @@ def names_its_node(pod: Pod) -> bool:
     return any(rule.key in HOST_KEYS and rule.operator == "In" and len(rule.values or ()) == 1 for rule in rules)
 
 
-def holds_ties(pod: Pod, node: Node) -> bool:
-    """Returns whether a pod keeps its volumes tied to a node: it is there, and that is neither lost nor drained."""
-    if pod.spec.nodeName != key_of(node):
-        return False
-    conditions = (node.status and node.status.conditions) or ()
-    if any(condition.type == "Ready" and condition.status != "True" for condition in conditions):
-        return False
-    is_left_by_drain = any(owner.kind == "DaemonSet" for owner in pod.metadata.ownerReferences or ())
-    return not (node.spec.unschedulable and is_left_by_drain)
-
-
 def needs_tie(volume: PersistentVolume, paths: MachinePaths) -> bool:
     """Returns whether a volume has other files on each node, and its spec does not say which."""
     source = volume.spec.hostPath
@@ -100,5 +89,5 @@ def _rejection(volume: str, tie: str) -> str:
         )
     return (
         f'node(s) lack the files of the hostPath volume "{volume}", which are on the node {tie} (make that node '
-        f"available, or remove the volume's annotation {TIED_NODE} to start without them)"
+        f"available, or set the volume's annotation {TIED_NODE} to '' to start without them)"
     )
