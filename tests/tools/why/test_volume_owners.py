@@ -48,7 +48,7 @@ def test_neither_pod_nor_claim_is_approved_if_the_data_is_beside_the_claim():
 
 @pytest.mark.parametrize(
     "reason",
-    ["HostPathShared", "VolumeSharedByNodes", "HostPathHidden", "HostPathNotInExtraMounts"],
+    ["HostPathShared", "VolumeSharedByNodes", "HostPathHidden", "HostPathNotInExtraMounts", "HostPathNotMounted"],
 )
 def test_warning_about_the_files_of_a_volume_is_a_hint_for_pod_claim_and_workload(reason):
     db = pod("db", MOUNT, VOLUME)

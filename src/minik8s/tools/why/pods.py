@@ -26,7 +26,7 @@ from minik8s.tools.why.near_misses import nearest_object
 from minik8s.tools.why.nodes import diagnose_node
 from minik8s.tools.why.pod_template import resources_of, template_of
 from minik8s.tools.why.running_containers import diagnose_running_containers
-from minik8s.tools.why.shared_files import EXTRA_MOUNTS_ADVICE, diagnose_shared_files
+from minik8s.tools.why.shared_files import EXTRA_MOUNTS_ADVICE, MOUNT_ADVICE, diagnose_shared_files
 from minik8s.tools.why.spec_edits import APPEND, REMOVE, FieldEdit
 from minik8s.tools.why.unscheduled_pods import diagnose_unscheduled
 from minik8s.tools.why.volume_attachments import diagnose_attachments
@@ -244,7 +244,7 @@ def _diagnose_set_up(pod: Document, waiting: list[Document], objects: ClusterObj
     if "no extraMounts" in failures[0]:
         advice = EXTRA_MOUNTS_ADVICE
     if "no --mount" in failures[0]:
-        advice = "Stop the cluster, and start it with that --mount. In a test, give its value to Cluster(mounts=…)."
+        advice = MOUNT_ADVICE
     return Diagnosis(f"{failures[0]}{_tiny_memory_text(pod)}", advice=advice)
 
 

@@ -1,11 +1,13 @@
-"""What a pod on a node of `kind` is told about a hostPath that the machine has, and its node lacks."""
+"""What a pod is told about a hostPath that the machine has, and its node lacks."""
 
 import asyncio
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
+from minik8s.kit.linux.node_mounts import MachinePaths
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.logs import log_links
 from minik8s.node.kubelet.pods.machine_only_paths import report_if_only_on_machine
@@ -24,7 +26,7 @@ def files(tmp_path: Path) -> NodeFiles:
     )
 
 
-def warnings_for(files: NodeFiles, path: Path, type_: str = "", *, is_quiet: bool = False) -> list[str]:
+def warnings_for(files: NodeFiles, path: Path, type_: str = "", *, is_quiet: bool = False, pod=None) -> list[str]:
     reasons = []
     node = SimpleNamespace(
         warn=lambda pod, reason, message: reasons.append(reason),
@@ -32,7 +34,7 @@ def warnings_for(files: NodeFiles, path: Path, type_: str = "", *, is_quiet: boo
     )
     use = HostPathUse(path=str(path), type=type_)
     place = files.locate(use, pytest.fail)
-    asyncio.run(report_if_only_on_machine(node, files, api_pod(), "v", use, place, is_quiet=is_quiet))
+    asyncio.run(report_if_only_on_machine(node, files, pod or api_pod(), "v", use, place, is_quiet=is_quiet))
     return reasons
 
 
@@ -56,3 +58,19 @@ def test_system_missing_and_cluster_paths_get_no_warning(files: NodeFiles, tmp_p
 def test_directory_of_the_kubelet_gets_no_warning(files: NodeFiles, tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(log_links, "DIRECTORIES", {tmp_path / "fixtures": "logs"})
     assert warnings_for(files, tmp_path / "fixtures") == []
+
+
+@pytest.mark.parametrize(("is_read_only", "suffix"), [(False, ""), (True, ":ro")])
+def test_failed_type_check_names_the_mount_that_the_pod_needs(
+    files: NodeFiles, tmp_path: Path, is_read_only: bool, suffix: str
+) -> None:
+    mounts = [{"name": "v", "mountPath": "/v", "readOnly": is_read_only}]
+    pod = api_pod(containers=[{"name": "c", "volumeMounts": mounts}])
+    with pytest.raises(LaunchError, match=f"no --mount {tmp_path}/fixtures{suffix} gives"):
+        warnings_for(replace(files, isolation=NodeIsolation()), tmp_path / "fixtures", "Directory", pod=pod)
+
+
+def test_created_path_gets_a_warning_unless_the_user_has_left_it_to_the_node(files: NodeFiles, tmp_path: Path) -> None:
+    path = tmp_path / "fixtures"
+    assert warnings_for(replace(files, isolation=NodeIsolation()), path) == ["HostPathNotMounted"]
+    assert warnings_for(replace(files, isolation=NodeIsolation(paths=MachinePaths(own=[str(path)]))), path) == []

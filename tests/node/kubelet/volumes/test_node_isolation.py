@@ -339,18 +339,8 @@ def test_directory_of_a_volume_older_than_an_incomplete_restore_is_not_created(f
     assert files.locate(HostPathUse(path="/no/disk", volume_created_s=100), pytest.fail).is_dir()
 
 
-def test_path_that_only_the_machine_has_is_refused_until_it_is_left_to_the_node(
-    files: NodeFiles, machine: Path
-) -> None:
-    use = HostPathUse(path=str(machine))
-    with pytest.raises(ContainerConfigError, match=f"--mount {machine}, or with --unmount {machine}"):
-        with_paths(files).locate(use, pytest.fail)
-    assert not files.own_path(machine).exists()
-    assert with_paths(files, own=[str(machine)]).locate(use, pytest.fail) == files.own_path(machine)
-
-
-def test_directory_of_the_system_is_the_nodes_although_the_machine_has_it(files: NodeFiles) -> None:
-    assert with_paths(files).locate(HostPathUse(path="/usr/share"), pytest.fail) == files.directory / "usr/share"
+def test_path_is_the_nodes_although_the_machine_has_it(files: NodeFiles, machine: Path) -> None:
+    assert locate(with_paths(files), str(machine)) == files.own_path(machine)
 
 
 def test_withheld_path_that_was_only_read_is_advised_for_reading(files: NodeFiles) -> None:

@@ -183,7 +183,7 @@ async def _locate(
     except (ContainerConfigError, OSError, ValueError) as error:
         raise node.report_mount_failure(pod, f'MountVolume.SetUp failed for volume "{name}": {error}') from error
 
-    if files.isolation and files.isolation.is_of_kind:
+    if files.isolation:
         await report_if_only_on_machine(node, files, pod, name, use, place, is_quiet=is_quiet)
     if not is_quiet:
         for warning in warnings:

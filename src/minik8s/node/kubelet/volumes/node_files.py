@@ -145,7 +145,7 @@ class NodeFiles(msgspec.Struct, frozen=True):
         machine_path = isolation.machine_path(path)
         is_served = machine_path and (advised.is_read_only or not isolation.is_read_only(path))
         if str(path) in isolation.paths.withheld and not is_served:
-            raise _not_mounted(advised, f'pods of an earlier release have had "{path}" of the machine')
+            raise _withheld(advised)
         if machine_path:
             if isolation.paths.mount_around(path):
                 self._prepare_in_mount(isolation, use, machine_path, warn)
@@ -159,8 +159,6 @@ class NodeFiles(msgspec.Struct, frozen=True):
         self._create_usual_directories(path)
         if node_path.exists():
             return node_path
-        if isolation.may_be_meant_on_machine(path):
-            raise _not_mounted(advised, f'only the machine has "{path}"')
         if use.type in _CREATING_TYPES and self._is_lost_by_restore(use):
             raise ContainerConfigError(
                 f'no node has "{path}", and its volume is older than the restore or upgrade of this cluster. Restore a '
@@ -301,10 +299,11 @@ def _is_missing_medium(missing: Path) -> bool:
     return False
 
 
-def _not_mounted(mount: NodeMount, cause: str) -> ContainerConfigError:
+def _withheld(mount: NodeMount) -> ContainerConfigError:
     return ContainerConfigError(
-        f"{cause}, and no --mount gives it to the nodes. Start the cluster with --mount {shlex.quote(str(mount))}, or "
-        f"with --unmount {shlex.quote(mount.node_path)} for a directory of the node"
+        f'pods of an earlier release have had "{mount.node_path}" of the machine, and no --mount gives it to the '
+        f"nodes. Start the cluster with --mount {shlex.quote(str(mount))}, or with --unmount "
+        f"{shlex.quote(mount.node_path)} for a directory of the node"
     )
 
 

@@ -26,8 +26,6 @@ from minik8s.kit.linux.node_mounts import (
     without_run_link,
 )
 
-# Charts name such paths for every node. It is chance if the machine has one, too.
-_SYSTEM_DIRECTORIES = ("/etc", "/lib", "/run", "/usr", "/var/lib", "/var/log", "/var/run", "/opt/cni")
 _WRITABLE_DIRECTORIES = ("/tmp", "/var/tmp", *IPC_DIRECTORIES)  # noqa: S108
 _USUAL_DIRECTORIES = (
     "/", "/boot", "/etc", "/home", "/lib", "/media", "/mnt", "/opt", "/root", "/run", "/srv", "/usr", "/usr/bin",
@@ -51,15 +49,6 @@ class NodeIsolation(msgspec.Struct, frozen=True, kw_only=True):
         if is_within(path, self.cluster_directories):
             return path
         return path if is_within(path, READ_ONLY_PATHS) and path.exists() else None
-
-    def may_be_meant_on_machine(self, path: Path) -> bool:
-        """Returns whether a pod that asks for a path which its node lacks probably wants the user's files. Blocking.
-
-        A node of `kind` starts such a pod anyway, as the original does.
-        """
-        if self.is_of_kind or str(path) in self.paths.own:
-            return False
-        return not (is_usual_directory(path) or is_within(path, _SYSTEM_DIRECTORIES)) and os.access(path, os.F_OK)
 
     def is_read_only(self, path: Path) -> bool:
         """Returns whether pods may only read a normalized path of the node. Blocking."""
