@@ -25,7 +25,7 @@ def test_rehearsal_finds_both_mistakes_of_the_chart_and_passes_their_corrections
 
 @pytest.mark.long
 def test_verify_names_the_repeated_write_of_the_client_and_passes_its_correction(directory: Path) -> None:
-    shortcuts = {} if IS_THOROUGH else {"up --engine auto": "up --apiservers 1 --nodes 1 --engine fake"}
+    shortcuts = {} if IS_THOROUGH else {"minik8s up\n": "minik8s up --apiservers 1 --nodes 1 --engine fake\n"}
     try:
         # The number of attempts varies, and with it the words for the revisions.
         tutorials.follow("find-a-client-bug", directory, shortcuts=shortcuts, unchecked=("was applied at",))

@@ -23,13 +23,13 @@ def commands(heading: str, page: str = "README.md") -> list[str]:
     return [line.split("  #")[0].strip() for line in block[1].replace("\\\n", "").splitlines()]
 
 
-def run_tour(home: Path, path: str, engine: str = "auto", prefix: Sequence[str] = ()) -> None:
+def run_tour(home: Path, path: str, engine: str = "process", prefix: Sequence[str] = ()) -> None:
     """Runs docs/quickstart.md with this HOME and PATH, which has `minik8s` and `kubectl`, and no clone."""
     environment = {"HOME": str(home), "PATH": path}
     outputs: list[str] = []
 
     def succeeds(line: str) -> bool:
-        code, output = _run(line.replace("--engine auto", f"--engine {engine}"), environment, prefix)
+        code, output = _run(f"{line} --engine {engine}" if line == "minik8s up" else line, environment, prefix)
         outputs.append(f"$ {line}\n{output}")
         return code == 0
 

@@ -42,6 +42,7 @@ ONE_RUN = {} if IS_THOROUGH else {"rehearse shop/templates": "rehearse shop/temp
 VARYING_OUTPUT = (
     *(["To repeat"] if ONE_RUN else []),
     "writer: write-",  # Only some runs have a failed write.
+    "was applied at",  # The number of attempts varies, and with it the words for the revisions.
     "request timed out",  # Two faults that start together can run in turn, so the write between them can succeed.
 )
 
