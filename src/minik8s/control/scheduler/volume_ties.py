@@ -69,10 +69,11 @@ class VolumeTies:
         uid = new.metadata.uid
         if type_ == "DELETED":
             self._placed.pop(uid, None)
+        elif has_ended(new) or new.metadata.deletionTimestamp:
+            return  # It must not bring back a tie that the user has ended.
         elif new.spec.nodeName and not (old and old.spec.nodeName) and volume_matching.pod_volume_claims(new):
-            if not (has_ended(new) or new.metadata.deletionTimestamp):  # It must not bring back a tie that has ended.
-                self._placed[uid] = new
-                self.on_storage_change()
+            self._placed[uid] = new
+            self.on_storage_change()
 
     def on_storage_change(self) -> None:
         """Lets all that waits for the caches check them again."""

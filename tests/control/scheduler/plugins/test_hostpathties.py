@@ -1,7 +1,6 @@
 """A scheduler brings pods back to the files of their hostPaths, or lets them wait."""
 
 import pytest
-from msgspec.structs import replace
 
 from minik8s.api.core_v1 import EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount
@@ -123,13 +122,11 @@ async def test_volume_is_not_tied_in_a_mount_with_an_affinity_or_without_the_plu
         assert await tie(cluster) == ""
 
 
-@pytest.mark.parametrize("annotations", [None, {"other": "a"}])
+@pytest.mark.parametrize("annotations", [None, {TIE: None, "other": "a"}])
 @in_virtual_time
-async def test_volume_that_is_replaced_while_no_pod_runs_keeps_its_tie(annotations):
+async def test_volume_that_loses_its_annotations_while_no_pod_runs_keeps_its_tie(annotations):
     async with three_nodes() as cluster:
         await create_data(cluster, meta={"annotations": {TIE: "n2"}})
-        volume = await cluster.client.get(PERSISTENTVOLUMES, "data")
-        metadata = replace(volume.metadata, annotations=annotations, resourceVersion=None)
-        await cluster.client.update(PERSISTENTVOLUMES, replace(volume, metadata=metadata))
+        await cluster.client.patch(PERSISTENTVOLUMES, "data", {"metadata": {"annotations": annotations}})
         await cluster.pod("later", volumes=CLAIMED)
         assert await cluster.node_of("later") == "n2"

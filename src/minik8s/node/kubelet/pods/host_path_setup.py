@@ -110,8 +110,8 @@ async def locate_mounts(
             mounts = await asyncio.to_thread(
                 adapt, mounts, pod.spec.volumes or (), home, node.files.isolation, variables
             )
-        for path in sorted({mount.name for mount in mounts}.intersection(IPC_DIRECTORIES)):
-            own = Volume(name=path, hostPath=HostPathVolumeSource(path=path))
+        for name in sorted({mount.name for mount in mounts}.intersection(IPC_DIRECTORIES)):
+            own = Volume(name=name, hostPath=HostPathVolumeSource(path=name))
             volumes.append(await locate_volume(node, pod, own, is_quiet=True))
     logs = system_logs_place(node.files)
     log_volumes = {volume.name for volume in volumes if volume.hostPath and Path(volume.hostPath.path) == logs}
