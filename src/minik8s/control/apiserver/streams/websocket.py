@@ -23,29 +23,34 @@ class WebSocketStream:
 
     def __init__(self, http: web.Request, subprotocol: str, *, is_text: bool = False) -> None:
         """Raises StatusError BadRequest unless the headers ask properly for a WebSocket."""
-        self.answer = web.WebSocketResponse(
+        self._socket = web.WebSocketResponse(
             timeout=_CLOSE_TIMEOUT_S,
             protocols=(subprotocol,) if subprotocol else (),
             compress=False,
             max_msg_size=MESSAGE_BYTES_MAX,
             decode_text=False,
         )
-        if not self.answer.can_prepare(http):
+        if not self._socket.can_prepare(http):
             raise errors.bad_request("the request is not a WebSocket handshake of version 13")
         self._http = http
         self._message_type = WSMsgType.TEXT if is_text else WSMsgType.BINARY
 
+    @property
+    def answer(self) -> web.StreamResponse:
+        """What the handler returns. aiohttp cannot finish a WebSocket whose client has left before the handshake."""
+        return self._socket if self._socket.prepared else web.Response()
+
     async def open(self) -> None:
         """Sends 101 Switching Protocols. If the client has disconnected, later reads and writes fail."""
         with contextlib.suppress(ConnectionError):
-            await self.answer.prepare(self._http)
+            await self._socket.prepare(self._http)
         if self._http.transport:
             enable_tcp_keepalive(self._http.transport)
 
     async def read(self) -> bytes:
         """Returns the next non-empty message; b"" if the client closed the connection or violated the protocol."""
-        while self.answer.prepared:
-            message = await self.answer.receive()
+        while self._socket.prepared:
+            message = await self._socket.receive()
             if message.type not in (WSMsgType.BINARY, WSMsgType.TEXT):
                 return b""
             if message.data:
@@ -54,11 +59,11 @@ class WebSocketStream:
 
     async def write(self, data: bytes) -> None:
         """Sends one message. Waits while the client reads slowly. Raises OSError."""
-        if not self.answer.prepared:
+        if not self._socket.prepared:
             raise ConnectionResetError("the client has disconnected")
-        await self.answer.send_frame(data, self._message_type)
+        await self._socket.send_frame(data, self._message_type)
 
     async def close(self) -> None:
         """Closes the connection, and waits briefly for the client to do the same. May be called again."""
-        if self.answer.prepared:
-            await self.answer.close()
+        if self._socket.prepared:
+            await self._socket.close()
