@@ -1,6 +1,6 @@
 """Caches stay within their limits, and drop their oldest entries first."""
 
-from minik8s.kit.data.bounded_cache import BoundedCache, ExpiringCache, SizeLimitedCache
+from minik8s.kit.data.bounded_cache import BoundedCache, ExpiringCache, SizeLimitedCache, cached_for_short_texts
 from tests.helpers.clocks import HandClock
 
 
@@ -38,3 +38,11 @@ def test_sized_cache_counts_a_replaced_entry_once_and_stays_within_its_size_limi
     assert [cache.get(key) for key in "abc"] == [None, b"123", b"1"]
     assert cache.put("d", b"1234567") == b"1234567"
     assert [cache.get(key) for key in "bcd"] == [None, None, None]
+
+
+def test_only_short_texts_are_cached():
+    computed = []
+    remember = cached_for_short_texts(10)(computed.append)
+    for text in ("short", "long" * 100) * 2:
+        remember(text)
+    assert computed == ["short", "long" * 100, "long" * 100]

@@ -10,7 +10,7 @@ import weakref
 import pytest
 
 from minik8s.kit.data.string_interning import intern_string
-from minik8s.kit.process.memory import CLEANUP_INTERVAL_S, release_unused_memory_periodically
+from minik8s.kit.process.memory import CLEANUP_INTERVAL_S, release_unused_memory_periodically, usable_memory_bytes
 from tests.sim.store.virtual_loop import run
 
 
@@ -79,3 +79,14 @@ before_mib = resident_mib()
 def test_40_mib_that_a_thread_has_allocated_are_available_when_freed(step, growth_mib_max):
     program = f"{_PRELUDE}\n{step}\nprint(resident_mib() - before_mib)"
     assert float(subprocess.check_output([sys.executable, "-c", program], timeout=120)) < growth_mib_max
+
+
+@pytest.mark.parametrize(
+    ("membership", "limited"), [("0::/a/b", "a/memory.max"), ("4:memory:/a/b\n0::/", "memory/memory.limit_in_bytes")]
+)
+def test_usable_memory_is_the_lowest_limit_of_the_cgroups_above(tmp_path, membership, limited):
+    for name, text in {"cgroup": membership, "a/b/memory.max": "max\n", limited: "123456\n"}.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    assert usable_memory_bytes(tmp_path, tmp_path / "cgroup") == 123456
+    assert usable_memory_bytes(tmp_path, tmp_path / "missing") > 123456

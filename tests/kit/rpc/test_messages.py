@@ -1,14 +1,16 @@
 """Messages that are bad, too large or never whole."""
 
+import asyncio
 import gzip
 import tracemalloc
 
 import pytest
 
 from minik8s.kit.rpc import frames
+from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.messages import MessageReader, with_length_prefix
 from minik8s.kit.rpc.status import RpcError, StatusCode
-from tests.kit.rpc.peer import SMALL, run
+from tests.kit.rpc.peer import SMALL, Peer, run, serving
 
 
 @pytest.mark.parametrize(
@@ -80,3 +82,17 @@ def test_too_many_bytes_of_unread_messages_close_the_connection():
         assert await peer.farewell() == ("ENHANCE_YOUR_CALM", "incomplete requests are too large")
 
     run(scenario, SMALL)
+
+
+def test_incomplete_requests_of_all_connections_count_together():
+    async def main():
+        async with serving(RpcLimits(server_held_bytes_max=50_000)) as (_, _, port):
+            first, second = await Peer.connect(port), await Peer.connect(port)
+            start = frames.encode_frame(frames.DATA, 0, 1, b"\0" + (100_000).to_bytes(4, "big"))
+            data = [start, *[frames.encode_frame(frames.DATA, 0, 1, bytes(10_000))] * 4]
+            first.send(first.headers(1), *data, first.headers(3), first.message(3))
+            await first.fields(3)
+            second.send(second.headers(1), *data)
+            assert "too many requests" in (await second.fields(1))["grpc-message"]
+
+    asyncio.run(main())

@@ -17,6 +17,18 @@ def exceeds_max_depth(tree: object, depth_max: int) -> bool:
     return depth_of(tree) > depth_max
 
 
+def count_containers(tree: object) -> int:
+    """Returns the number of objects and lists in a tree."""
+    count = 0
+    level = [tree]
+    while containers := [node for node in level if isinstance(node, _CONTAINERS)]:
+        count += len(containers)
+        level = []
+        for container in filter(None, containers):
+            level += container.values() if isinstance(container, dict) else container
+    return count
+
+
 def depth_of(tree: object) -> int:
     """Returns the number of levels of objects and lists that are not empty. It works for any depth."""
     depth = 0

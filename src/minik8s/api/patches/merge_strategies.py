@@ -12,6 +12,8 @@ import msgspec
 
 from minik8s.api.field_facts import facts_of_fields
 
+_FIELD_CHARS_MAX = 256  # No model has a longer field, and such names would fill the cache.
+
 
 class FieldMergeRule(msgspec.Struct, frozen=True):
     """How a strategic merge patch changes one field. `key` is empty for lists of scalars, which merge as sets."""
@@ -41,11 +43,15 @@ def _rules_of_model(model: type) -> dict[str, FieldMergeRule]:
     }
 
 
-@lru_cache(maxsize=4096)
 def field_rule_and_model(model: type | None, field: str) -> tuple[FieldMergeRule, type | None]:
     """Returns the merge rule of a field, and the model of its value."""
-    if model is None:
+    if model is None or len(field) > _FIELD_CHARS_MAX:
         return FieldMergeRule(), None
+    return _known_rule_and_model(model, field)
+
+
+@lru_cache(maxsize=4096)
+def _known_rule_and_model(model: type, field: str) -> tuple[FieldMergeRule, type | None]:
     return field_merge_rule(model, field) or FieldMergeRule(), _field_model(model, field)
 
 

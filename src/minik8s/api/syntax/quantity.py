@@ -6,8 +6,9 @@ Amounts are Fractions of the base unit (cores, bytes, pieces).
 
 import re
 from fractions import Fraction
-from functools import lru_cache
 from math import ceil, floor
+
+from minik8s.kit.data.bounded_cache import cached_for_short_texts
 
 FORMAT_WRONG = (
     "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"  # upstream's words
@@ -28,7 +29,7 @@ _BINARY_INTEGER_DIGITS_MAX = 14
 _DECIMAL_INTEGER_DIGITS_MAX = 18
 
 
-@lru_cache(maxsize=4096)
+@cached_for_short_texts(4096)
 def parse(text: str) -> Fraction:
     """Parses a quantity. Raises ValueError with upstream's message."""
     amount, _ = _parse_amount_and_notation(text)
@@ -68,7 +69,7 @@ def integer_value(text: str) -> int:
     return ceil(parse(text))
 
 
-@lru_cache(maxsize=4096)
+@cached_for_short_texts(4096)
 def canonicalize_quantity(text: str) -> str:
     """Returns the canonical form, as the API stores it: `1000m` → `1`, `1024Mi` → `1Gi`, `0.5` → `500m`."""
     if _CANONICAL.fullmatch(text):
@@ -77,7 +78,7 @@ def canonicalize_quantity(text: str) -> str:
     return format_quantity(amount, form)
 
 
-@lru_cache(maxsize=4096)
+@cached_for_short_texts(4096)
 def canonicalize_resource_amount(text: str) -> str:
     """Returns the canonical form for an amount of a resource, rounded up to thousandths: `100u` → `1m`."""
     if _CANONICAL.fullmatch(text):

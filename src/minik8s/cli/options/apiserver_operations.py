@@ -15,6 +15,7 @@ from minik8s.cli.options.option_types import DURATION, FILE, POSITIVE_DURATION, 
 from minik8s.control.apiserver.fairness.dispatcher import ExemptLimits
 from minik8s.control.apiserver.fairness.max_in_flight import MaxInFlightConfig
 from minik8s.control.apiserver.request_lifecycle import RequestLimitsConfig
+from minik8s.kit.process.memory import usable_memory_bytes
 
 operations_flags = option_group(
     click.option(
@@ -183,6 +184,7 @@ def server_config_from_flags(flags: dict[str, Any]) -> dict[str, Any]:
             has_fairness=flags["enable_priority_and_fairness"],
             overload_s=flags["max_overload_duration"],
             exempt=ExemptLimits(flags["reject_exempt_overload"], flags["max_exempt_requests_inflight"]),
+            memory_bytes=usable_memory_bytes(),
         ),
         "shutdown_delay_s": flags["shutdown_delay_duration"],
         "faults_dir": flags["faults_dir"],

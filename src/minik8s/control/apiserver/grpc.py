@@ -8,6 +8,7 @@ import asyncio
 import contextlib
 import random
 import ssl
+import weakref
 from collections.abc import AsyncIterator, Sequence
 from functools import lru_cache
 from typing import Protocol
@@ -31,10 +32,13 @@ from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWa
 from minik8s.control.apiserver.reads.watchers import Watcher
 from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
 from minik8s.control.apiserver.request.delete_options import with_dry_run_in_body
+from minik8s.control.apiserver.request.memory_budget import REQUEST_MEMORY, UNCOUNTED_BYTES, RequestMemory, Reservation
 from minik8s.control.apiserver.request.users import ANONYMOUS, User
 from minik8s.control.apiserver.request_lifecycle import RequestContext, RequestLifecycle
 from minik8s.control.apiserver.rest.http import BODY_BYTES_MAX
 from minik8s.kit.data import ids
+from minik8s.kit.data.pieced_bytes import PiecedBytes, concatenate
+from minik8s.kit.data.varints import encode_varint
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.methods import Method, StreamingMethod, UnaryMethod
 from minik8s.kit.rpc.protobuf_calls import decode_message, method_resolver
@@ -49,6 +53,8 @@ SERVICE = "minik8s.v1.Kubernetes"
 _STOP_GRACE_S = 0.2
 _SHARED_EVENTS_MAX = 256
 _SHARED_BYTES_MAX = 16 * 1024
+_CALL_BYTES = 32 * 1024  # about the memory of an open call whose client does not read
+_QUERY_FACTOR = 20  # A decoded request takes up to this many times its size, besides its body.
 
 _METHODS = {
     "Get": "get",
@@ -114,7 +120,12 @@ class GrpcServer:
         self._methods |= dict.fromkeys(REFLECTION_METHODS, StreamingMethod(_serve_reflection))
         if health:
             self._methods |= health.methods()
-        self._server = RpcServer(method_resolver(self._methods), _LIMITS, context=context)
+        limits = replace(
+            _LIMITS,
+            server_calls_max=int(min(_LIMITS.server_calls_max, calls.memory.limit_bytes / _CALL_BYTES)),
+            server_held_bytes_max=int(min(_LIMITS.server_held_bytes_max, calls.memory.limit_bytes / 2)),
+        )
+        self._server = RpcServer(method_resolver(self._methods), limits, context=context)
 
     @contextlib.asynccontextmanager
     async def serving(self, host: str, port: int) -> AsyncIterator[int]:
@@ -131,10 +142,13 @@ class GrpcServer:
         await self._server.stop(grace_s)
 
     def _make_unary_method(self, verb: str) -> UnaryMethod:
-        async def call(data: bytes, stream: ServerCall) -> bytes:
+        async def call(data: bytes, stream: ServerCall) -> bytes | PiecedBytes:
             request = _request_from_message(decode_message(wire.Request, data), verb, stream)
             try:
+                memory = self._count_request(request, len(data), stream)
                 response = await self.serve_request(request, stream)
+                if len(response.body) > UNCOUNTED_BYTES:
+                    return self._hold_large_response(response, memory, may_refuse=verb in ("get", "list"))
             except StatusError as error:
                 raise self._to_rpc_error(error, request) from error
             except DropConnection as error:
@@ -144,6 +158,23 @@ class GrpcServer:
             ).SerializeToString()
 
         return UnaryMethod(call)
+
+    def _count_request(self, request: Request, size_bytes: int, stream: ServerCall) -> RequestMemory:
+        """Begins to count the memory of a call. Raises StatusError TooManyRequests."""
+        memory = RequestMemory(self._lifecycle.memory, stream.abort_connection)
+        REQUEST_MEMORY.set(memory)
+        memory.hold("request", 2 * len(request.body) + _QUERY_FACTOR * (size_bytes - len(request.body)))
+        return memory
+
+    def _hold_large_response(self, response: Response, memory: RequestMemory, *, may_refuse: bool) -> PiecedBytes:
+        """Returns a message that counts until it is sent, which is after the end of its task. Raises StatusError."""
+        memory.release()
+        unsent = Reservation(self._lifecycle.memory, memory.disconnect)
+        unsent.hold_response(response.body, may_refuse=may_refuse)
+        rest = wire.Response(revision=response.revision, code=response.code, warnings=response.warnings)
+        message = _with_bytes_field(rest.SerializeToString(), wire.Response.BODY_FIELD_NUMBER, response.body)
+        weakref.finalize(message, unsent.release).atexit = False
+        return message
 
     async def serve_request(self, request: Request, caller: GrpcCaller) -> Response:
         """Serves a request that is not a watch. Raises StatusError."""
@@ -173,11 +204,13 @@ class GrpcServer:
 
     async def _serve_watch(self, stream: ServerCall) -> None:
         messages = stream.requests
-        first_message = decode_message(wire.WatchRequest, await anext(messages, b""))
+        data = await anext(messages, b"")
+        first_message = decode_message(wire.WatchRequest, data)
         if not first_message.HasField("open"):
             raise grpc_errors.unopened_watch_error()
         request = _request_from_message(first_message.open, "watch", stream)
         try:
+            memory = self._count_request(request, len(data), stream)
             async with self.open_watch(request, stream) as watcher:
                 stream.send_headers()
                 sent_events = self._lifecycle.metrics.watch_events.labels(
@@ -186,6 +219,7 @@ class GrpcServer:
                 progress = asyncio.ensure_future(_serve_progress_requests(messages, watcher))
                 try:
                     async for events in watcher.batches():
+                        memory.end_work()
                         sent_events.inc(len(events))
                         for event in events:
                             await stream.write(_shared_encoded_event(event.type, event.object, event.revision))
@@ -260,10 +294,16 @@ def _request_from_message(message: wire.Request, verb: str, stream: ServerCall) 
     )
 
 
-def _shared_encoded_event(type_: str, body: bytes, revision: int = 0) -> bytes:
-    """Returns an encoded event. Watches that get the same event share it."""
-    encode = _shared_event if len(body) <= _SHARED_BYTES_MAX else _encode_event
-    return encode(type_, body, revision)
+def _shared_encoded_event(type_: str, body: bytes, revision: int = 0) -> bytes | PiecedBytes:
+    """Returns an encoded event. Watches that get the same event share it, or its object."""
+    if len(body) <= _SHARED_BYTES_MAX:
+        return _shared_event(type_, body, revision)
+    return _with_bytes_field(_encode_event(type_, b"", revision), wire.WatchEvent.OBJECT_FIELD_NUMBER, body)
+
+
+def _with_bytes_field(message: bytes, number: int, value: bytes) -> PiecedBytes:
+    """Adds a field to an encoded message, without a copy of its value."""
+    return concatenate([message + encode_varint(number << 3 | 2) + encode_varint(len(value)), value])
 
 
 def _encode_event(type_: str, body: bytes, revision: int) -> bytes:

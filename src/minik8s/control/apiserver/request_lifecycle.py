@@ -8,6 +8,7 @@ the server shuts down.
 
 import asyncio
 import contextlib
+import math
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from functools import partial
 from typing import NoReturn
@@ -33,18 +34,20 @@ from minik8s.control.apiserver.fairness.priority_level import Flow, QueuedReques
 from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.deadline import REQUEST_DEADLINE_S
+from minik8s.control.apiserver.request.memory_budget import MemoryBudget
 from minik8s.kit.time.clock import Clock
 
 SWITCHED = 101  # The status code Switching Protocols: the connection has become a stream.
 _CLIENT_CLOSED_REQUEST = 499  # not a standard status code, but the usual one in logs
 _POLL_INTERVAL_S = 0.1
+_MEMORY_SHARE = 1 / 6  # for each of the two budgets. The rest is for the watch cache and for connections.
 LONG_SUBRESOURCES = frozenset({"log", "exec", "attach", "portforward", "proxy"})
 
 
 class RequestLimitsConfig(msgspec.Struct, frozen=True):
     """The limits on requests in flight and their time, and whether priority and fairness applies.
 
-    The defaults are kube-apiserver's, except for `overload_s` and `exempt`, which it does not have.
+    The defaults are kube-apiserver's, except for the last three, which it does not have.
     """
 
     in_flight: MaxInFlightConfig = msgspec.field(default_factory=MaxInFlightConfig)
@@ -52,6 +55,7 @@ class RequestLimitsConfig(msgspec.Struct, frozen=True):
     has_fairness: bool = False  # API Priority and Fairness: divides the sum of the limits by FlowSchemas
     overload_s: float = flood_detector.TOLERATED_S  # how long a client may overload the server; 0: without limit
     exempt: ExemptLimits = DEFAULT_EXEMPT_LIMITS
+    memory_bytes: float = math.inf  # how much the whole process may use
 
 
 class RequestContext:
@@ -119,6 +123,7 @@ class RequestLifecycle:
         unlimited = MaxInFlightConfig(0, 0)  # Priority and fairness replaces the fixed limits.
         self.in_flight = MaxInFlightLimiter(unlimited if fairness else config.in_flight)
         self.fairness = fairness
+        self.memory = MemoryBudget(config.memory_bytes * _MEMORY_SHARE, patience_s=config.request_timeout_s)
         self.is_draining = False
         self.ending = asyncio.Event()
         self.long_running = 0

@@ -9,6 +9,7 @@ import random
 import ssl
 from asyncio import sleep
 from collections.abc import AsyncIterator, Mapping
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -40,6 +41,7 @@ from minik8s.control.apiserver.request_lifecycle import RequestLifecycle, Reques
 from minik8s.control.apiserver.rest import http
 from minik8s.control.apiserver.rest.deferred_parsing import DeferredParsingProtocol
 from minik8s.control.apiserver.rest.discovery_documents import VERSION, DiscoveryDocuments, version_info
+from minik8s.control.apiserver.rest.header_limits import HeaderLimitingProtocol
 from minik8s.control.apiserver.rest.proxy_backends import ProxyBackends
 from minik8s.control.apiserver.rest.zpages import ServerProcessInfo
 from minik8s.control.apiserver.storage.metered_store import MeteredStore
@@ -55,7 +57,7 @@ from minik8s.kit.time.clock import Clock
 
 log = get_logger(__name__)
 
-LINE_BYTES_MAX = 1024 * 1024  # of a header, or the request line, which may have a script for exec
+_READ_AHEAD_BYTES = 64 * 1024  # of the body of a request that waits
 _BACKLOG = 1024  # connections that wait in the kernel to be accepted
 _LISTED_PATHS = ("/flagz", "/healthz", "/livez", "/metrics", "/readyz", "/statusz", "/version")
 _CLEANUP_TIMEOUT_S = 1.0  # for connections that are still open after the shutdown periods
@@ -320,17 +322,17 @@ class ApiServer:
         """Serves REST within the block, and yields the port."""
         app = http.make_application(self._rest_dependencies(), clock=self._clock, rng=self._rng)
         # A client that disconnects cancels its handler: this also ends watches that have no events to send.
-        runner = web.AppRunner(
-            app,
-            access_log=None,
-            handler_cancellation=True,
-            shutdown_timeout=_CLEANUP_TIMEOUT_S,
-            max_line_size=LINE_BYTES_MAX,
-            max_field_size=LINE_BYTES_MAX,
-        )
+        runner = web.AppRunner(app, handler_cancellation=True, shutdown_timeout=_CLEANUP_TIMEOUT_S)
         await runner.setup()
-        make_http_protocol = runner.server
-        assert make_http_protocol
+        assert runner.server
+        make_http_protocol = partial(
+            HeaderLimitingProtocol,
+            runner.server,
+            self._lifecycle.memory,
+            access_log=None,
+            read_bufsize=_READ_AHEAD_BYTES,
+            auto_decompress=False,  # as upstream. A proxied body must also stay as its Content-Encoding says.
+        )
         fair_queueing = self._lifecycle.fairness
 
         def make_protocol() -> asyncio.BaseProtocol:

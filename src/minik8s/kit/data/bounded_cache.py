@@ -5,12 +5,30 @@ Reads are those of a dict, as caches lie on the path of every request. To keep a
 
 from collections import OrderedDict
 from collections.abc import Callable
+from functools import lru_cache, wraps
 from typing import Generic, TypeVar
 
 from minik8s.kit.time.clock import Clock
 
 K = TypeVar("K")
 V = TypeVar("V")
+
+_SHORT_CHARS_MAX = 256
+
+
+def cached_for_short_texts(entries_max: int) -> Callable[[Callable[[str], V]], Callable[[str], V]]:
+    """Like `functools.lru_cache` for a function of a text that clients send. Long ones would fill the memory."""
+
+    def decorate(function: Callable[[str], V]) -> Callable[[str], V]:
+        cached = lru_cache(entries_max)(function)
+
+        @wraps(function)
+        def call(text: str) -> V:
+            return cached(text) if len(text) <= _SHORT_CHARS_MAX else function(text)
+
+        return call
+
+    return decorate
 
 
 class BoundedCache(OrderedDict[K, V]):

@@ -12,8 +12,12 @@ Three things would let the memory of a component grow for hours under a steady l
 import asyncio
 import ctypes
 import gc
+import os
+import resource
 import sys
 import time
+from contextlib import suppress
+from pathlib import Path
 
 from minik8s.kit.data.short_lived_caches import clear_short_lived_caches
 
@@ -43,6 +47,23 @@ async def release_unused_memory_periodically(*, new_blocks_max: int = _NEW_BLOCK
         begun_s = time.thread_time()  # CPU time, because the process may be frozen meanwhile.
         release_free_pages()
         pause_s = max(_RELEASE_INTERVAL_S, (time.thread_time() - begun_s) / _RELEASE_DUTY)
+
+
+def usable_memory_bytes(cgroups: Path = Path("/sys/fs/cgroup"), membership: Path = Path("/proc/self/cgroup")) -> int:
+    """Returns how much memory this process can get: that of the machine, unless a cgroup or `ulimit -v` allows less."""
+    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), resource.getrlimit(resource.RLIMIT_AS)[0]]
+    lines = []
+    with suppress(OSError):
+        lines = membership.read_text().splitlines()
+    for line in lines:
+        _, controllers, path = line.split(":", 2)
+        if controllers in ("", "memory"):  # Version 2 names no controller.
+            own = Path(path.lstrip("/"))
+            name = "memory.limit_in_bytes" if controllers else "memory.max"
+            for cgroup in (own, *own.parents):
+                with suppress(OSError, ValueError):  # There may be no limit.
+                    limits.append(int((cgroups / controllers / cgroup / name).read_text()))
+    return min(limit for limit in limits if limit > 0)
 
 
 def release_free_pages() -> None:

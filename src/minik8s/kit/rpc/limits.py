@@ -16,6 +16,8 @@ class RpcLimits(msgspec.Struct, frozen=True):
     """The number of concurrent calls of all clients of a server together."""
     held_bytes_max: int = 256 << 20
     """The total size of incomplete requests."""
+    server_held_bytes_max: int = 1 << 30
+    """The same for all clients of a server together. Beyond it, a call whose large request is incomplete fails."""
     unsent_bytes_max: int = 64 << 20
     """With more unsent data, a client that requests more is disconnected."""
     window_bytes: int = 1 << 20

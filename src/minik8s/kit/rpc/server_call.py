@@ -161,9 +161,10 @@ class ServerCall:
             self._write_buffer.send(frame)
         return True
 
-    def abort_connection(self) -> None:
-        """Closes the connection of this call at once, with all of its calls."""
-        self._connection.abort()
+    @property
+    def abort_connection(self) -> Callable[[], None]:
+        """Closes the connection at once, with all of its calls. Whoever keeps this function does not keep the call."""
+        return self._connection.abort
 
     def hand_back(self, why: str) -> None:
         """Ends a call that has had no effect and no response, so that the client repeats it on another connection."""

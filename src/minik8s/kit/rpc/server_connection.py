@@ -44,9 +44,10 @@ class ReconnectPause:
 
 @dataclass(slots=True)
 class OpenCalls:
-    """Counts the calls on all connections of a server."""
+    """Counts the calls on all connections of a server, and the received data that no method has read."""
 
     count: int = 0
+    held_bytes: int = 0
 
 
 class ServerConnection(BufferedConnection):
@@ -244,6 +245,9 @@ class ServerConnection(BufferedConnection):
             self.refill_window(call)
         if self._held_bytes > self.limits.held_bytes_max:
             raise Http2ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, "incomplete requests are too large")
+        if self._open_calls.held_bytes > self.limits.server_held_bytes_max and call.held_bytes > _CALL_BYTES:
+            call.end(RpcError(StatusCode.RESOURCE_EXHAUSTED, "too many requests: incomplete requests are too large"))
+            call.cancel_handler()
 
     def _on_request_end(self, call: ServerCall) -> None:
         """Handles the end of a request. Starts the method of a unary call."""
@@ -329,6 +333,7 @@ class ServerConnection(BufferedConnection):
         if not call.is_closed:
             held_bytes = call.buffered_bytes
             self._held_bytes += held_bytes - call.held_bytes
+            self._open_calls.held_bytes += held_bytes - call.held_bytes
             call.held_bytes = held_bytes
 
     def remove_call(self, call: ServerCall) -> None:
@@ -336,6 +341,7 @@ class ServerConnection(BufferedConnection):
         if self.calls.pop(call.stream_id, None):
             self._open_calls.count -= 1
             self._held_bytes -= call.held_bytes
+            self._open_calls.held_bytes -= call.held_bytes
             self.write_buffer.remove_stream(call.stream_id)
             if self._is_going_away and not self.calls:
                 self._loop.call_soon(self._flush_and_close)

@@ -4,6 +4,7 @@ import copy
 
 import pytest
 
+from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.extensions import defaulting
 from tests.control.apiserver.extensions.samples import GADGETS, SCHEMA, call, define, definition, gadget, version
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
@@ -45,3 +46,12 @@ async def test_create_response_includes_the_status_defaults_of_the_crd_schema():
         for query in ({"dryRun": "All"}, {}):
             made = await call(handler, "create", GADGETS, namespace="default", document=gadget("g"), query=query)
             assert made["status"] == {"phase": "New"}
+
+
+def test_defaults_may_not_multiply_the_size_of_an_object():
+    item = {"type": "object", "properties": {"a": TEXT | {"default": "x" * 10_000}}}
+    node = spec_tree({"type": "array", "items": item})
+    defaulting.apply_defaults({"spec": [{} for _ in range(300)]}, node)
+    with pytest.raises(StatusError, match="defaults of the CustomResourceDefinition add more than") as refusal:
+        defaulting.apply_defaults({"spec": [{} for _ in range(400)]}, node)
+    assert refusal.value.code == 413

@@ -1,12 +1,15 @@
 """What each watcher selects, and what becomes of a slow one."""
 
+import asyncio
 import json
+from functools import partial
 
 from msgspec.structs import replace
 
 from minik8s.control.apiserver.reads import watchers
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.apiserver.reads.clients import Client, take
+from tests.helpers.waiting import until
 
 
 @scenario
@@ -58,3 +61,43 @@ async def test_watchers_are_indexed_by_name_and_namespace():
         assert [event[1] for event in await take(everywhere, 2)] == ["a", "b"]
         await elsewhere.request_progress()
         assert [event[0] for event in await take(elsewhere, 1)] == ["BOOKMARK"]
+
+
+@scenario
+async def test_events_are_sent_directly_only_while_the_reader_has_none_to_send():
+    async with local_api() as api:
+        client = Client(api)
+        watches = [await client.watch(resourceVersion=await client.revision()) for _ in range(70)]
+        direct, may_continue = [[] for _ in watches], asyncio.Event()
+        indirect = []
+
+        def send(sent, events):
+            names = [json.loads(event.object)["metadata"]["name"] for event in events]
+            if "refused" in names:
+                return False
+            sent += names
+            return True
+
+        async def read(watch, sent):
+            async for events in watch.batches():
+                names = [json.loads(event.object)["metadata"]["name"] for event in events]
+                indirect.extend(names)
+                await may_continue.wait()
+                sent += names
+
+        for watch, sent in zip(watches, direct, strict=True):
+            watch.send_directly(partial(send, sent))
+        readers = [asyncio.create_task(read(*pair)) for pair in zip(watches, direct, strict=True)]
+        await client.create("first")
+        await until(lambda: all(direct))
+        await client.create("refused")
+        await until(lambda: len(indirect) == len(watches))
+        await client.create("behind")
+        await client.revision()
+        may_continue.set()
+        await until(lambda: all(len(sent) == 3 for sent in direct))
+        for watch in watches:
+            watch.end()
+        await asyncio.gather(*readers)
+        assert direct == [["first", "refused", "behind"]] * len(watches)
+        assert set(indirect) == {"refused", "behind"}

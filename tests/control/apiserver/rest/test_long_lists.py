@@ -37,6 +37,7 @@ FORMATS = {
     "table": formats(TABLE),
     "old table": formats(TABLE, "v1beta1"),
     "metadata": formats(PARTIAL_LIST),
+    "indented": (long_lists.to_indented_json, partial(msgspec.json.format, indent=2)),
     "YAML": (long_lists.to_yaml, content_negotiation.to_yaml),
     "protobuf": (long_lists.to_protobuf, protobuf_responses.from_json),
 }

@@ -6,13 +6,13 @@ shortly after the namespace, so new pods wait for it for up to a second, as upst
 
 import hashlib
 from asyncio import sleep
-from functools import lru_cache
 
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.authz.node_graph import MIRROR, references_of_any_pod
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.rules import mountable_secrets
+from minik8s.kit.data.bounded_cache import cached_for_short_texts
 
 DEFAULT = "default"
 MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -123,7 +123,7 @@ def _projected_token_source() -> Document:
     }
 
 
-@lru_cache(maxsize=1024)
+@cached_for_short_texts(1024)
 def _token_volume_suffix(account: str) -> str:
     """A name suffix like generated ones, but equal for all pods of an account, so that validation can be cached."""
     digest = hashlib.sha256(account.encode()).digest()

@@ -7,18 +7,23 @@ the request.
 """
 
 import asyncio
+import re
 import sys
 from collections.abc import AsyncIterator, Callable, Iterable, Sized
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import TypeVar
 
+from minik8s.api.encoding.limits import ALIASED_BYTES_MAX
+from minik8s.api.request import Request
 from minik8s.control.apiserver.resource import Resource
 
 _SMALL_BYTES = 16 * 1024
 _SMALL_BYTES_OF_EXPRESSIONS = 2 * 1024  # for kinds with CEL expressions, which are compiled
 _GROUPS_WITH_EXPRESSIONS = frozenset({"admissionregistration.k8s.io", "apiextensions.k8s.io"})
 _TURN_S = 0.0005
+_COPY_OPERATION = re.compile(rb'"copy"|\\u')  # The name may be written with escapes.
+_ALIAS = re.compile(rb"[\s\[{,:]\*[\w-]")
 _threads = ThreadPoolExecutor(2, "documents", initializer=partial(sys.setswitchinterval, _TURN_S))
 
 T = TypeVar("T")
@@ -34,6 +39,15 @@ async def run_in_thread_if_large(resource: Resource | None, size_bytes: int, wor
     if size_bytes <= limit:
         return work()
     return await asyncio.get_running_loop().run_in_executor(_threads, work)
+
+
+def expanded_size_bytes(request: Request) -> int:
+    """Returns the size of a request's body, with what the aliases of YAML or the copies of a JSON patch may add."""
+    body = request.body
+    content_type = request.content_type.lower()
+    has_copies = "json-patch" in content_type and _COPY_OPERATION.search(body)
+    has_aliases = "yaml" in content_type and b"&" in body and _ALIAS.search(body)
+    return len(body) + ALIASED_BYTES_MAX if has_copies or has_aliases else len(body)
 
 
 async def in_parts(bodies: Iterable[Body], size_bytes: int) -> AsyncIterator[list[Body]]:

@@ -14,7 +14,7 @@ import msgspec
 from minik8s.api import kinds, validation_causes
 from minik8s.api.documents import Document
 from minik8s.api.encoding import json_text
-from minik8s.api.encoding.limits import DEPTH_MAX, NestedTooDeeply, depth_of
+from minik8s.api.encoding.limits import ALIASED_BYTES_MAX, DEPTH_MAX, NestedTooDeeply, count_containers, depth_of
 from minik8s.api.errors import StatusError, bad_request, invalid
 from minik8s.api.request import media_type
 from minik8s.control.apiserver.bodies import null_handling, stored_values
@@ -36,6 +36,8 @@ _GO_TYPE_META = (
     'struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }'
 )
 _SCHEME = '"pkg/api/legacyscheme/scheme.go:30"'
+# One costs microseconds and 500 bytes. The store takes more of them only if nearly all are empty.
+_CONTAINERS_MAX = 150_000
 _SAMPLE_BYTES = 30  # of a body in an error message
 
 
@@ -49,6 +51,7 @@ def decode_body(
     """
     depth_max = max(DEPTH_MAX, depth_of(stored)) if stored else DEPTH_MAX
     parsed = _parse_body(body, content_type, resource.kind, is_untyped=resource.custom is not None, depth_max=depth_max)
+    check_container_count(parsed.tree, resource, ALIASED_BYTES_MAX if parsed.is_yaml else len(body))
     if stored:
         check_depth(parsed.tree, stored)
     sent_version = parsed.tree.get("apiVersion")
@@ -77,6 +80,16 @@ def check_depth(document: Document, stored: Document | None) -> None:
         stored_values.check_depth(document, stored)
     except NestedTooDeeply as error:
         raise bad_request(f"{error}: an object may have {DEPTH_MAX} levels") from None
+
+
+def check_container_count(tree: object, resource: Resource, size_bytes: int) -> None:
+    """Raises StatusError RequestEntityTooLarge if the document for a built-in kind has too many objects and lists.
+
+    `size_bytes` is about the size that its JSON may have. A small one needs no count.
+    """
+    if size_bytes > 2 * _CONTAINERS_MAX and not resource.custom and count_containers(tree) > _CONTAINERS_MAX:
+        message = f"Request entity too large: limit is {_CONTAINERS_MAX} objects and lists"
+        raise StatusError("RequestEntityTooLarge", message)
 
 
 def check_document(

@@ -5,10 +5,10 @@ As k8s.io/apiserver/pkg/cel/escaping.go. Only field names are escaped, not the k
 
 import re
 from collections.abc import Iterable, Mapping
-from functools import lru_cache
 from typing import Any
 
 from minik8s.control.apiserver.cel.parser import RESERVED
+from minik8s.kit.data.bounded_cache import cached_for_short_texts
 
 KEYWORDS = RESERVED | {"true", "false", "null", "in"}
 _CHARACTERS = {"__": "underscores", ".": "dot", "-": "dash", "/": "slash"}
@@ -19,7 +19,7 @@ _ESCAPED = re.compile(r"__([^_]+)__")  # __dash__
 _IDENTIFIER = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
-@lru_cache(maxsize=4096)
+@cached_for_short_texts(4096)
 def escape_field_name(name: str) -> str | None:
     """Returns the CEL identifier of a field, or None if there is none."""
     if name in KEYWORDS:

@@ -6,7 +6,6 @@ import json
 import re
 import string
 from collections.abc import Mapping
-from functools import lru_cache
 from math import isfinite
 from typing import Any
 
@@ -14,6 +13,7 @@ import re2
 
 from minik8s.control.apiserver.cel.errors import CelError, CostBudget
 from minik8s.control.apiserver.cel.functions import function_overload, method_overload
+from minik8s.control.apiserver.cel.regex_cache import compile_re2
 from minik8s.control.apiserver.cel.standard_library import format_double, to_string
 from minik8s.control.apiserver.cel.values import CelDuration, LibraryTypeValue, Timestamp, TypeValue, type_name
 
@@ -38,18 +38,14 @@ _ESCAPES = str.maketrans(
     }
 )
 _SUPERSCRIPT = str.maketrans("-0123456789", "⁻⁰¹²³⁴⁵⁶⁷⁸⁹")
-_OPTIONS = re2.Options()
-_OPTIONS.log_errors = False
-_OPTIONS.max_mem = 8 << 20  # RE2 copies a Unicode class for each repetition, as in `[\p{L}\p{N}]{1,256}`.
 
 
-@lru_cache(maxsize=256)
 def compile_regex(text: str) -> Any:
     """Compiles a regular expression. Raises CelError."""
     if len(text) > _PATTERN_CHARS_MAX:
         raise CelError("regex: expression too long")
     try:
-        return re2.compile(text, options=_OPTIONS)
+        return compile_re2(text)
     except re2.error as error:
         message = error.args[0].decode(errors="replace") if isinstance(error.args[0], bytes) else error.args[0]
         why, _, fragment = message.partition(": ")

@@ -16,6 +16,7 @@ from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.extensions import defaulting
 from minik8s.control.apiserver.extensions.conversion import Converter
+from minik8s.control.apiserver.request.memory_budget import DOCUMENT_FACTOR, wait_for_memory
 from minik8s.control.apiserver.schemas import pruning
 from minik8s.control.apiserver.schemas.structural import SchemaNode
 from minik8s.control.apiserver.storage.stored_object import encode
@@ -101,6 +102,9 @@ class CustomObjectDecoder:
     async def convert_bodies(self, stored: Sequence[bytes]) -> list[bytes]:
         """Returns the JSON of stored objects in this version, with resourceVersion."""
         bodies = [self._cache.find(self, body) or b"" for body in stored]  # The empty ones are filled in below.
+        if not all(bodies):
+            await wait_for_memory(DOCUMENT_FACTOR * max(map(len, stored)))
+            bodies = [self._cache.find(self, body) or b"" for body in stored]  # Others may have converted them by now.
         uncached = [index for index, body in enumerate(bodies) if not body]
         for start in range(0, len(uncached), _BATCH_OBJECTS):
             if start:

@@ -54,6 +54,7 @@ class StaleWatcher:
         self._initial = initial
         self._watcher = watcher
         self.close = watcher.close
+        self.send_directly = watcher.send_directly
         self.request_progress = watcher.request_progress
         self.end: Callable[[StatusError | None], None] = watcher.end
 

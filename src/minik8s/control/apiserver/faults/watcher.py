@@ -14,7 +14,7 @@ from minik8s.control.apiserver.faults.failures import REFUSALS
 from minik8s.control.apiserver.faults.monitor import FaultMonitor
 from minik8s.control.apiserver.faults.stale_reads import StaleWatcher
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
-from minik8s.control.apiserver.reads.watchers import Watcher
+from minik8s.control.apiserver.reads.watchers import SendDirectly, Watcher
 
 
 def last_event_per_object(events: Sequence[WatchEvent]) -> list[WatchEvent]:
@@ -66,6 +66,15 @@ class FaultInjectingWatcher:
         """Ends the watch at once."""
         self._monitor.remove_listener(self._follow_faults)
         await self._watcher.close()
+
+    def send_directly(self, send: SendDirectly) -> None:
+        """As `Watcher.send_directly`, for as long as no fault hits the watch."""
+
+        def send_unless_hit(events: Sequence[WatchEvent]) -> bool:
+            self._monitor.refresh_once_per_turn()
+            return not self._hits and not self._ended_by and send(events)
+
+        self._watcher.send_directly(send_unless_hit)
 
     async def batches(self) -> AsyncIterator[list[WatchEvent]]:
         """Yields the available events, several at a time. Raises StatusError, DropConnection."""

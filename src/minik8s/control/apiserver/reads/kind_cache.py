@@ -4,14 +4,16 @@ Only `watch_cache` modifies it. It is read by `reader`, and by components of the
 """
 
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import islice
 
 import msgspec
 from sortedcontainers import SortedDict
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.reads.watchers import CachedObject, ObjectChange, WatcherIndex
+from minik8s.control.apiserver.reads.selector_indexes import SelectorIndexes
+from minik8s.control.apiserver.reads.watchers import CachedObject, ObjectChange, RequiredValue, WatcherIndex
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.stored_object import insert_resource_version
 from minik8s.kit.data.string_interning import intern_string
@@ -22,6 +24,7 @@ log = get_logger(__name__)
 # A large kind keeps a longer history: up to a quarter of the number of its objects, and of their bytes.
 _OBJECTS_PER_CHANGE = 4
 HISTORY_BYTES = 32 * 1024 * 1024
+_SCANNED_OBJECTS_MAX = 64  # Among more, a selector uses an index.
 
 _decode_json = msgspec.json.Decoder().decode
 
@@ -42,11 +45,14 @@ class KindCache:
         # Only the states before the changes count. Each state after one is in `entries`, or is before a later change.
         self._history_size_bytes = 0
         self._keys_by_node: dict[str, set[str]] = {}
+        self._indexes = SelectorIndexes(self.entries)
 
-    def select(self, namespace: str, exact: tuple[str, str] | None = None) -> Iterable[CachedObject]:
+    def select(
+        self, namespace: str, exact: tuple[str, str] | None = None, required: Sequence[RequiredValue] = ()
+    ) -> Iterable[CachedObject]:
         """Returns the objects of a namespace (all if empty), sorted by key. Raises StatusError InternalError.
 
-        With `exact`, a field and its value, the result may be any superset of the objects that have this value.
+        With `exact`, a field and its value, or `required`, it may be any superset of the objects with these values.
         """
         for key in self.unreadable:  # As upstream: a list fails rather than omit objects.
             if key.startswith(f"{namespace}/" if namespace else ""):
@@ -57,6 +63,10 @@ class KindCache:
             case "metadata.name", name if namespace or not self.resource.namespaced:
                 entry = self.entries.get(f"{namespace}/{name}" if self.resource.namespaced else name)
                 return [entry] if entry else []
+        if required and (count := self.count(namespace)) > _SCANNED_OBJECTS_MAX:
+            candidates = self._indexes.candidates(required)
+            if candidates is not None and len(candidates) < count / 2:
+                return [self.entries[key] for key in sorted(candidates)]
         if not namespace:
             return self.entries.values()
         # "0" follows "/": the half-open range holds exactly the keys that begin with `namespace/`.
@@ -70,6 +80,12 @@ class KindCache:
         start = self.entries.bisect_left(f"{namespace}/")
         end = self.entries.bisect_left(f"{namespace}0")  # as in `select`
         return int(end - start)
+
+    def size_bytes(self, namespace: str, start: str, limit: int) -> int:
+        """Returns the size of a page: `limit` objects (all if 0) of a namespace (all if empty) from the key `start`."""
+        first, last = (start or f"{namespace}/", f"{namespace}0") if namespace else (start, None)  # as in `select`
+        count = min(limit, len(self.entries)) if limit > 0 else None
+        return sum(len(self.entries[key].body) for key in islice(self.entries.irange(first, last), count))
 
     def find(self, namespace: str, name: str) -> CachedObject | None:
         """Returns one object. Raises StatusError InternalError if its stored value cannot be decoded."""
@@ -173,6 +189,7 @@ class KindCache:
         else:
             self.entries[key] = entry
         self._entries_size_bytes += _size_bytes(entry) - _size_bytes(before)
+        self._indexes.update(key, before, entry)
         old_node = _node_name(before)
         new_node = _node_name(entry)
         if old_node != new_node:

@@ -16,7 +16,12 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request, Response, WatchEvent
-from minik8s.api.syntax.selectors import ParsedFieldSelector, parse_field_selector, parse_label_selector
+from minik8s.api.syntax.selectors import (
+    ParsedFieldSelector,
+    ParsedLabelSelector,
+    parse_field_selector,
+    parse_label_selector,
+)
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.bodies.background_processing import in_parts
 from minik8s.control.apiserver.reads.history import StoreHistoryReader, revision_too_old_error
@@ -28,6 +33,7 @@ from minik8s.control.apiserver.reads.list_options import (
     resolve_list_options,
     resolve_watch_options,
 )
+from minik8s.control.apiserver.reads.long_selectors import field_matcher, label_matcher
 from minik8s.control.apiserver.reads.read_coalescing import CoalescedRead
 from minik8s.control.apiserver.reads.watch_cache import WatchCache, revision_too_large_error
 from minik8s.control.apiserver.reads.watch_conversion import matches_field_selector
@@ -35,10 +41,12 @@ from minik8s.control.apiserver.reads.watchers import (
     INDEXED_FIELDS,
     CachedObject,
     ObjectChange,
+    RequiredValue,
     Watcher,
     WatchSelection,
     bookmark_event,
 )
+from minik8s.control.apiserver.request.memory_budget import LIST_FACTOR, REQUEST_MEMORY, hold_memory, wait_for_memory
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.registry import ListPage, Registry
 from minik8s.control.apiserver.storage.stored_object import StoredObject, key_prefix, object_key
@@ -59,6 +67,7 @@ _CONTINUE_EXPIRED = (
     "modified, or deleted between the time the first chunk was returned and now may show up in the list."
 )
 _CONVERTED_AT_ONCE_BYTES = 256 * 1024
+_SELECTOR_FACTOR = 60  # A parsed selector takes up to this many times the size of its text.
 _SETTLE_S = 1.0  # how long `wait_for_revision` waits at most
 _SHARED_LIST_S = 1.0  # how long a list is kept for other clients
 
@@ -152,7 +161,8 @@ class Reader:
         elif revision:
             after_revision = max(revision, after_revision)
             changes = [*older_changes, *kind.changes_since(complete_until, selection.exact)]
-            backlog = iter([event for change in changes if (event := change.event_for_selection(selection))])
+            events = [event for change in changes if (event := change.event_for_selection(selection))]
+            backlog = _held_until_read(events) if older_changes else iter(events)
         else:
             backlog = iter(())
 
@@ -252,7 +262,7 @@ class Reader:
             raise errors.service_unavailable("the apiserver has not read the store yet") from None
 
     def _select_objects(self, kind: KindCache, selection: WatchSelection) -> Iterable[CachedObject]:
-        return (entry for entry in kind.select(selection.namespace, selection.exact) if selection.matches(entry))
+        return filter(selection.matches, kind.select(selection.namespace, selection.exact, selection.required))
 
     async def _list_from_cache(self, resource: Resource, selection: WatchSelection, limit: int) -> Response:
         is_whole = selection == WatchSelection(selection.namespace, has_bare_items=selection.has_bare_items)
@@ -299,6 +309,7 @@ class Reader:
         revision = max(token.revision, 0)  # NEWEST (-1) means the current revision, which is 0 for the store.
         has_selectors = _has_selectors(selection)
         page_limit = max(limit, _PAGE_OBJECTS_MIN) if limit and has_selectors else limit
+        await _reserve_list(self._cache.kind_cache(resource).size_bytes(selection.namespace, token.start, page_limit))
 
         bodies: list[bytes] = []
         is_full = False
@@ -354,6 +365,25 @@ def _initial_events(
         yield bookmark_event(resource.kind, resource.api_version, revision, end_annotation)
 
 
+def _held_until_read(events: list[WatchEvent]) -> Iterator[WatchEvent]:
+    """Counts events as memory of the request, because no other watch has them. Raises StatusError TooManyRequests."""
+    memory = REQUEST_MEMORY.get()
+    hold_memory("backlog", sum(len(event.object) for event in events))
+
+    def read() -> Iterator[WatchEvent]:
+        yield from events
+        if memory:
+            memory.hold("backlog", 0)
+
+    return read()
+
+
+async def _reserve_list(size_bytes: int) -> None:
+    """Waits until a list of objects of this size may be built. Raises StatusError TooManyRequests."""
+    hold_memory("response", size_bytes)
+    await wait_for_memory(LIST_FACTOR * size_bytes)
+
+
 async def _list_response(
     resource: Resource,
     selection: WatchSelection,
@@ -362,6 +392,7 @@ async def _list_response(
     token: ContinueToken | None = None,
     remaining: int = 0,
 ) -> Response:
+    await _reserve_list(sum(map(len, bodies)))
     metadata: dict[str, object] = {"resourceVersion": str(revision)}
     if token:
         metadata["continue"] = token.encode()
@@ -372,21 +403,27 @@ async def _list_response(
         prefix = f'{{"kind":"{resource.kind}","apiVersion":"{resource.api_version}",'.encode()  # as in `stored.encode`
         items = [body.replace(prefix, b"{", 1) for body in items]
     head = f'{{"kind":"{resource.list_kind}","apiVersion":"{resource.api_version}","metadata":'.encode()
-    return Response(b'%b%b,"items":[%b]}' % (head, msgspec.json.encode(metadata), b",".join(items)), revision)
+    pieces = [b","] * (2 * len(items) - 1)
+    pieces[::2] = items
+    return Response(b"".join([head, msgspec.json.encode(metadata), b',"items":[', *pieces, b"]}"]), revision)
 
 
 async def _convert_and_select(resource: Resource, selection: WatchSelection, bodies: list[bytes]) -> list[bytes]:
     """Returns the objects in the requested version, without those that the selector for this version excludes."""
     selected: list[bytes] = []
+    size_bytes = sum(map(len, bodies))
     async for part in in_parts(bodies, _CONVERTED_AT_ONCE_BYTES):
         converted = await version_conversion.convert_from_stored(resource, part)
         if selection.shown:
             converted = [body for body in converted if matches_field_selector(resource, selection.shown, body)]
         selected += converted
+        size_bytes += sum(map(len, converted)) - sum(map(len, part))  # Defaults can make objects much larger.
+        hold_memory("response", size_bytes)
     return selected
 
 
 def _parse_selection(resource: Resource, request: Request) -> WatchSelection:
+    hold_memory("selectors", _SELECTOR_FACTOR * len(request.options.labelSelector + request.options.fieldSelector))
     labels = parse_label_selector(request.options.labelSelector)
     allowed = resource.selectable or resource.field_names
     fields = parse_field_selector(request.options.fieldSelector, allowed, is_custom=resource.custom is not None)
@@ -398,18 +435,18 @@ def _parse_selection(resource: Resource, request: Request) -> WatchSelection:
         fields = fields or ParsedFieldSelector((("metadata.name", True, request.name),))
 
     exact = _indexed_field(fields)
-    after_conversion = None
+    after_conversion = ParsedFieldSelector()
     if resource.custom:  # Its selectable fields depend on the version, so the cache cannot match them.
         versioned_terms = (term for term in fields.terms if term[0] in resource.field_names)  # (field, is_equal, value)
         after_conversion = ParsedFieldSelector(tuple(versioned_terms))
-    if after_conversion:
-        fields = ParsedFieldSelector(tuple(term for term in fields.terms if term not in after_conversion.terms))
+        fields = ParsedFieldSelector(tuple(term for term in fields.terms if term[0] not in resource.field_names))
     return WatchSelection(
         request.namespace,
-        labels=labels or None,
-        fields=fields or None,
+        labels=label_matcher(labels),
+        fields=field_matcher(fields),
         exact=exact,
-        shown=after_conversion or None,
+        required=_required_values(labels, fields),
+        shown=field_matcher(after_conversion),
         has_bare_items=request.has_bare_items,
     )
 
@@ -420,6 +457,14 @@ def _indexed_field(selector: ParsedFieldSelector) -> tuple[str, str] | None:
         if value := selector.required_value(field):
             return field, value
     return None
+
+
+def _required_values(labels: ParsedLabelSelector, fields: ParsedFieldSelector) -> tuple[RequiredValue, ...]:
+    required = [(False, name, value) for name, is_equal, value in fields.terms if is_equal]
+    for requirement in labels.requirements:
+        if requirement.operator in ("=", "==", "in") and len(requirement.values) == 1:
+            required.append((True, requirement.key, requirement.values[0]))
+    return tuple(required)
 
 
 def _has_selectors(selection: WatchSelection) -> bool:

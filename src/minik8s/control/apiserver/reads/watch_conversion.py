@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from minik8s.api.errors import StatusError
 from minik8s.api.request import WatchEvent
 from minik8s.control.apiserver import version_conversion
-from minik8s.control.apiserver.reads.watchers import ModifiedEvent, SelectorMatcher, Watcher
+from minik8s.control.apiserver.reads.watchers import ModifiedEvent, SelectorMatcher, SendDirectly, Watcher
 from minik8s.control.apiserver.resource import Resource
 
 _decode = msgspec.json.Decoder().decode
@@ -38,6 +38,9 @@ class VersionConvertingWatcher:
         self.request_progress = watcher.request_progress
         self.close = watcher.close
         self.end: Callable[[StatusError | None], None] = watcher.end
+
+    def send_directly(self, send: SendDirectly) -> None:
+        """Does nothing, because a conversion may have to wait."""
 
     async def __aiter__(self) -> AsyncIterator[WatchEvent]:
         async for events in self.batches():

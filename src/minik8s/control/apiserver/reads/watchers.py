@@ -2,14 +2,15 @@
 
 `watch_cache` delivers changes. The adapters (`rest/http`, `grpc`, the client's local transport) iterate over a Watcher.
 
-Each watch has a queue of `QUEUE_CHANGES` events or `QUEUE_BYTES`. A full queue takes only the remaining events of its
-last revision. The watch delivers them all, and ends without an error. The client resumes from that revision, which is
-served from the history. So no event is lost or repeated, and a slow client does not delay others.
+Each watch has a queue of `QUEUE_CHANGES` events or `QUEUE_BYTES`, or of less if the server is short of memory. A full
+queue takes only the remaining events of its last revision. The watch delivers them all, and ends without an error. The
+client resumes from that revision, which is served from the history. So no event is lost or repeated, and a slow client
+does not delay others.
 """
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import Protocol
@@ -18,17 +19,27 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import WatchEvent
+from minik8s.control.apiserver.request.memory_budget import REQUEST_MEMORY
 from minik8s.control.apiserver.storage.stored_object import insert_resource_version
 
 INDEXED_FIELDS = ("metadata.name", "spec.nodeName")
 QUEUE_CHANGES = 4096
 QUEUE_BYTES = 32 * 1024 * 1024
-_BATCH_BYTES = 1024 * 1024  # A batch of new changes ends when it has reached this size.
-_BACKLOG_BATCH_BYTES = 64 * 1024  # the same for the backlog; other requests get a turn after each batch
+BATCH_BYTES = 64 * 1024  # A batch of events ends when it has reached this size.
+# uvloop sends data only at the end of a turn. So the first watches get their events sooner if there are several turns.
+_WATCHES_PER_TURN_MIN = 32
+_TURNS_MAX = 32
+
+SendDirectly = Callable[[Sequence[WatchEvent]], bool]
+"""Sends events without waiting, and returns True. If it cannot, it sends none and returns False."""
 
 _IndexKey = tuple[str, str]
 """A field, and the value that a watch requires of it."""
 _UNINDEXED: _IndexKey = ("", "")  # the key of watches that see every change
+
+
+RequiredValue = tuple[bool, str, str]
+"""Whether it is a label and not a field, its name, and the value that a selector requires of it."""
 
 
 class CachedObject(msgspec.Struct, frozen=True):
@@ -61,6 +72,7 @@ class WatchSelection(msgspec.Struct, frozen=True):
     labels: SelectorMatcher | None = None
     fields: SelectorMatcher | None = None
     exact: _IndexKey | None = None  # set if the selector fixes one of INDEXED_FIELDS, as in ("spec.nodeName", "node-1")
+    required: tuple[RequiredValue, ...] = ()  # for the indexes of lists
     # The selector for those fields of a custom kind that depend on the requested version (`watch_conversion`).
     shown: SelectorMatcher | None = None
     has_bare_items: bool = False  # as in Request
@@ -129,6 +141,7 @@ class WatcherIndex:
 
     def __init__(self) -> None:
         self._buckets: dict[_IndexKey, dict[Watcher, None]] = {}  # Each bucket is an ordered set.
+        self._due: deque[Watcher] = deque()  # those that are about to send their events directly
 
     def deliver(self, change: ObjectChange) -> None:
         """Delivers a change to the watches that it may concern."""
@@ -157,6 +170,20 @@ class WatcherIndex:
         """Ends every watch with `error`."""
         for watcher in self.all():
             watcher.end(error)
+
+    def send_soon(self, watcher: "Watcher") -> None:
+        """Lets a watch send its queued events, from one callback for many watches."""
+        if not self._due:
+            asyncio.get_running_loop().call_soon(self._send_due_events)
+        self._due.append(watcher)
+
+    def _send_due_events(self, count: int = 0) -> None:
+        count = max(count, _WATCHES_PER_TURN_MIN, len(self._due) // _TURNS_MAX)
+        watchers = [self._due.popleft() for _ in range(min(count, len(self._due)))]
+        if self._due:
+            asyncio.get_running_loop().call_soon(self._send_due_events, count)
+        for watcher in watchers:
+            watcher.send_queued_events()
 
 
 class RevisionSource(Protocol):
@@ -198,6 +225,9 @@ class Watcher:
         self._has_ended = False
         self._error: StatusError | None = None
         self._timer: asyncio.TimerHandle | None = None
+        self._memory = REQUEST_MEMORY.get()
+        self._send: SendDirectly | None = None
+        self._is_due = False  # whether the index is going to call `send_queued_events`
         index.add(self)
 
     def deliver(self, change: ObjectChange) -> None:
@@ -223,6 +253,7 @@ class Watcher:
             while True:
                 while self._queue:
                     yield self._take_queued_events(size)
+                    self._try_hold_queue(self._queue_bytes)
                 if self._has_ended:
                     break
                 self._waiter = loop.create_future()
@@ -231,6 +262,21 @@ class Watcher:
                 raise self._error
         finally:
             await self.close()
+
+    def send_directly(self, send: SendDirectly) -> None:
+        """Offers new events to `send` while the reader of `batches` waits. It gets only those that `send` refuses."""
+        self._send = send
+
+    def send_queued_events(self) -> None:
+        """Called by the index after `send_soon`."""
+        self._is_due = False
+        if not self._waiter or self._waiter.done():  # The reader is awake, and may have earlier events to send.
+            return
+        if self._send and self._queue and self._queue_bytes <= BATCH_BYTES and self._send(self._queue):
+            self._queue.clear()
+            self._queue_bytes = 0
+        else:
+            self._wake_reader()
 
     def send_bookmark(self, revision: int) -> None:
         """Queues a BOOKMARK event at `revision`, if the client wants bookmarks."""
@@ -264,6 +310,8 @@ class Watcher:
         """Ends the watch at once and drops its queued events."""
         self._queue.clear()
         self._queue_bytes = 0
+        self._try_hold_queue(0)
+        self._send = None
         self._backlog = iter(())
         self.end()
         if self._timer:
@@ -272,7 +320,7 @@ class Watcher:
     def _take_queued_events(self, size: int) -> list[WatchEvent]:
         events: list[WatchEvent] = []
         size_bytes = 0
-        while self._queue and len(events) < size and size_bytes < _BATCH_BYTES:
+        while self._queue and len(events) < size and size_bytes < BATCH_BYTES:
             event = self._queue.popleft()
             events.append(event)
             size_bytes += len(event.object)
@@ -282,14 +330,27 @@ class Watcher:
     def _enqueue_event(self, event: WatchEvent) -> None:
         if self._has_ended:
             return
-        is_full = len(self._queue) >= QUEUE_CHANGES or self._queue_bytes >= QUEUE_BYTES
         # The client resumes after the revision of its last event, so a watch must not end within a revision.
-        if is_full and (event.revision != self._queue[-1].revision or event.type == "BOOKMARK"):
+        may_end = self._queue and (event.revision != self._queue[-1].revision or event.type == "BOOKMARK")
+        if may_end and not self._has_room_for(event):
             self.end()
             return
         self._queue.append(event)
         self._queue_bytes += len(event.object)
-        self._wake_reader()
+        if not self._send:
+            self._wake_reader()
+        elif not self._is_due:
+            self._is_due = True
+            self._index.send_soon(self)
+
+    def _has_room_for(self, event: WatchEvent) -> bool:
+        if len(self._queue) >= QUEUE_CHANGES or self._queue_bytes >= QUEUE_BYTES:
+            return False
+        return self._try_hold_queue(self._queue_bytes + len(event.object))
+
+    def _try_hold_queue(self, size_bytes: int) -> bool:
+        """Counts the queue beyond its first batch as memory of the request. Returns False if that does not fit."""
+        return self._memory is None or self._memory.try_hold("queue", size_bytes - BATCH_BYTES)
 
     def _wake_reader(self) -> None:
         if self._waiter and not self._waiter.done():
@@ -302,7 +363,7 @@ def _take_backlog_events(backlog: Iterator[WatchEvent], size: int) -> list[Watch
     for event in backlog:
         events.append(event)
         size_bytes += len(event.object)
-        if len(events) >= size or size_bytes >= _BACKLOG_BATCH_BYTES:
+        if len(events) >= size or size_bytes >= BATCH_BYTES:
             break
     return events
 

@@ -47,6 +47,11 @@ class ResponseFormat(msgspec.Struct, frozen=True):
     is_protobuf: bool = False
 
     @property
+    def is_plain(self) -> bool:
+        """Whether objects are sent as they are stored."""
+        return not (self.form or self.is_yaml or self.is_protobuf)
+
+    @property
     def api_version(self) -> str:
         """The apiVersion of a table or metadata-only object."""
         return f"{_META_GROUP}/{self.version}"

@@ -4,13 +4,14 @@ Each request passes these steps: parse the path (`routes`) → authenticate (`au
 (`request_lifecycle`) → authorize → handle (`handler`) → format the response (`content_negotiation`). An error in any
 step becomes a Status document (`response_writer`).
 
-Limits: a body of 3 MB (413), those of `request_lifecycle`, and the queue of a watch (`reads/watchers`). A client that
-reads slowly delays only its own stream.
+Limits: a body of 3 MB (413), those of `request_lifecycle` and `memory_budget`, and the queue of a watch
+(`reads/watchers`). A client that reads slowly delays only its own stream.
 """
 
-import asyncio
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from functools import partial
+from typing import cast
 
 import msgspec
 from aiohttp import web
@@ -20,7 +21,7 @@ from prometheus_client import CollectorRegistry
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.fault_injection.faults import PASSED_ON
-from minik8s.api.request import JSON, Request, WatchEvent
+from minik8s.api.request import JSON, Request
 from minik8s.control.apiserver.aggregation.aggregated_discovery import empty_resource_list
 from minik8s.control.apiserver.aggregation.aggregator import (
     AggregatedApi,
@@ -32,15 +33,14 @@ from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.authn.authenticator import Authenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.bodies import protobuf
+from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.faults.handler import FaultInjectingHandler
 from minik8s.control.apiserver.faults.monitor import FaultMonitor
-from minik8s.control.apiserver.faults.watcher import FaultInjectingWatcher
 from minik8s.control.apiserver.handler import KubernetesApi, UserRequestHandler
 from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.reads.list_options import resolve_list_options
-from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
-from minik8s.control.apiserver.reads.watchers import Watcher
 from minik8s.control.apiserver.request.authorization import Attributes
+from minik8s.control.apiserver.request.memory_budget import DOCUMENT_FACTOR, LIST_FACTOR, REQUEST_MEMORY, RequestMemory
 from minik8s.control.apiserver.request.users import SERVER, User
 from minik8s.control.apiserver.request_lifecycle import LONG_SUBRESOURCES, RequestContext, RequestLifecycle
 from minik8s.control.apiserver.rest import (
@@ -49,11 +49,13 @@ from minik8s.control.apiserver.rest import (
     proxy_subresources,
     responses,
     routes,
+    watch_events,
     watch_over_websocket,
     zpages,
 )
 from minik8s.control.apiserver.rest.deferred_parsing import deferred_protocol_of_request
 from minik8s.control.apiserver.rest.discovery_documents import DiscoveryDocuments
+from minik8s.control.apiserver.rest.header_limits import HeaderLimitingProtocol
 from minik8s.control.apiserver.rest.logs import open_log, validate_log_options
 from minik8s.control.apiserver.rest.non_resource_paths import NonResourceHandler
 from minik8s.control.apiserver.rest.proxy_backends import ProxyBackends
@@ -78,7 +80,8 @@ from minik8s.kit.process import health
 from minik8s.kit.time.clock import Clock
 
 BODY_BYTES_MAX = 3 * 1024 * 1024
-_LONG_BATCH_EVENTS = 100
+_QUERY_FACTOR = 40  # A parsed query takes up to this many times the size of its text.
+_HEADER_FACTOR = 4
 _UNAUDITED_ORIGIN = RequestOrigin("")
 
 
@@ -135,6 +138,10 @@ class _RestHandlers:
     async def serve(self, http: web.Request) -> web.StreamResponse:
         """Handles a request for any path."""
         lifecycle = self._lifecycle
+        connection = cast(HeaderLimitingProtocol, http.protocol)
+        memory = RequestMemory(lifecycle.memory, connection.abort)
+        REQUEST_MEMORY.set(memory)  # Each request has a task of its own, which also sends the response.
+        memory.hold("headers", _QUERY_FACTOR * len(http.raw_path) + _HEADER_FACTOR * connection.last_header_bytes)
         origin = _request_origin(http) if lifecycle.is_audited else _UNAUDITED_ORIGIN
         query = responses.query_of(http)
         info = routes.request_info(http.method, http.path, query)
@@ -169,7 +176,7 @@ class _RestHandlers:
             if extension_server:
                 response = await self._proxy_to_extension_server(http, user, extension_server, context)
             else:
-                response = await self._serve_locally(http, user, info, context)
+                response = await self._serve_locally(http, user, info, context, memory)
             context.code = response.status
         return response
 
@@ -190,7 +197,7 @@ class _RestHandlers:
             raise
 
     async def _serve_locally(
-        self, http: web.Request, user: User, info: routes.RequestInfo, context: RequestContext
+        self, http: web.Request, user: User, info: routes.RequestInfo, context: RequestContext, memory: RequestMemory
     ) -> web.StreamResponse:
         request = info.request
         if request is None:
@@ -199,10 +206,10 @@ class _RestHandlers:
             # The error for an unknown resource comes before that for its route.
             await self._api.find_resource_after_sync(request.group, request.version, request.resource)
             raise info.unserved()
-        return await self._serve_resource(http, user, request, context)
+        return await self._serve_resource(http, user, request, context, memory)
 
     async def _serve_resource(
-        self, http: web.Request, user: User, request: Request, context: RequestContext
+        self, http: web.Request, user: User, request: Request, context: RequestContext, memory: RequestMemory
     ) -> web.StreamResponse:
         handler = self._handler_for_user(user)
         if self._dependencies.faults:  # Faults may be limited to a user agent.
@@ -225,8 +232,8 @@ class _RestHandlers:
 
         response_format = self._negotiate_format(http, request)
         if request.verb == "watch":
-            return await self._serve_watch(http, user, request, response_format, context)
-        return await self._serve_document(http, handler, request, response_format, context)
+            return await self._serve_watch(http, user, request, response_format, context, memory)
+        return await self._serve_document(http, handler, request, response_format, context, memory)
 
     async def _serve_document(
         self,
@@ -235,31 +242,42 @@ class _RestHandlers:
         request: Request,
         response_format: content_negotiation.ResponseFormat,
         context: RequestContext,
+        memory: RequestMemory,
     ) -> web.StreamResponse:
         """Serves a get, a list or a write, whose response is one document."""
         if request.verb in ("list", "deletecollection") and not response_format.form:
             request = replace(request, has_bare_items=True)
         if http.can_read_body or request.verb in ("create", "update", "patch"):
-            request = await self._read_body(http, request)
+            request = await self._read_body(http, request, memory)
             context.record_request(request)
         response = await handler.call(request)
         context.record_response(response.code, response.body)
         resource = self._api.find_resource(request.group, request.version, request.resource)
+        is_read = request.verb in ("get", "list")
+        if is_read and not response_format.is_plain:
+            memory.hold("response", len(response.body))
+            await memory.work((LIST_FACTOR if request.verb == "list" else DOCUMENT_FACTOR) * len(response.body))
         body = await long_lists.render(response_format, resource, request, response.body, self._clock.now_s())
-        http_response = await responses.document_response(http, body, response.code, response_format)
+        body, ending = await responses.encode_document(http, body, response_format, may_refuse=is_read)
+        memory.end_work()
+        memory.hold_response(body, may_refuse=is_read)
+        http_response = await responses.document_response(http, body, ending, response.code, response_format)
         for warning in response.warnings:
             responses.add_warning_header(http_response, warning)
         return http_response
 
-    async def _read_body(self, http: web.Request, request: Request) -> Request:
+    async def _read_body(self, http: web.Request, request: Request, memory: RequestMemory) -> Request:
         """Returns the request with its body. Protobuf is converted to JSON."""
         is_patch = request.verb == "patch"
         content_type = http.headers.get("Content-Type") or ("" if is_patch else JSON)
+        size_bytes = http.content_length or (BODY_BYTES_MAX if http.can_read_body else 0)
+        memory.hold("body", 2 * min(size_bytes, BODY_BYTES_MAX))  # aiohttp copies it when it is complete.
         body = await http.read()
         # For a resource that is not served, the answer is 404, so that clients try another version.
         is_served = self._api.served.find(request.group, request.version, request.resource) is not None
         if body and is_served and not is_patch and protobuf.is_protobuf(content_type):
-            body = protobuf.to_json(body)
+            await memory.work(DOCUMENT_FACTOR * len(body))
+            body = await run_in_thread_if_large(None, len(body), partial(protobuf.to_json, body))
             content_type = JSON
         user_agent = http.headers.get("User-Agent", "")
         return replace(request, body=body, content_type=content_type, user_agent=user_agent)
@@ -275,7 +293,7 @@ class _RestHandlers:
         Unknown resources are reported later, by `handler`.
         """
         resource = self._api.served.find(request.group, request.version, request.resource)
-        accept = http.headers.get("Accept", "")
+        accept = responses.accept_header(http)
         if resource and not resource.custom:
             if http.method == "HEAD":
                 raise errors.method_not_allowed()
@@ -295,6 +313,7 @@ class _RestHandlers:
         request: Request,
         response_format: content_negotiation.ResponseFormat,
         context: RequestContext,
+        memory: RequestMemory,
     ) -> web.StreamResponse:
         handler = self._handler_for_user(user)
         resource = await handler.authorize_and_resolve(request)
@@ -315,10 +334,14 @@ class _RestHandlers:
             return web.Response(body=render_event(responses.error_event(error)), headers={"Content-Type": content_type})
 
         event_counter = self._dependencies.metrics.watch_events.labels(request.group, request.version, request.resource)
+        is_websocket = upgrade_protocol(http.headers) == "websocket"
+        is_plain = response_format.is_plain and not is_websocket
         try:
-            chunks = _watch_event_chunks(watcher, render_event, event_counter.inc)
-            if upgrade_protocol(http.headers) == "websocket":
+            chunks = watch_events.event_chunks(watcher, render_event, event_counter.inc, memory, may_split=is_plain)
+            if is_websocket:
                 return await _stream_events_over_websocket(http, chunks, response_format, context)
+            if is_plain:
+                watcher.send_directly(watch_events.direct_sender(http, render_event, event_counter.inc))
             return await self._writer.stream_chunks(http, content_type, chunks, warning=resource.deprecation_warning)
         finally:
             await watcher.close()
@@ -408,19 +431,3 @@ def _request_credentials(http: web.Request) -> RequestCredentials:
 def _sanitize_header(value: str) -> str:
     """Decodes a header, without invalid UTF-8: it may become a user name in responses and logs."""
     return value if value.isascii() else value.encode(errors="surrogateescape").decode(errors="replace")
-
-
-async def _watch_event_chunks(
-    watcher: Watcher | VersionConvertingWatcher | FaultInjectingWatcher,
-    render_event: Callable[[WatchEvent], bytes],
-    count_events: Callable[[float], None],
-) -> AsyncIterator[bytes]:
-    """Encodes watch events as lines. Available events are combined in one chunk. An error is sent as the last line."""
-    try:
-        async for events in watcher.batches():
-            count_events(len(events))
-            yield b"".join(map(render_event, events))
-            if len(events) >= _LONG_BATCH_EVENTS:
-                await asyncio.sleep(0)  # Converting the initial events of a long list must not hold up other requests.
-    except StatusError as error:
-        yield render_event(responses.error_event(error))

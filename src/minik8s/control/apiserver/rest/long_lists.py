@@ -1,4 +1,4 @@
-"""Converts long lists to tables, metadata, YAML and protobuf in parts, between which other requests run.
+"""Converts long lists to tables, metadata, YAML, indented JSON and protobuf in parts, between which other requests run.
 
 Called by `http` and `responses`. The results equal those of the functions for one short document (`test_long_lists`).
 A thread would not do: decoding a whole list holds the interpreter's lock.
@@ -12,6 +12,7 @@ import msgspec
 from minik8s.api.request import Request
 from minik8s.control.apiserver.bodies import protobuf_responses
 from minik8s.control.apiserver.bodies.background_processing import in_parts, run_in_thread_if_large
+from minik8s.control.apiserver.request.memory_budget import hold_memory
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rest import content_negotiation
 from minik8s.control.apiserver.rest.content_negotiation import ResponseFormat
@@ -21,7 +22,10 @@ _RENDERED_AT_ONCE_BYTES = 64 * 1024
 _PROTOBUF_AT_ONCE_BYTES = 8 * 1024
 _YAML_AT_ONCE_BYTES = 2 * 1024
 
+_PLACEHOLDER = msgspec.Raw(b'"\\u0069tems"')  # The server never writes a letter as an escape.
+
 _encode = msgspec.json.Encoder().encode
+_indent = partial(msgspec.json.format, indent=2)
 _decode_fields = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _decode_items = msgspec.json.Decoder(list[msgspec.Raw]).decode
 
@@ -41,6 +45,21 @@ class _SplitList:
         return _encode(self.fields | {self.items_name: items})
 
 
+class _GrowingBody:
+    """The parts of an indented document, which can be a hundred times as large as its JSON."""
+
+    def __init__(self, may_refuse: bool) -> None:
+        self.parts: list[bytes] = []
+        self._size_bytes = 0
+        self._may_refuse = may_refuse
+
+    def add(self, part: bytes) -> None:
+        self.parts.append(part)
+        self._size_bytes += len(part)
+        if self._may_refuse:
+            hold_memory("indented", self._size_bytes)
+
+
 async def render(shape: ResponseFormat, resource: Resource, request: Request, body: bytes, now_s: float) -> bytes:
     """Like `content_negotiation.render_response`, but renders the items of a long list in parts."""
     render_whole = partial(content_negotiation.render_response, shape, resource, request, now_s=now_s)
@@ -56,20 +75,35 @@ async def render(shape: ResponseFormat, resource: Resource, request: Request, bo
     return frame.with_items(rendered_items)
 
 
-async def to_yaml(body: bytes) -> bytes:
+async def to_indented_json(body: bytes, *, may_refuse: bool = False) -> bytes:
+    """Indents a document, and the items of a list in parts. `may_refuse` is as for `responses.encode_document`."""
+    document = _SplitList(body) if len(body) > _RENDERED_AT_ONCE_BYTES else None
+    if not document or not document.items:
+        return _indent(body)
+    opening, closing = _indent(document.with_items([_PLACEHOLDER])).split(b"\n    " + bytes(_PLACEHOLDER))
+    result = _GrowingBody(may_refuse)
+    separator = opening
+    async for part in in_parts(document.items, _RENDERED_AT_ONCE_BYTES):
+        # In two lists, the items have the indentation that they have in the document.
+        result.add(separator + _indent(_encode([part])).removeprefix(b"[\n  [").removesuffix(b"\n  ]\n]"))
+        separator = b","
+    return b"".join([*result.parts, closing])
+
+
+async def to_yaml(body: bytes, *, may_refuse: bool = False) -> bytes:
     """Like `content_negotiation.to_yaml`, but converts a list field by field, and its items in parts."""
     document = _SplitList(body)
     if not document.items:
         return await _convert(content_negotiation.to_yaml, body)
-    parts = []
+    result = _GrowingBody(may_refuse)
     for name, value in sorted(document.fields.items()):
         if name != document.items_name:
-            parts.append(await _convert(content_negotiation.to_yaml, _encode({name: value})))
+            result.add(await _convert(content_negotiation.to_yaml, _encode({name: value})))
             continue
-        parts.append(f"{name}:\n".encode())
+        result.add(f"{name}:\n".encode())
         async for part in in_parts(document.items, _YAML_AT_ONCE_BYTES):
-            parts.append(await _convert(content_negotiation.to_yaml, _encode(part)))
-    return b"".join(parts)
+            result.add(await _convert(content_negotiation.to_yaml, _encode(part)))
+    return b"".join(result.parts)
 
 
 async def to_protobuf(body: bytes) -> bytes:

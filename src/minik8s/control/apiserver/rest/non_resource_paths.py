@@ -79,7 +79,7 @@ class NonResourceHandler:
 
     def _serve_discovery_document(self, http: web.Request) -> web.Response:
         """Serves discovery, OpenAPI and /version."""
-        document = self._documents.find(http.path, http.headers.get("Accept", ""))
+        document = self._documents.find(http.path, responses.accept_header(http))
         if document is None:
             if routes.is_builtin_group_path(http.path):
                 raise errors.unknown_path()
@@ -113,7 +113,7 @@ class NonResourceHandler:
 
     def _serve_zpage(self, http: web.Request) -> web.Response:
         """Serves /statusz and /flagz, which describe this process."""
-        page = zpages.render(http.path, http.headers.get("Accept", ""), self._process_info, self._clock.now_s())
+        page = zpages.render(http.path, responses.accept_header(http), self._process_info, self._clock.now_s())
         response = web.Response(body=page.body, headers={"Content-Type": page.content_type})
         if page.warning:
             responses.add_warning_header(response, page.warning)
@@ -122,4 +122,4 @@ class NonResourceHandler:
 
 def _prefers_yaml(http: web.Request) -> bool:
     """Raises StatusError NotAcceptable if the client accepts no format of discovery."""
-    return content_negotiation.negotiate(http.headers.get("Accept", ""), has_forms=False).is_yaml
+    return content_negotiation.negotiate(responses.accept_header(http), has_forms=False).is_yaml

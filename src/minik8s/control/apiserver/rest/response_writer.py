@@ -110,7 +110,9 @@ class RestResponseWriter:
         try:
             await response.prepare(http)
             async for chunk in chunks:
-                await response.write(chunk)
+                for start in range(0, len(chunk), responses.PART_BYTES):
+                    await response.write(chunk[start : start + responses.PART_BYTES])
+                del chunk  # An idle watch must not keep its last one.
             await response.write_eof()
         except (ConnectionError, aiohttp.ClientError, DropConnection) as error:
             _abort_connection(http, error)

@@ -20,28 +20,35 @@ from minik8s.control.apiserver.rest import content_negotiation, long_lists
 
 _GZIP_BYTES_MIN = 128 * 1024  # Smaller bodies are not compressed.
 _GZIP_LEVEL = 1  # the fastest
-_WHOLE_BYTES_MAX = 4 * 1024 * 1024  # Larger bodies are sent in parts.
-_PART_BYTES = 512 * 1024
+PART_BYTES = 128 * 1024  # More is sent in parts, because TLS keeps a buffer as large as its largest write.
+_WHOLE_BYTES_MAX = 2 * PART_BYTES
+_ACCEPT_CHARS_MAX = 4096
 _QUERY = web.RequestKey("query", RequestQuery)
 _BROWSERS = ("curl/", "Wget/", "Mozilla/")
 
 _encode = msgspec.json.Encoder().encode
 
 
-async def document_response(
-    http: web.Request, body: bytes, code: int, shape: content_negotiation.ResponseFormat
-) -> web.Response:
-    """Returns a response in the requested format."""
-    ending = b""  # It is kept apart, because appending it would copy a large body.
-    if shape.is_yaml:
-        body = await long_lists.to_yaml(body)
-    elif shape.is_protobuf:
-        body = await long_lists.to_protobuf(body)
-    elif wants_pretty(http):
-        body = indent_json(body)
-    else:
-        ending = b"\n"
+async def encode_document(
+    http: web.Request, body: bytes, shape: content_negotiation.ResponseFormat, *, may_refuse: bool
+) -> tuple[bytes, bytes]:
+    """Returns a document in the requested encoding, and its ending, because appending that would copy a large body.
 
+    With `may_refuse`, it raises StatusError TooManyRequests if the result grows beyond the memory for requests.
+    """
+    if shape.is_yaml:
+        return await long_lists.to_yaml(body, may_refuse=may_refuse), b""
+    if shape.is_protobuf:
+        return await long_lists.to_protobuf(body), b""
+    if wants_pretty(http):
+        return await long_lists.to_indented_json(body, may_refuse=may_refuse), b""
+    return body, b"\n"
+
+
+async def document_response(
+    http: web.Request, body: bytes, ending: bytes, code: int, shape: content_negotiation.ResponseFormat
+) -> web.Response:
+    """Returns the response for an encoded document."""
     headers = {"Content-Type": shape.content_type}
     is_large = len(body) > _WHOLE_BYTES_MAX
     content: bytes | AsyncIterator[bytes]
@@ -62,8 +69,8 @@ async def document_response(
 
 async def _body_chunks(body: bytes, ending: bytes) -> AsyncIterator[bytes]:
     """Yields a body as fast as the client reads it. Clients that list at the same time then share one copy."""
-    for start in range(0, len(body), _PART_BYTES):
-        yield body[start : start + _PART_BYTES]
+    for start in range(0, len(body), PART_BYTES):
+        yield body[start : start + PART_BYTES]
     yield ending
 
 
@@ -78,7 +85,7 @@ def error_response(http: web.Request, error: StatusError) -> web.Response:
     """Returns the response for an error: a Status, or plain text for paths outside the API."""
     if error.code == 404 and error.message == "404 page not found":
         return web.Response(status=404, text="404 page not found\n")
-    shape = content_negotiation.negotiate_error_format(http.headers.get("Accept", ""))
+    shape = content_negotiation.negotiate_error_format(accept_header(http))
     body = _encode(error.status())
     if shape.is_yaml:
         body = content_negotiation.to_yaml(body)
@@ -116,6 +123,12 @@ def wants_pretty(http: web.Request) -> bool:
     if pretty is not None:
         return pretty
     return http.headers.get("User-Agent", "").startswith(_BROWSERS)
+
+
+def accept_header(http: web.Request) -> str:
+    """Returns the Accept header. Of a very long one, only the first clauses count, because their results are cached."""
+    accept = http.headers.get("Accept", "")
+    return accept if len(accept) <= _ACCEPT_CHARS_MAX else accept[:_ACCEPT_CHARS_MAX].rsplit(",", 1)[0]
 
 
 def query_of(http: web.Request) -> RequestQuery:

@@ -1,9 +1,8 @@
 """The default imagePullPolicy, which depends on the tag of the image."""
 
-from functools import lru_cache
-
 from minik8s.api.documents import Document
 from minik8s.api.syntax import image_names
+from minik8s.kit.data.bounded_cache import cached_for_short_texts
 
 
 def default_pull_policy(owner: Document, image: str, field: str = "imagePullPolicy") -> None:
@@ -12,7 +11,7 @@ def default_pull_policy(owner: Document, image: str, field: str = "imagePullPoli
         owner[field] = _pull_policy_for_image(image)
 
 
-@lru_cache(maxsize=1024)
+@cached_for_short_texts(1024)
 def _pull_policy_for_image(image: str) -> str:
     try:
         digest = image_names.parse(image).digest

@@ -4,8 +4,9 @@ As strict as Kubernetes 1.36, so that all programs read a text as the same addre
 """
 
 import json
-from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+
+from minik8s.kit.data.bounded_cache import cached_for_short_texts
 
 _INVALID_ADDRESS = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 _INVALID_NETWORK = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
@@ -63,7 +64,7 @@ def network_warnings(path: str, text: str) -> list[str]:
     return [] if network is None else _ipv6_format_warnings(path, "CIDR value", text, str(network))
 
 
-@lru_cache(maxsize=4096)  # Status updates of pods contain the same addresses again and again.
+@cached_for_short_texts(4096)  # Status updates of pods contain the same addresses again and again.
 def parse_address(text: str) -> IPv4Address | IPv6Address | None:
     """Parses an IP address, which may have leading zeros. Returns None if it is invalid."""
     if "%" in text:  # A zone, which Python accepts and Go does not.
@@ -74,7 +75,7 @@ def parse_address(text: str) -> IPv4Address | IPv6Address | None:
         return None
 
 
-@lru_cache(maxsize=4096)  # Each CIDR is parsed by several rules.
+@cached_for_short_texts(4096)  # Each CIDR is parsed by several rules.
 def parse_network(text: str) -> IPv4Network | IPv6Network | None:
     """Parses a CIDR. Returns None if it is invalid."""
     address, _, length = text.partition("/")

@@ -1,9 +1,10 @@
 """Compiles regular expressions in schemas with RE2, as Go does: matching takes linear time for any expression."""
 
-from functools import lru_cache
 from typing import Any
 
 import re2
+
+from minik8s.control.apiserver.cel.regex_cache import compile_re2
 
 # Go's error messages, by those of the RE2 library.
 _GO_MESSAGES = {
@@ -16,15 +17,12 @@ _GO_MESSAGES = {
     "invalid perl operator": "invalid or unsupported Perl syntax",
     "invalid named capture group": "invalid named capture",
 }
-_OPTIONS = re2.Options()
-_OPTIONS.log_errors = False
 
 
-@lru_cache(maxsize=1024)
 def compile_pattern(pattern: str) -> Any:
     """Returns the compiled expression, whose `search` looks for a match. Raises ValueError if it is invalid."""
     try:
-        return re2.compile(pattern, options=_OPTIONS)
+        return compile_re2(pattern)
     except re2.error as error:
         raise ValueError(_error_message(error)) from None
 

@@ -13,6 +13,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.fault_injection.request_filter import UNCHANGED, add_revision_annotation
 from minik8s.api.request import Response
 from minik8s.control.apiserver import version_conversion
+from minik8s.control.apiserver.request.memory_budget import DOCUMENT_FACTOR, hold_memory, wait_for_memory
 from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry
@@ -81,6 +82,9 @@ class GuaranteedUpdate:
         is_newest = stored is None  # whether the object was read from the store during this request
         if stored is None:
             stored = await _read_newest(call, registry)
+        if not call.is_in_collection:
+            hold_memory("response", len(stored.value))
+        await wait_for_memory(DOCUMENT_FACTOR * len(stored.value))
         while True:
             try:
                 return await attempt(stored)

@@ -17,6 +17,7 @@ from minik8s.api import errors
 from minik8s.api.documents import Document
 from minik8s.api.request import JSON_PATCH
 from minik8s.control.apiserver.bodies import decoding, patch
+from minik8s.control.apiserver.bodies.background_processing import expanded_size_bytes
 from minik8s.control.apiserver.fields import ownership
 from minik8s.control.apiserver.fields.managed_fields import Entry
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
@@ -90,6 +91,7 @@ class _PatchChange:
         self._view = view
         self._view_resource = view.resource or call.resource
         self._patch = patch.parse(call.request, call.resource)
+        decoding.check_container_count(self._patch.tree, call.resource, len(call.request.body))
         self._make_error = patch.invalid_result_error_factory(self._patch)
         # Most patches have neither managedFields nor nulls, and a search of their text saves the work for both.
         body = call.request.body
@@ -99,6 +101,7 @@ class _PatchChange:
 
     def __call__(self, old: Document, entries: list[Entry]) -> ChangedObject:
         patched = self._patch_copy(old, entries)
+        decoding.check_container_count(patched, self._call.resource, expanded_size_bytes(self._call.request))
         clears_managed_fields = self._may_touch_managed_fields and _clears_managed_fields(patched)
         checked, warnings = self._check_result(patched, stored=_as_client_reads(self._view, old, entries))
         managed_fields = checked["metadata"].pop("managedFields", [] if clears_managed_fields else None)
@@ -145,6 +148,7 @@ class ServerSideApplyChange:
         request = call.request
         view_resource = view.resource or call.resource
         self._config, self._warnings = patch.parse_apply_configuration(request, view_resource, call.field_validation)
+        decoding.check_container_count(self._config, call.resource, expanded_size_bytes(request))
         if view.resource is SCALES:
             # Only the replicas reach the object. So a trial apply to an empty Scale checks the other names and types.
             ownership.run_server_side_apply(SCALES, SCALES, request, None, [], self._config, now)

@@ -24,11 +24,12 @@ from minik8s.api.errors import StatusError
 from minik8s.api.fault_injection.request_filter import add_revision_annotation
 from minik8s.api.request import Response
 from minik8s.control.apiserver import version_conversion
-from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
+from minik8s.control.apiserver.bodies.background_processing import expanded_size_bytes, run_in_thread_if_large
 from minik8s.control.apiserver.fields import ownership
 from minik8s.control.apiserver.fields.managed_fields import Entry
 from minik8s.control.apiserver.request import options
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
+from minik8s.control.apiserver.request.memory_budget import DOCUMENT_FACTOR, wait_for_memory
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import ClusterUniqueValue, Resource
@@ -196,7 +197,13 @@ class WritePipeline:
         """
         document = new.document
         admitted = await self._admission.admit(
-            call, document, None, view, new.warnings, size_bytes=len(call.request.body), taken_values=taken.names
+            call,
+            document,
+            None,
+            view,
+            new.warnings,
+            size_bytes=expanded_size_bytes(call.request),
+            taken_values=taken.names,
         )
         call.resource.default_stored(document)
         try:
@@ -279,7 +286,7 @@ class WritePipeline:
         taken = TakenValues(self._registry)
 
         async def attempt(stored: StoredObject) -> Response:
-            size_bytes = max(len(call.request.body), len(stored.value))
+            size_bytes = max(expanded_size_bytes(call.request), len(stored.value))
             update = await run_in_thread_if_large(
                 resource, size_bytes, lambda: self._compute_change(call, change, stored)
             )
@@ -440,7 +447,9 @@ class WritePipeline:
 
 async def _decode_request_body(call: WriteCall, decode: Callable[[], T]) -> T:
     """Calls `decode`, in a thread if the body is so large that it would hold up other requests."""
-    return await run_in_thread_if_large(call.resource, len(call.request.body), decode)
+    size_bytes = expanded_size_bytes(call.request)
+    await wait_for_memory(DOCUMENT_FACTOR * size_bytes)
+    return await run_in_thread_if_large(call.resource, size_bytes, decode)
 
 
 def _requested_object(call: WriteCall, view: SubresourceView, change: Change | None) -> ChangedObject:
