@@ -191,7 +191,12 @@ def check_namespace(kubectl: CommandContext, namespace: str) -> None:
 
 
 def fetch_live_objects(
-    kubectl: CommandContext, words: list[str], flags: FlagValues, faults: ErrorCollector
+    kubectl: CommandContext,
+    words: list[str],
+    flags: FlagValues,
+    faults: ErrorCollector,
+    *,
+    kind_selects_all: bool = False,
 ) -> Iterator[ResourceArgument]:
     """Yields the selected objects in their current state on the server.
 
@@ -214,7 +219,7 @@ def fetch_live_objects(
     for resource, name in parse_arguments(kubectl, words):
         if name and values.get("selector"):
             raise CommandError("name cannot be provided when a selector is specified")
-        if not name and not selects_many:
+        if not name and not selects_many and not kind_selects_all:
             raise CommandError("resource(s) were provided, but no name was specified")
         namespace = "" if values.get("all_namespaces") or not resource.is_namespaced else kubectl.namespace
         with faults.collect_errors():

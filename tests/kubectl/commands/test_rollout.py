@@ -59,3 +59,10 @@ def test_describe_deployment_lists_old_and_new_replicasets(deployment: Server, c
     old, new = (line for line in capsys.readouterr().out.splitlines() if "ReplicaSet" in line)
     assert old.split(maxsplit=1)[1] == "web-1 (0/0 replicas created), web-2 (0/0 replicas created)"
     assert new.split(maxsplit=1)[1] == "web-3 (0/1 replicas created)"
+
+
+def test_rollout_of_a_kind_without_a_name_is_for_all_its_objects(
+    deployment: Server, capsys: pytest.CaptureFixture[str]
+):
+    assert run(deployment, "rollout", "history", "deployments") == 0
+    assert capsys.readouterr().out.startswith("deployment.apps/web")

@@ -27,7 +27,7 @@ _HASH_LABEL = "pod-template-hash"
 def _run_status(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     errors = ErrorCollector()
     deadline = Deadline(flags.timeout)
-    for item in fetch_live_objects(kubectl, words, flags, errors):
+    for item in fetch_live_objects(kubectl, words, flags, errors, kind_selects_all=True):
         with errors.collect_errors():
             _check_kind_supported(item, "status viewer")
             try:
@@ -59,7 +59,7 @@ def _watch_rollout_status(
 def _run_history(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     errors = ErrorCollector()
     printer = ObjectPrinter(flags)
-    for item in fetch_live_objects(kubectl, words, flags, errors):
+    for item in fetch_live_objects(kubectl, words, flags, errors, kind_selects_all=True):
         with errors.collect_errors():
             revisions = _revisions_by_number(kubectl, item)
             if flags.revision and flags.revision not in revisions:
@@ -132,7 +132,7 @@ def _revision_template(revision: Document) -> Document:
 def _run_undo(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     errors = ErrorCollector()
     printer = ObjectPrinter(flags)
-    for item in fetch_live_objects(kubectl, words, flags, errors):
+    for item in fetch_live_objects(kubectl, words, flags, errors, kind_selects_all=True):
         with errors.collect_errors():
             revisions = _revisions_by_number(kubectl, item)
             if spec_of(item.document).get("paused"):
@@ -198,7 +198,7 @@ def _make_patching_command(
     def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
         errors = ErrorCollector()
         printer = ObjectPrinter(flags)
-        for item in fetch_live_objects(kubectl, words, flags, errors):
+        for item in fetch_live_objects(kubectl, words, flags, errors, kind_selects_all=True):
             with errors.collect_errors():
                 patch(kubectl, item, change(item), flags, MERGE_PATCH)
                 printer.print_result(item, outcome)
