@@ -55,3 +55,11 @@ def test_version_is_that_of_the_project() -> None:
     project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())["project"]
     assert minik8s.__version__ == project["version"]
     assert not hasattr(minik8s, "__release__")
+
+
+def test_short_commands_load_neither_yaml_nor_the_start_of_clusters() -> None:
+    code = (
+        "import sys, minik8s.cli.logs, minik8s.cli.store; early = {*sys.modules}; import minik8s.cli.store_member; "
+        "print(*early & {'yaml', 'http.client'}, *sys.modules.keys() & {'minik8s.cluster.replicas'})"
+    )
+    assert subprocess.run([*PYTHON, "-c", code], capture_output=True, text=True, check=True).stdout == "\n"

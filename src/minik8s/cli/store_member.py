@@ -27,17 +27,15 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.record_files import ClusterError, default_data_directory, list_cluster_names
-from minik8s.cluster.member_repair import DirectoryOwner, MemberRepair
 from minik8s.cluster.processes.other_machines import not_running_error
 from minik8s.cluster.processes.supervisor_state import is_running
-from minik8s.cluster.replicas import StoreReplicas
-from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.kit.process.advice import MANUAL_STORE_RECOVERY
 from minik8s.kit.process.errors import StartError
 from minik8s.store.initial_cluster import parse_url
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # `list` needs none of the code that starts members.
+    from minik8s.cluster.member_repair import DirectoryOwner
+    from minik8s.cluster.replicas import StoreReplicas
     from minik8s.wire.etcd.rpc_pb2 import Member
 
 _EXIT_WAIT_S = 15.0  # for a member that was removed
@@ -164,7 +162,9 @@ def add(
     if not name:
         if flag := _first_passed_flag("learner", *_CONNECTION_FLAGS):
             raise click.UsageError(f"--{flag} needs the NAME and PEER_URL of the new member")
-        _apply_membership_change(_selected_cluster_directory(cluster, data_dir), StoreReplicas.add, wait_s)
+        _apply_membership_change(
+            _selected_cluster_directory(cluster, data_dir), lambda replicas: replicas.add(), wait_s
+        )
         return
     if not peer_url:
         raise click.UsageError(
@@ -312,6 +312,8 @@ def repair(
 
 def _repair_manual_member(client: StoreClient, name: str, member_dir: Path, wait_s: float) -> None:
     """Repairs a member that the user has started, and must start again meanwhile."""
+    from minik8s.cluster.member_repair import MemberRepair
+
     last_resort = f"Check --endpoints, and start the others if you can. {MANUAL_STORE_RECOVERY}"
     with exit_with_message_on_error(ClusterError, StartError):
         owner = _read_owner(member_dir, name)
@@ -326,7 +328,8 @@ def _repair_manual_member(client: StoreClient, name: str, member_dir: Path, wait
     click.echo(f"{name} is repaired.")
 
 
-def _read_owner(member_dir: Path, name: str) -> DirectoryOwner:
+def _read_owner(member_dir: Path, name: str) -> "DirectoryOwner":
+    from minik8s.cluster.member_repair import DirectoryOwner
     from minik8s.store.cluster_record import read_cluster
     from minik8s.store.raft.wal import read_owner
 
@@ -339,8 +342,14 @@ def _read_owner(member_dir: Path, name: str) -> DirectoryOwner:
     return DirectoryOwner(owner, cluster.member_id(name), reusable_urls)
 
 
-def _apply_membership_change(directory: Path, change: Callable[[StoreReplicas], object], wait_s: float = 60.0) -> None:
+def _apply_membership_change(
+    directory: Path, change: "Callable[[StoreReplicas], object]", wait_s: float = 60.0
+) -> None:
     """Changes the store members of the cluster in `directory`."""
+    from minik8s.cluster.replicas import StoreReplicas
+    from minik8s.cluster.startup.progress import StartupProgress
+    from minik8s.cluster.startup.wait_until_ready import StartupError
+
     with exit_with_message_on_error(ClusterError, StartupError), lock_cluster(directory, wait_s):
         change(StoreReplicas(_load_cluster_record(directory), directory, StartupProgress(), wait_s))
 

@@ -12,6 +12,7 @@ from collections.abc import Callable
 import yaml
 
 from minik8s.api.encoding.yaml_body import parse_plain_scalar
+from minik8s.kit.data.bounded_cache import cached_for_short_texts
 
 _WIDTH = 80  # length after which go-yaml wraps lines at spaces
 # Go reads these as strings, or refuses them, but other readers of YAML 1.1 give them another type.
@@ -44,7 +45,7 @@ def dump_yaml(document: object, *, sort_keys: bool = True) -> str:
 
 def _emit_value(emit: Callable[[yaml.Event], None], value: object, sort_keys: bool) -> None:
     if isinstance(value, str):
-        emit(yaml.ScalarEvent(None, None, _WITHOUT_TAG, str(value), style=_string_style(value)))
+        emit(_string_event(value))
     elif isinstance(value, dict):
         emit(yaml.MappingStartEvent(anchor=None, tag=None, implicit=True))
         for key in sorted(value) if sort_keys else value:
@@ -58,6 +59,11 @@ def _emit_value(emit: Callable[[yaml.Event], None], value: object, sort_keys: bo
         emit(yaml.SequenceEndEvent())
     else:
         emit(yaml.ScalarEvent(None, None, _WITHOUT_TAG, _format_plain_scalar(value)))
+
+
+@cached_for_short_texts(4096)  # The keys and most values of a list are the same in each of its objects.
+def _string_event(text: str) -> yaml.ScalarEvent:
+    return yaml.ScalarEvent(None, None, _WITHOUT_TAG, str(text), style=_string_style(text))
 
 
 def _string_style(text: str) -> str | None:

@@ -25,7 +25,6 @@ from minik8s.cluster.directory.record_files import (
 )
 from minik8s.cluster.processes.supervisor_state import is_running, read_state
 from minik8s.kit.process.advice import advised_command
-from minik8s.kubectl.connection import kubeconfig
 
 DEFAULT = "default"
 
@@ -185,6 +184,8 @@ def _cluster_name_of(context: str) -> str:
 
 def current_context() -> str:
     """Returns the current context of the user's kubeconfig; "" if there is none or the file cannot be read."""
+    from minik8s.kubectl.connection import kubeconfig  # It loads YAML, which a command with --name may not need.
+
     try:
         document = kubeconfig.read_file(kubeconfig.user_kubeconfig_path())
     except (OSError, kubeconfig.KubeconfigError):

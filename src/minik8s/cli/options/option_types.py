@@ -3,7 +3,6 @@
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from http.client import HTTPException
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, TypeVar
@@ -163,7 +162,14 @@ def exit_with_message_on_error(*errors: type[Exception]) -> Iterator[None]:
         yield
     except errors as error:
         raise click.ClickException(to_printable_lines(str(error))) from error
-    except HTTPException as error:
+    except _http_exception() as error:
         raise click.ClickException(f"the API request failed: {str(error) or type(error).__name__}") from error
     except OSError as error:
         raise click.ClickException(f"{error.filename}: {error.strerror}" if error.filename else str(error)) from error
+
+
+def _http_exception() -> type[Exception]:
+    """Imports the class only after a failure, because its module takes a tenth of the time of a short command."""
+    from http.client import HTTPException
+
+    return HTTPException

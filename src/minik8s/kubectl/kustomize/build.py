@@ -268,7 +268,7 @@ def _run_generators(kustomization: Document, directory: Path, objects: list[Kust
             new = _generate_object(kind, generator, common_options, directory)
             behavior = generator.get("behavior") or "create"
             original_identity = new.identities[0]
-            existing = [obj for obj in objects if original_identity in obj.identities]
+            existing = [obj for obj in objects if obj.has_had(original_identity)]
             changes_existing = behavior in ("merge", "replace")
             if changes_existing and len(existing) == 1:
                 _merge_or_replace_data(existing[0], new, keeps_data=behavior == "merge")

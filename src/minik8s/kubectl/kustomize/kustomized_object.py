@@ -75,6 +75,10 @@ class KustomizedObject:
         """All identities that the object has had, from the original to the current one."""
         return [*self.previous, KustomizedIdentity(self.document["apiVersion"], self.kind, self.namespace, self.name)]
 
+    def has_had(self, identity: KustomizedIdentity) -> bool:
+        """Whether this is one of its identities. Nearly all objects of a build fail the first, quick comparison."""
+        return identity in self.previous or (identity.name == self.name and identity == self.identities[-1])
+
     @property
     def names(self) -> set[str]:
         return {identity.name for identity in self.identities}

@@ -152,7 +152,7 @@ def _check_metadata_is_supported(change: Document, metadata: Document) -> None:
 def _object_named_by(change: Document, objects: list[KustomizedObject]) -> KustomizedObject:
     """Returns the object that has, or had, the kind, namespace and name of a merge patch."""
     identity = KustomizedObject(change).identities[0]
-    matches = [obj for obj in objects if identity in obj.identities]
+    matches = [obj for obj in objects if obj.has_had(identity)]
     if not matches:
         raise CommandError(f"no matches for the patch of {identity.kind} {identity.name}")
     if len(matches) > 1:

@@ -4,7 +4,9 @@ Each changes the fields that kustomize's own configuration names, and no others.
 """
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator
+from itertools import product
 from typing import Any
 
 from minik8s.api.documents import Document
@@ -94,23 +96,27 @@ def add_annotations(parts: list[KustomizedObject], annotations: Document) -> Non
 
 
 def set_images(parts: list[KustomizedObject], images: list[Document]) -> None:
-    for image in images:
-        pattern = re.compile(image["name"] + _TAG_AND_DIGEST)
-        for part in parts:
-            if part.kind == "CustomResourceDefinition":
-                continue
-            for holder, key in [*_container_images(part.document), *fields_of(part.document, _IMAGES)]:
-                if pattern.fullmatch(holder[key]):
-                    holder[key] = _changed_image(holder[key], image)
+    changes = [(image, re.compile(image["name"] + _TAG_AND_DIGEST)) for image in images]
+    for part in parts:
+        if not images or part.kind == "CustomResourceDefinition":
+            continue
+        fields = [*_container_images(part.document), *fields_of(part.document, _IMAGES)]
+        for (image, pattern), (holder, key) in product(changes, fields):
+            if pattern.fullmatch(holder[key]):
+                holder[key] = _changed_image(holder[key], image)
 
 
 def set_replicas(parts: list[KustomizedObject], replicas: list[Document]) -> None:
     """Raises CommandError if an entry names no workload."""
+    workloads_by_name = defaultdict(list)
+    for part in parts:
+        if replicas and part.kind in _SCALABLE_KINDS:
+            for name in part.names:
+                workloads_by_name[name].append(part)
     for entry in replicas:
-        workloads = [part for part in parts if part.kind in _SCALABLE_KINDS and entry["name"] in part.names]
-        if not workloads:
+        if entry["name"] not in workloads_by_name:
             raise CommandError(f"replicas: there is no workload with the name {entry['name']}")
-        for part in workloads:
+        for part in workloads_by_name[entry["name"]]:
             for holder, key in fields_of(part.document, {"*": "+spec/replicas"}):
                 holder[key] = entry.get("count") or 0
 
