@@ -22,6 +22,7 @@ from tests.bench import (
     scale,
     schedule,
     scheduler,
+    sizes,
     start,
     store_cpu,
     sweep,
@@ -143,6 +144,15 @@ def test_commands_are_measured():
     results = commands.measure(rounds=1)
     assert all(results[command]["minik8s"]["cpu_ms"] > 0 for command in commands.STOCK_COMMANDS)
     assert any(line.startswith("minik8s store get") for line in commands.table(results))
+
+
+@pytest.mark.long
+@pytest.mark.release
+def test_commands_and_methods_are_measured_at_each_size():
+    results = sizes.measure([1])
+    assert all(row["cpu_ms"] > 0 for rows in results.values() for row in rows)
+    assert results["StoreClient.put"][0]["baseline_cpu_ms"] > 0
+    assert any(line.startswith("kubectl get pods -A") for line in sizes.table(results))
 
 
 @pytest.mark.long

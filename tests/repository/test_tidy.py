@@ -14,6 +14,8 @@ import click
 import pytest
 
 from minik8s.cli.main import GROUPS, main
+from minik8s.kubectl.root import COMMANDS as KUBECTL_COMMANDS
+from tests.bench import sizes_commands
 from tests.chaos.commands import catalog
 from tests.helpers import destructive_calls, sharing_rules
 from tests.helpers.syntax_trees import PACKAGE, ROOT, imports, modules, modules_of_tests, statements
@@ -486,6 +488,11 @@ def test_every_command_is_listed_for_the_check_of_commands():
     missing = [name for name in sorted(names) if not any(f"{line} ".startswith(f"{name} ") for line in lines)]
     assert missing == [], "list it in tests/chaos/commands/catalog.py: as a case if it changes a cluster"
     assert set(catalog.NOT_TRIED) <= names
+
+    names |= {f"kubectl {name}" for name, _ in KUBECTL_COMMANDS}
+    lines = [*(each.line for each in sizes_commands.COMMANDS), *itertools.chain(*sizes_commands.LEFT_OUT.values())]
+    untimed = [name for name in sorted(names) if not any(f"{line} ".startswith(f"{name} ") for line in lines)]
+    assert untimed == [], "list it in tests/bench/sizes_commands.py"
 
 
 def test_source_does_not_call_eval_exec_pickle_load_or_a_shell():
