@@ -19,8 +19,9 @@ def reservation(budget, closed=None):
 async def test_newcomer_is_refused_until_the_memory_is_free():
     budget = MemoryBudget(10 * MIB)
     first, second = reservation(budget), reservation(budget)
-    first.hold("response", 50 * MIB)  # It is alone.
-    second.hold("body", 1000)
+    second.hold("selectors", 100_000)
+    first.hold("response", 50 * MIB)  # It is nearly alone.
+    second.hold("selectors", 1000)
     with pytest.raises(StatusError) as refusal:
         second.hold("body", MIB)
     assert (refusal.value.code, refusal.value.retry_after_s) == (429, 1)

@@ -6,7 +6,7 @@ Memory is taken in two ways, each of which has a budget:
   A request that does not fit is refused. Connections that have held memory for too long are then closed.
 - A request *works* on a large document, which ends by itself. A request that does not fit waits.
 
-A request always fits if it is the only one, so a list of any size can be served. Small amounts are not counted.
+A request always fits if the others take little, so a list of any size can be served. Small amounts are not counted.
 """
 
 import asyncio
@@ -22,6 +22,7 @@ UNCOUNTED_BYTES = 32 * 1024
 DOCUMENT_FACTOR = 100  # A decoded document of tiny values and its copies take this many times the size of its JSON.
 LIST_FACTOR = 4  # the same for a list that is read from the store or converted, of which few objects are decoded
 _UNCOUNTED_WORK_BYTES = 16 * 1024 * DOCUMENT_FACTOR
+_NEGLIGIBLE_SHARE = 1 / 8
 _RETRY_AFTER_S = 1
 
 
@@ -40,17 +41,20 @@ class MemoryBudget:
 
     def has_room(self, reservation: "Reservation", added_bytes: int) -> bool:
         """Returns whether a reservation may grow. If not, it closes the connections that have held theirs too long."""
-        is_alone = len(self._holders) == (reservation in self._holders)
-        if is_alone or self.held_bytes + added_bytes <= self.limit_bytes:
+        if self._fits(reservation, added_bytes):
             return True
         overdue_s = asyncio.get_running_loop().time() - self._patience_s
-        while self._holders:
+        while not self._fits(reservation, added_bytes):
             holder, since_s = next(iter(self._holders.items()))
             if since_s > overdue_s or holder is reservation:
                 break
             holder.release()
             holder.disconnect()
         return False
+
+    def _fits(self, reservation: "Reservation", added_bytes: int) -> bool:
+        is_nearly_alone = self.held_bytes - reservation.size_bytes <= self.limit_bytes * _NEGLIGIBLE_SHARE
+        return is_nearly_alone or self.held_bytes + added_bytes <= self.limit_bytes
 
     def count(self, reservation: "Reservation", added_bytes: int, *, is_holding: bool) -> None:
         """Records the change of a reservation."""
@@ -107,6 +111,11 @@ class Reservation:
         self._budget = budget
         self._sizes: dict[str, int] = {}
         self._body = b""
+
+    @property
+    def size_bytes(self) -> int:
+        """How much is held for all purposes together."""
+        return sum(self._sizes.values()) + len(self._body)
 
     def try_hold(self, purpose: str, size_bytes: int) -> bool:
         """Sets how much is held for a purpose, and returns True. Returns False if it would grow beyond the budget."""
