@@ -25,7 +25,6 @@ _YAML_AT_ONCE_BYTES = 2 * 1024
 _PLACEHOLDER = msgspec.Raw(b'"\\u0069tems"')  # The server never writes a letter as an escape.
 
 _encode = msgspec.json.Encoder().encode
-_indent = partial(msgspec.json.format, indent=2)
 _decode_fields = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _decode_items = msgspec.json.Decoder(list[msgspec.Raw]).decode
 
@@ -117,6 +116,10 @@ async def to_protobuf(body: bytes) -> bytes:
         encode_part = partial(protobuf_responses.encode_items, head, part)
         encoded.append(await run_in_thread_if_large(None, largest_item_bytes, encode_part))
     return protobuf_responses.encode_list(head, encoded)
+
+
+def _indent(body: bytes) -> bytes:
+    return msgspec.json.format(body, indent=2)
 
 
 async def _convert(convert: Callable[[bytes], bytes], body: bytes) -> bytes:
