@@ -1,5 +1,6 @@
 """`minik8s fault` at a user's second step: the second kill, the second instance, and a terminal that closes."""
 
+import json
 import os
 import re
 import signal
@@ -66,6 +67,16 @@ def test_status_and_the_kill_of_a_standby_name_the_leader(cluster: Cluster) -> N
     assert f"cluster {cluster.record.name}: killing scheduler (standby)" in kill.stderr
     assert "scheduler-1 leads, and was not hit" in kill.stdout
     assert leader.is_alive()
+
+
+def test_faults_and_the_clock_report_json(cluster: Cluster) -> None:
+    def report(*words: str) -> dict:
+        return json.loads(run(cluster, *words, "-o", "json").stdout)
+
+    paused = report("fault", "pause", "store-4", "--for=0s")
+    assert f"writes went on after {paused['writes_after_s']:.2f} s" in paused["summary"]
+    assert report("fault", "api", "error", "--resources=limitranges", "--for=0s")["hits"] == []
+    assert report("clock")["time"].endswith("Z")
 
 
 @pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGTERM])

@@ -5,6 +5,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.record_files import ClusterError
@@ -22,8 +23,9 @@ _OTHER_COMMAND_S = 120.0
     help="Move the clock in steps of this size, such as 10m, and wait after each until it has taken effect. Ignored "
     "without +DURATION.  [default: a tenth of +DURATION, at least 1m]",
 )
+@output_flag
 @cluster_flags
-def command(name: str | None, data_dir: Path | None, later: str | None, step_s: float | None) -> None:
+def command(name: str | None, data_dir: Path | None, later: str | None, step_s: float | None, output: str) -> None:
     """Show a cluster's time, or move it forward by +DURATION: whatever is due until then happens at once.
 
     \b
@@ -44,4 +46,8 @@ def command(name: str | None, data_dir: Path | None, later: str | None, step_s: 
             by_s = DURATION.convert(later.removeprefix("+"), None, None)
             with lock_cluster(directory, _OTHER_COMMAND_S):
                 clock_skip.advance_clock(cluster, directory, by_s, step_s or 0.0)
-        click.echo(rfc3339(clock_skip.cluster_time_s(directory)))
+        time = rfc3339(clock_skip.cluster_time_s(directory))
+    if output == "json":
+        print_json({"time": time})
+    else:
+        click.echo(time)

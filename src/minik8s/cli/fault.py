@@ -19,6 +19,7 @@ from minik8s.cli.options.cluster_selection import (
     running_components,
     select_control_plane,
 )
+from minik8s.cli.options.json_output import output_lines_flag, print_json_line
 from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error, option_group
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.other_users import check_user
@@ -179,8 +180,11 @@ def _announce_lost_quorum(cluster: Cluster, directory: Path) -> None:
     "as long each time, up to 10 seconds; --for 0s avoids this. `leader` is the store's leader at the time of each "
     "kill.",
 )
+@output_lines_flag
 @_with_cluster_flags
-def kill(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s: float | None, times: int) -> None:
+def kill(
+    faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s: float | None, times: int, output: str
+) -> None:
     """Kill a component with SIGKILL. The supervisor restarts it.
 
     TARGET is a component as `minik8s status` lists it (store-1), all components of a kind (apiserver), a node (node-1),
@@ -192,16 +196,17 @@ def kill(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s:
     """
     for _ in range(times):
         if lasts_s is None:
-            click.echo(faults.kill(target))
+            _print_outage(faults.kill(target), output)
         else:
-            _hold_fault_and_report(faults.killed(target), lasts_s)
+            _hold_fault_and_report(faults.killed(target), lasts_s, output)
 
 
 @command.command()
 @_target_argument
 @_duration_option
+@output_lines_flag
 @_with_cluster_flags
-def pause(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s: float) -> None:
+def pause(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s: float, output: str) -> None:
     """Pause a component with SIGSTOP for a while. Its connections stay open, and it does not respond.
 
     TARGET is a component as `minik8s status` lists it (store-1), all components of a kind (apiserver), a node (node-1),
@@ -210,7 +215,7 @@ def pause(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s
     \b
     minik8s fault pause apiserver-0 --for 5s
     """
-    _hold_fault_and_report(faults.keep_paused(target), lasts_s)
+    _hold_fault_and_report(faults.keep_paused(target), lasts_s, output)
 
 
 @command.command()
@@ -256,6 +261,7 @@ def restart(faults: "ClusterFaultInjector", cluster: Cluster, target: str) -> No
     help="Drop all packets of the node TARGET, so that its pods are cut off with it. Needs `minik8s up --engine oci`, "
     "and no other --from than `all`.  [default: the pods stay connected]",
 )
+@output_lines_flag
 @_with_cluster_flags
 def cut(
     faults: "ClusterFaultInjector",
@@ -265,6 +271,7 @@ def cut(
     peers: str,
     direction: str,
     pods: bool,
+    output: str,
 ) -> None:
     """Cut the connections of a component, node or client. They stay open, and transfer nothing until the fault ends.
 
@@ -277,7 +284,9 @@ def cut(
     minik8s fault cut follower --from leader
     minik8s fault cut node-1 --direction outgoing --for 1m
     """
-    _hold_fault_and_report(faults.keep_partitioned(target, peers=peers, direction=direction, pods=pods), lasts_s)
+    _hold_fault_and_report(
+        faults.keep_partitioned(target, peers=peers, direction=direction, pods=pods), lasts_s, output
+    )
 
 
 @command.command()
@@ -292,6 +301,7 @@ def cut(
 )
 @_duration_option
 @_connection_options
+@output_lines_flag
 @_with_cluster_flags
 def delay(
     faults: "ClusterFaultInjector",
@@ -301,6 +311,7 @@ def delay(
     lasts_s: float,
     peers: str,
     direction: str,
+    output: str,
 ) -> None:
     """Delay the data on the connections of a component, node or client.
 
@@ -311,7 +322,7 @@ def delay(
     \b
     minik8s fault delay scheduler --by 500ms --for 1m
     """
-    _hold_fault_and_report(faults.keep_delayed(target, delay_s, peers=peers, direction=direction), lasts_s)
+    _hold_fault_and_report(faults.keep_delayed(target, delay_s, peers=peers, direction=direction), lasts_s, output)
 
 
 @command.command(name="slow-disk")
@@ -325,8 +336,11 @@ def delay(
     help="How much longer each write to the member's log takes. Entries that arrive meanwhile share the next write.",
 )
 @_duration_option
+@output_lines_flag
 @_with_cluster_flags
-def slow_disk(faults: "ClusterFaultInjector", cluster: Cluster, target: str, delay_s: float, lasts_s: float) -> None:
+def slow_disk(
+    faults: "ClusterFaultInjector", cluster: Cluster, target: str, delay_s: float, lasts_s: float, output: str
+) -> None:
     """Slow down the disk of a store member.
 
     TARGET is a store member (store-1), `leader`, `follower`, or `store` for all members.
@@ -334,7 +348,7 @@ def slow_disk(faults: "ClusterFaultInjector", cluster: Cluster, target: str, del
     \b
     minik8s fault slow-disk leader --by 2s --for 30s
     """
-    _hold_fault_and_report(faults.keep_disk_slow(target, delay_s), lasts_s)
+    _hold_fault_and_report(faults.keep_disk_slow(target, delay_s), lasts_s, output)
 
 
 @command.command()
@@ -407,9 +421,16 @@ def client(faults: "ClusterFaultInjector", cluster: Cluster, target: str) -> Non
     "and of API servers]",
 )
 @click.option("--dry-run", is_flag=True, help="Print the schedule, and inject no faults.  [default: inject them]")
+@output_lines_flag
 @_with_cluster_flags
 def schedule(
-    faults: "ClusterFaultInjector", cluster: Cluster, seed: int, lasts_s: float, all_kinds: bool, dry_run: bool
+    faults: "ClusterFaultInjector",
+    cluster: Cluster,
+    seed: int,
+    lasts_s: float,
+    all_kinds: bool,
+    dry_run: bool,
+    output: str,
 ) -> None:
     """Inject random faults, one after the other, and print how long writes failed for each.
 
@@ -420,19 +441,34 @@ def schedule(
         for step in fault_schedule.generate_schedule(cluster, seed, all_kinds=all_kinds):
             if step.at_s + step.lasts_s > lasts_s:
                 break
-            click.echo(step)
+            if output == "json":
+                print_json_line({"fault": step})
+            else:
+                click.echo(step)
         return
-    for line in faults.run_schedule(seed, Event(), lasts_s, all_kinds=all_kinds):
-        click.echo(line)
+    for step, effect in faults.run_schedule(seed, Event(), lasts_s, all_kinds=all_kinds):
+        if output == "json":
+            print_json_line(
+                {"fault": step, **({"summary": effect} if isinstance(effect, str) else effect.as_document())}
+            )
+        else:
+            click.echo(f"{step}: {effect}")
 
 
 command.add_command(api)
 
 
-def _hold_fault_and_report(fault: "AbstractContextManager[Outage]", lasts_s: float) -> None:
+def _hold_fault_and_report(fault: "AbstractContextManager[Outage]", lasts_s: float, output: str) -> None:
     """Keeps the fault active for this time, and prints its effect on writes."""
     from minik8s.cluster.faults.fault_waiting import wait_during_fault
 
     with fault as outage:
         wait_during_fault(outage.has_cluster_stopped, lasts_s)
-    click.echo(outage)
+    _print_outage(outage, output)
+
+
+def _print_outage(outage: "Outage", output: str) -> None:
+    if output == "json":
+        print_json_line(outage.as_document())
+    else:
+        click.echo(outage)

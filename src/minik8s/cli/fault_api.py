@@ -10,6 +10,7 @@ from minik8s.api.fault_injection.faults import KINDS, Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.cli.fault_announcement import announce
 from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cli.options.request import request_filter_flags
 from minik8s.cluster.directory.record_files import ClusterError
@@ -85,9 +86,16 @@ def _build_help_text() -> str:
     help="How long the fault lasts, such as 30s or 1m. Then delayed requests and events go on, and open watches "
     "work as usual. The command always runs for this time, even if --times is reached earlier.",
 )
+@output_flag
 @cluster_flags
 def command(
-    name: str | None, data_dir: Path | None, kind: str, meant: RequestFilter, lasts_s: float, **numbers: Any
+    name: str | None,
+    data_dir: Path | None,
+    kind: str,
+    meant: RequestFilter,
+    lasts_s: float,
+    output: str,
+    **numbers: Any,
 ) -> None:
     from minik8s.cluster.faults.api_faults import inject_api_fault
     from minik8s.cluster.faults.fault_waiting import wait_during_fault
@@ -101,6 +109,10 @@ def command(
                     announce(f"cluster {cluster.name}: injecting the API fault {kind}")
                     wait_during_fault(fault.has_cluster_stopped, lasts_s)
             finally:
-                for hit in fault.hits:
-                    click.echo(hit)
-        click.echo(fault)
+                if output == "json":
+                    print_json({"summary": str(fault), "hits": fault.hits})
+                else:
+                    for hit in fault.hits:
+                        click.echo(hit)
+        if output != "json":
+            click.echo(fault)

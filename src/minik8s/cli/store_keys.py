@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from minik8s.cli.options.json_output import output_flag, print_json
+from minik8s.cli.options.json_output import output_flag, output_lines_flag, print_json, print_json_line
 from minik8s.cli.options.option_types import POSITIVE_DURATION, exit_with_message_on_error
 from minik8s.cli.store_client import with_store_target
 
@@ -119,16 +119,20 @@ def delete(client: "StoreClient", name: bytes, prefix: bool) -> None:
     default=0,
     help="Begin with the changes of this revision.  [default: now]",
 )
+@output_lines_flag
 @_with_client
-def watch(client: "StoreClient", name: bytes, prefix: bool, rev: int) -> None:
+def watch(client: "StoreClient", name: bytes, prefix: bool, rev: int, output: str) -> None:
     """Print each change of keys, until you press Ctrl-C. If a member fails, the watch continues at another.
 
     \b
     minik8s store watch --prefix services/
     """
     for event in client.watch(None if prefix else name, prefix=name if prefix else None, start_revision=rev):
-        click.echo(event.type)
-        _print_key_value(event.kv)
+        if output == "json":
+            print_json_line({"type": event.type, "kv": event.kv})
+        else:
+            click.echo(event.type)
+            _print_key_value(event.kv)
 
 
 def _print_key_value(kv: "KeyValue") -> None:

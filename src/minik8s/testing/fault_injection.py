@@ -222,7 +222,8 @@ class FaultInjection(ClusterHandle):
         stop = Event()
         log: list[str] = []
         with ThreadPoolExecutor(1, "minik8s-faults") as pool:
-            faults = pool.submit(lambda: log.extend(self._cluster_faults.run_schedule(seed, stop, all_kinds=all_kinds)))
+            ended = self._cluster_faults.run_schedule(seed, stop, all_kinds=all_kinds)
+            faults = pool.submit(log.extend, (f"{step}: {effect}" for step, effect in ended))
             try:
                 yield log
             finally:

@@ -1,6 +1,7 @@
 """Each command that lists or reports prints JSON with `-o json`."""
 
 import json
+from importlib.metadata import version
 from pathlib import Path
 
 import click
@@ -12,7 +13,8 @@ from minik8s.store.embedded import EmbeddedMember
 
 REPORTING = (
     "status", "clusters", "env", "certs check", "why", "history", "requests", "verify", "sweep", "rehearse",
-    "doctor", "image list",
+    "doctor", "image list", "clock", "version", "store watch",
+    "fault kill", "fault pause", "fault cut", "fault delay", "fault slow-disk", "fault schedule", "fault api",
     "token list", "snapshot list", "store get", "store member list", "store alarm list", "store snapshot status",
 )  # fmt: skip
 
@@ -29,6 +31,10 @@ def test_command_takes_the_flag(words: str) -> None:
 @pytest.mark.parametrize("line", ["clusters -o json", "clusters --json", "snapshot list -o json"])
 def test_empty_list_is_json(line: str, tmp_path: Path) -> None:
     assert json.loads(CliRunner().invoke(main, [*line.split(), f"--data-dir={tmp_path}"]).output) == []
+
+
+def test_version_is_json() -> None:
+    assert json.loads(CliRunner().invoke(main, ["version", "-o", "json"]).output) == {"version": version("minik8s")}
 
 
 def test_keys_members_and_alarms_of_a_store_are_json() -> None:

@@ -16,6 +16,14 @@ output_flag = click.option(
     show_default=True,
     help="Format of the output: `text` for lines to read, or `json` for one JSON document.",
 )
+output_lines_flag = click.option(
+    "--output",
+    "-o",
+    type=click.Choice(["text", "json"]),
+    default="text",
+    show_default=True,
+    help="With `json`, each line is a JSON document.",
+)
 
 
 def json_flags(help_text: str, parameter: str = "as_json") -> Callable[[F], F]:
@@ -36,3 +44,10 @@ def print_json(value: object) -> None:
     import msgspec  # Imported late: the store's commands start without it.
 
     click.echo(msgspec.json.format(msgspec.json.encode(value, enc_hook=str)))
+
+
+def print_json_line(value: object) -> None:
+    """Prints a value as JSON in one line, for a command that reports again and again."""
+    import msgspec
+
+    click.echo(msgspec.json.encode(value))

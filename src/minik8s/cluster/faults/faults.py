@@ -274,8 +274,10 @@ class ClusterFaultInjector:
         problems = (problem for member in self._probe.member_statuses() for problem in member.problems)
         return any(problem.endswith("alarm:CORRUPT") for problem in problems)
 
-    def run_schedule(self, seed: int, over: Event, lasts_s: float = inf, *, all_kinds: bool = False) -> Iterator[str]:
-        """Inject the faults of a schedule, until `over` is set. Yields a line for each fault that has ended."""
+    def run_schedule(
+        self, seed: int, over: Event, lasts_s: float = inf, *, all_kinds: bool = False
+    ) -> Iterator[tuple[ScheduledFault, Outage | str]]:
+        """Inject the faults of a schedule, until `over` is set. Yields each that has ended, with its effect."""
         clock = SystemClock()
         started_s = clock.monotonic_s()
         if all_kinds:
@@ -289,14 +291,14 @@ class ClusterFaultInjector:
                 wait_during_fault(has_cluster_stopped, due_in_s, over=over)
                 if over.is_set():
                     return
-                yield f"{step}: {self._inject_scheduled_fault(step, over)}"
+                yield step, self._inject_scheduled_fault(step, over)
 
-    def _inject_scheduled_fault(self, step: ScheduledFault, over: Event) -> str:
+    def _inject_scheduled_fault(self, step: ScheduledFault, over: Event) -> Outage | str:
         if step.verb == "restart":
             return f"restarted {', '.join(self.restart(step.target))}"
         with self._scheduled_fault(step) as outage:
             wait_during_fault(outage.has_cluster_stopped, step.lasts_s, over=over)
-        return str(outage)
+        return outage
 
     def _scheduled_fault(self, step: ScheduledFault) -> AbstractContextManager[Outage]:
         match step.verb:

@@ -125,6 +125,14 @@ class Outage:
             parts.append(str(self._takeover))
         return "; ".join([*parts, *self._describe_overlap(), *self._describe_next_fault()])
 
+    def as_document(self) -> dict[str, object]:
+        """Return the report for `-o json`. `longest_wait_s` is None if a client got no write through."""
+        return {
+            "summary": str(self),
+            "writes_after_s": self.writes_after_s,
+            "longest_wait_s": self._longest_client_wait_s(),
+        }
+
     @property
     def next_fault(self) -> str:
         """Another fault that began during this one, after writes had gone on. It may have stopped them again."""
