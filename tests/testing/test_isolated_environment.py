@@ -145,3 +145,10 @@ def test_it():
 def test_root_conftest_is_isolated_and_the_cluster_that_it_starts_can_be_reached(tmp_path: Path) -> None:
     (tmp_path / "conftest.py").write_text(CLUSTER_IN_CONFTEST)
     assert "1 passed" in run_pytest(tmp_path, CONNECTS, settings=())
+
+
+def test_import_cannot_connect_to_a_cluster_of_the_user_by_its_address(mock, tmp_path: Path) -> None:
+    home_with(tmp_path, f"http://127.0.0.1:{mock.server_port}")
+    source = f"import urllib.request\nurllib.request.urlopen('http://127.0.0.1:{mock.server_port}/')"
+    assert "minik8s refused a connection" in run_pytest(tmp_path, source)
+    assert mock.lines == []

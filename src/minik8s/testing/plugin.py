@@ -35,6 +35,8 @@ _SHARED: "pytest.StashKey[tuple[ExitStack, str]]" = pytest.StashKey()
 _ENVIRONMENTS: "pytest.StashKey[list[dict[str, str]]]" = pytest.StashKey()
 """The user's environment at several moments before the tests. They name the servers to protect."""
 _ISOLATION: "pytest.StashKey[Isolation]" = pytest.StashKey()
+_IMPORT_ISOLATION: "pytest.StashKey[Isolation]" = pytest.StashKey()
+"""Guards the imports of an isolated run. The tests get another, because imports can name further servers."""
 _ISOLATED_FOR: "pytest.StashKey[set[str]]" = pytest.StashKey()
 """Our fixtures that the running test uses."""
 _REMOVED: "pytest.StashKey[dict[str, str]]" = pytest.StashKey()
@@ -201,6 +203,8 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_collection_finish(session: pytest.Session) -> None:
     """Remember them again, as the imported modules may have set further ones."""
     session.config.stash.setdefault(_ENVIRONMENTS, []).append(dict(os.environ))
+    if _IMPORT_ISOLATION in session.config.stash:
+        session.config.stash[_IMPORT_ISOLATION].guard.close()
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -408,11 +412,13 @@ def _has_test_with_minik8s(config: pytest.Config) -> bool:
 
 def _may_isolate_run(config: pytest.Config) -> bool:
     """Whether the user has left the isolation on."""
-    # Before pytest has parsed the whole command line, only the second namespace has the flags.
-    namespaces = (config.option, config.known_args_namespace)
-    flags = {name for namespace in namespaces for name, value in vars(namespace).items() if value}
-    is_off = "minik8s_no_isolate" in flags or "*" in config.getini("minik8s_allow_servers")
-    return "minik8s_isolate" in flags or not is_off
+    is_off = _flag(config, "minik8s_no_isolate") or "*" in config.getini("minik8s_allow_servers")
+    return _flag(config, "minik8s_isolate") or not is_off
+
+
+def _flag(config: pytest.Config, name: str) -> Any:
+    """Return the value of a flag, also before pytest has parsed the whole command line."""
+    return getattr(config.option, name, None) or getattr(config.known_args_namespace, name, None)
 
 
 def _isolate_run(config: pytest.Config) -> None:
@@ -429,6 +435,10 @@ def _isolate_run(config: pytest.Config) -> None:
     except OSError as error:
         pytest.exit(f"minik8s cannot isolate the tests: {error}", pytest.ExitCode.USAGE_ERROR)
     _update_official_clients(pytest.MonkeyPatch())  # They may have been imported already.
+    if sys.platform == "linux" and "*" not in config.getini("minik8s_allow_servers"):
+        config.stash[_IMPORT_ISOLATION] = imports = _new_isolation(config)
+        config.add_cleanup(imports.guard.close)
+        imports.switch_to({_WHOLE_RUN})
 
 
 def _our_fixtures(item: pytest.Item) -> set[str]:
@@ -485,7 +495,7 @@ def _new_isolation(config: pytest.Config) -> "Isolation":
     from minik8s.testing.isolation import Isolation
 
     worker = getattr(config, "workerinput", {})
-    name = config.getoption("--minik8s-use") or (config.getoption("--minik8s-keep") and _kept_name(config))
+    name = _flag(config, "minik8s_use") or (_flag(config, "minik8s_keep") and _kept_name(config))
     directory = default_data_directory() / name if name else worker.get(_DIRECTORY)
     try:
         cluster = load_cluster(Path(directory)) if directory else None
