@@ -106,6 +106,31 @@ def test_service_is_open_only_while_its_pod_listens_and_leads_to_no_other_progra
     run(scenario)
 
 
+def test_turn_of_a_pod_fails_until_it_listens_and_is_skipped_after_it_has_stopped(run):
+    async def answered(service: Proxied) -> int:
+        answers = [await asyncio.gather(service.ask(), return_exceptions=True) for _ in range(4)]
+        return sum(isinstance(answer, bytes) and bool(answer) for (answer,) in answers)
+
+    async def scenario():
+        service = Proxied(free_port(SERVICE_IP), checks_listeners=True)
+        with socket.socket() as pod:
+            pod.bind(("127.78.1.2", 0))
+            async with backend(b"a") as a:
+                service.lead_to(a, ServiceEndpoint(*pod.getsockname()))
+                serving = asyncio.create_task(service.proxy.run())
+                await service.listening()
+                assert await answered(service) == 2
+                server = await asyncio.start_server(
+                    lambda _, writer: writer.write(b"b") or writer.write_eof(), sock=pod
+                )
+                assert await answered(service) == 4
+                server.close()
+                assert await answered(service) == 4
+                serving.cancel()
+
+    run(scenario)
+
+
 def test_large_response_is_proxied_intact(run):
     async def scenario():
         async with backend(b"a") as a, proxied(a) as service:

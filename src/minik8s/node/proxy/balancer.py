@@ -23,8 +23,10 @@ class EndpointBalancer:
         start: int = 0,
         is_skipped: Callable[[ServiceEndpoint], bool] = lambda endpoint: False,
         is_allowed: Callable[[str, ServiceEndpoint], bool] = lambda client_ip, endpoint: True,
+        has_never_listened: Callable[[ServiceEndpoint], bool] = lambda endpoint: False,
     ) -> None:
-        """`is_skipped` and `is_allowed` are asked about each endpoint just before it would be tried."""
+        """The three functions are asked about each endpoint just before it would be tried."""
+        self._has_never_listened = has_never_listened
         self.rule = rule
         self._is_skipped = is_skipped
         self._is_allowed = is_allowed
@@ -41,7 +43,12 @@ class EndpointBalancer:
             return
         previous = self._clients.get(client_ip) if self.rule.affinity_s else None
         for endpoint in self._rotation.next_order(self.rule.endpoints, preferred=previous):
-            if self._is_allowed(client_ip, endpoint) and not self._is_skipped(endpoint):
+            if not self._is_allowed(client_ip, endpoint):
+                continue
+            # As with kube-proxy, its turn fails. Otherwise a missing probe or a wide selector would go unnoticed.
+            if self._has_never_listened(endpoint):
+                return
+            if not self._is_skipped(endpoint):
                 yield endpoint
         if self.rule.fallback:
             yield self.rule.fallback

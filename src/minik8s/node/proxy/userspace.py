@@ -84,6 +84,7 @@ class UserspaceProxy:
         self._rules: Rules = {}
         self._desired: Rules = {}  # the rules that need a socket
         self._waiting_since_s: dict[ServiceFrontend, float] = {}  # frontends of which no pod listens yet
+        self._have_listened: set[ServiceEndpoint] = set()  # with `checks_listeners`: of the current rules
         self._changed = asyncio.Event()
         self._connections = Counter("kubeproxy_connections", "Connections relayed.", ["result"], registry=registry)
 
@@ -104,6 +105,7 @@ class UserspaceProxy:
                 group.create_task(self._flows.run())
                 while True:
                     self._changed.clear()
+                    self._find_listening_endpoints()
                     self._find_waiting_frontends()
                     self._close_removed_frontends()
                     self._report_closed_frontends()
@@ -136,9 +138,28 @@ class UserspaceProxy:
         is_checked = self._checks_listeners and frontend.protocol == "TCP"
         return is_checked and is_pod_port_closed(endpoint.ip, reachable_port(endpoint.ip, endpoint.port))
 
+    def _has_never_listened(self, frontend: ServiceFrontend, endpoint: ServiceEndpoint) -> bool:
+        if not self._checks_listeners or frontend.protocol != "TCP" or endpoint in self._have_listened:
+            return False
+        if self._is_pod_not_listening(frontend, endpoint):
+            return not foreign_port_owner(endpoint.ip, reachable_port(endpoint.ip, endpoint.port))
+        self._have_listened.add(endpoint)
+        return False
+
     def _waits_for_pod(self, frontend: ServiceFrontend) -> bool:
         endpoints = self._desired[frontend].endpoints
         return bool(endpoints) and all(self._is_pod_not_listening(frontend, endpoint) for endpoint in endpoints)
+
+    def _find_listening_endpoints(self) -> None:
+        if not self._checks_listeners:
+            return
+        self._have_listened = {
+            endpoint
+            for frontend, rule in self._desired.items()
+            for endpoint in rule.endpoints
+            if frontend.protocol == "TCP"
+            and (endpoint in self._have_listened or not self._is_pod_not_listening(frontend, endpoint))
+        }
 
     def _find_waiting_frontends(self) -> None:
         if not self._checks_listeners:
@@ -208,6 +229,7 @@ class UserspaceProxy:
             start=self._rng.randrange(1024),
             is_skipped=partial(self._skips_endpoint, frontend),
             is_allowed=partial(self._is_allowed, frontend),
+            has_never_listened=partial(self._has_never_listened, frontend),
         )
         try:
             try:
