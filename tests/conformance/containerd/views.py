@@ -263,8 +263,7 @@ def rows() -> list[Row]:
         Row("the OOM score", ROOT, "cat /proc/1/oom_score_adj", "900"),
         Row("the network of a pod", SHARING, "wget -qO- http://127.0.0.1:8080/busybox | head -c4 | tail -c3", "ELF"),
         Row("the files of a neighbour", SHARING, "ls /tmp | wc -l", "0"),
-        Row("/dev/shm of a pod", SHARING, "echo $(ls /dev/shm | wc -l)", "1",
-            Difference(DEFAULT_ENGINE, "0", "do not share `/dev/shm`")),
+        Row("/dev/shm of a pod", SHARING, "echo $(ls /dev/shm | wc -l)", "1"),
         Row("the processes of a pod", SHARING, "ps | grep -c 'sleep 123[4]'", "1"),
         Row("the processes of a debugged container", DEBUGGING, "xargs -0 </proc/1/cmdline", "sleep 1234"),
         # Further commands.
