@@ -72,6 +72,18 @@ def test_backup_of_a_sibling_replaces_no_cluster_that_was_not_named(tmp_path: Pa
     assert load_cluster(directory).store_restores == 0
 
 
+@pytest.mark.parametrize("had_own_files", [False, True])
+def test_objects_from_before_a_conversion_are_converted_again(tmp_path: Path, had_own_files: bool) -> None:
+    file, directory = tmp_path / "a.backup", tmp_path / "a"
+    saved(tmp_path)
+    cluster = load_cluster(directory)
+    save_cluster(msgspec.structs.replace(cluster, has_own_files=had_own_files), directory)
+    saved(tmp_path, file)
+    save_cluster(cluster, directory)
+    restore(file, directory)
+    assert load_cluster(directory).has_own_files == had_own_files
+
+
 def restore_snapshot(directory: Path, values: dict[bytes, bytes], monkeypatch) -> Result:
     """Runs the command for a snapshot with these keys, but does not start the cluster."""
     file = write_snapshot(directory.parent / "etcd.db", values)

@@ -58,6 +58,8 @@ def restore_store(
                 f"cluster was called {backup.cluster.name}: select it with --name and --data-dir. If it is gone, "
                 "restore it without --store-only, under a free --name"
             )
+        if not backup.cluster.has_own_files:  # Its pods have had the machine's paths, so the start converts it again.
+            cluster = msgspec.structs.replace(cluster, has_own_files=False)
         if not is_named and backup.cluster.name != directory.name:
             raise ClusterError(
                 f"{file} is a backup of the cluster {backup.cluster.name}, and nothing was changed. To replace the "
