@@ -49,6 +49,7 @@ class AnswerChecker:
         self._account = account
         # What a read has returned, no later read may lack. The store is held only to its own answers.
         self._floors = {"program": RevisionFloors(0), "store": RevisionFloors(0)}
+        self._is_trial = False
 
     def check(self, placed: PlacedCall) -> Mistake | None:
         call = placed.call
@@ -67,6 +68,14 @@ class AnswerChecker:
             self.permitted_stale_reads += 1
             return None
         return self._write_mistake(placed)
+
+    def is_wrong(self, placed: PlacedCall) -> bool:
+        """Check a call within other bounds than its own. Later reads are not held to what it would have seen there."""
+        self._is_trial = True
+        try:
+            return self.check(placed) is not None
+        finally:
+            self._is_trial = False
 
     def _check_read(self, call: ProgramCall, request: Range, floor: int, ceiling: int) -> Mistake | None:
         stated = call.answer.revision
@@ -98,9 +107,7 @@ class AnswerChecker:
         last = floor if stated else ceiling
         for revision in states(self._account, request, min(first, last), last):
             if is_true_at(revision):
-                self._floors["program"].add(call.end_s, revision)
-                if revision > floor and call.layer != "program":
-                    self._floors["store"].add(call.end_s, revision)
+                self._raise_floors(call, revision, floor)
                 return None
 
         is_old = self._is_old(request, result, floor)
@@ -110,6 +117,13 @@ class AnswerChecker:
         return mistake(
             MistakeKind.STALE_READ if is_old else MistakeKind.WRONG_ANSWER, floor, ", before the call began,"
         )
+
+    def _raise_floors(self, call: ProgramCall, revision: int, floor: int) -> None:
+        if self._is_trial:
+            return
+        self._floors["program"].add(call.end_s, revision)
+        if revision > floor and call.layer != "program":
+            self._floors["store"].add(call.end_s, revision)
 
     def _is_old(self, request: Range, result: RangeResult, floor: int) -> bool:
         """Whether a result was true before `floor`, or can have been true at a revision that is not tried."""

@@ -6,9 +6,9 @@ records ─▶ store_account ─▶ call_bounds ─┬─▶ write_claims ─┬
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import deepcopy
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from minik8s.tools.verify.answer_checks import AnswerChecker
@@ -34,6 +34,7 @@ from minik8s.tools.verify.run_format import (
     WatchStart,
     named_ranges,
 )
+from minik8s.tools.verify.single_causes import SingleCause, propose_single_causes
 from minik8s.tools.verify.store_account import StoreAccount
 from minik8s.tools.verify.surplus_changes import SurplusFinder
 from minik8s.tools.verify.surplus_verdicts import SETTLE, WRAP, SurplusVerdicts
@@ -45,6 +46,7 @@ ONLY_WRITER = "only the recorded calls write the program's keys. If others do, t
 OWN_VALUES = "nobody else writes the program's values, or makes its deletions"
 _WRONG_ANSWERS_MAX = 1000  # Each can take a long search, and more of them would tell nothing new.
 _PUTS_FOR_WRONG_STORE_MIN = 3
+_REJUDGED_CALLS_MAX = 20_000  # in all tries of `single_causes`, so a longer run gets fewer tries
 
 
 @dataclass(slots=True)
@@ -82,6 +84,13 @@ class _Run(NamedTuple):
     watches: Sequence[ProgramWatch]
     unrecorded: Sequence[UnrecordedMethod]
     watch_timeout_s: float
+
+
+class _Judgement(NamedTuple):
+    """A report, and the places that it has given the calls."""
+
+    calls: Sequence[PlacedCall]
+    report: RunReport
 
 
 def judge_run(records: Iterable[RunRecord], *, watch_timeout_s: float = WATCH_TIMEOUT_S) -> RunReport:
@@ -124,7 +133,7 @@ def judge_run(records: Iterable[RunRecord], *, watch_timeout_s: float = WATCH_TI
     calls = without_blanked_conditions(calls, report.notes)
     store_sightings = [(batch.at_s, batch.revision) for batch in changes]
 
-    def place_calls(*, expects_losses: bool) -> CallBounds:
+    def place_calls(calls: Sequence[ProgramCall], *, expects_losses: bool) -> CallBounds:
         return CallBounds(
             account,
             calls,
@@ -136,13 +145,44 @@ def judge_run(records: Iterable[RunRecord], *, watch_timeout_s: float = WATCH_TI
         )
 
     run = _Run(start, end, account, watches, unrecorded, watch_timeout_s)
-    verdict = _judge_placed_calls(run, place_calls(expects_losses=False), deepcopy(report))
-    # The mistakes prove that the calls are not all right. Lost writes may explain the same facts with fewer of them.
-    if verdict.mistakes and (bounds := place_calls(expects_losses=True)).lost_ceilings:
-        with_losses = _judge_placed_calls(run, bounds, report)
-        if with_losses.mistakes and len(with_losses.mistakes) <= len(verdict.mistakes):
-            return with_losses
-    return verdict
+
+    def judge(calls: Sequence[ProgramCall]) -> _Judgement:
+        bounds = place_calls(calls, expects_losses=False)
+        verdict = _judge_placed_calls(run, bounds, deepcopy(report))
+        # The mistakes prove that the calls are not all right. Lost writes may explain the same facts with fewer.
+        if verdict.mistakes and (loss_bounds := place_calls(calls, expects_losses=True)).lost_ceilings:
+            with_losses = _judge_placed_calls(run, loss_bounds, deepcopy(report))
+            if with_losses.mistakes and len(with_losses.mistakes) <= len(verdict.mistakes):
+                return _Judgement(loss_bounds.calls, with_losses)
+        return _Judgement(bounds.calls, verdict)
+
+    first = judge(calls)
+    return _with_fewest_mistakes(account, first, judge) if start.only_writer else first.report
+
+
+def _with_fewest_mistakes(
+    account: StoreAccount, current: _Judgement, judge: Callable[[Sequence[ProgramCall]], _Judgement]
+) -> RunReport:
+    """Return the report in which no further `single_causes` take the place of several mistakes."""
+    best = current.report
+    causes: list[SingleCause] = []
+    tries_left = _REJUDGED_CALLS_MAX // max(1, len(current.calls))
+    proposals = propose_single_causes(account, current.calls, best.mistakes)
+    while tries_left and len(current.report.mistakes) > 1 and (cause := next(proposals, None)):
+        tries_left -= 1
+        trial = judge([cause.real_call if placed.call is cause.call else placed.call for placed in current.calls])
+        remaining = trial.report.mistakes
+        accuses_proposal = any(mistake.call is other.real_call for mistake in remaining for other in (*causes, cause))
+        if accuses_proposal or len(remaining) >= len(current.report.mistakes) or trial.report.unjudged != best.unjudged:
+            continue
+        # A cause that only takes the place of one mistake is kept, because it can save one together with the next.
+        current = trial
+        causes.append(cause)
+        proposals = propose_single_causes(account, current.calls, remaining)
+        if len(causes) + len(remaining) < len(best.mistakes):
+            assumed = [cause.mistake._replace(is_assumed=True) for cause in causes]
+            best = replace(trial.report, mistakes=[*assumed, *remaining])
+    return best
 
 
 def _judge_placed_calls(run: _Run, bounds: CallBounds, report: RunReport) -> RunReport:
@@ -278,7 +318,7 @@ def _is_proven(
     widened = PlacedCall(placed.call, floor, max(floor, ceiling), placed.revision)
     if not placed.revision and floor < placed.floor:
         WriteClaims(account, [widened], widened.ceiling)
-    return checker.check(widened) is not None
+    return checker.is_wrong(widened)
 
 
 def _judge_surplus(

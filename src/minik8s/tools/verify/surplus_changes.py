@@ -69,14 +69,15 @@ class SurplusFinder:
             if author := next((placed for placed in showing if self._fits(placed, revision, keys)), None):
                 self._have_shown.add(author)
                 continue
-            fitting = (placed for placed in candidates if self._fits(placed, revision, keys))
-            suspects = list(islice(fitting, _SUSPECTS_MAX))
             owners = (self._owners.get((revision, change.kv.key)) for change in self._account.changes_at(revision))
             owner = next(filter(None, owners), None)
+            # A revision is one request, so the late attempt of another call is no part of the owner's.
+            in_time = (placed for placed in candidates if not (owner and is_late(placed, revision)))
+            suspects = list(islice((placed for placed in in_time if self._fits(placed, revision, keys)), _SUSPECTS_MAX))
             partial = [] if owner else [placed for placed in candidates if _has_part(placed, changes)]
             if any(placed not in suspects and self._lacks_change(placed) for placed in partial):
                 suspects = []  # That call is wrong in any case, and it explains the change without a second mistake.
-            partial.sort(key=lambda placed: placed.revision > 0)
+            partial.sort(key=lambda placed: (not self._lacks_change(placed), placed.revision > 0))
             is_deletion = not owner and all(change.kind == "delete" for change in changes)
             idle = _last_before(self._idle_deletions, revision)[::-1] if is_deletion else []
             idle = [placed for placed in idle if revision <= placed.ceiling or placed.call.outcome != "ok"]

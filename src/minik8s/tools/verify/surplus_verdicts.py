@@ -197,6 +197,7 @@ class SurplusVerdicts:
             text += "." if len(revisions) > 1 else ", which its answer does not account for."
 
         rivals = [other.call for surplus in surpluses for other in surplus.suspects if other is not placed]
+        rivals += [other.call for surplus in surpluses for other in surplus.idle_deletions if other is not placed]
         if rivals:
             text += f" The change also fits {shortened(list(dict.fromkeys(map(describe_call, rivals))))}."
         # A bare stub is no proof of a single attempt, because its channel can have a retry policy.

@@ -28,6 +28,8 @@ def breaches(run: GeneratedRun, report: RunReport, *, only_writer: bool) -> list
         wrong.append("the store is accused")
     if report.mistakes and not run.mistakes:
         wrong.append("a correct program is accused")
+    if only_writer and len(report.mistakes) > len(run.mistakes):
+        wrong.append("more mistakes are reported than were made")
     for mistake in run.mistakes:
         if not mistake.has_trace or is_named(mistake, report):
             continue
@@ -78,6 +80,16 @@ def test_only_wrong_programs_are_accused_and_no_mistake_passes_in_silence(seeds)
     counts, failures = check(seeds)
     assert not failures, "\n\n".join(failures[:3])
     assert counts["only writer: mistakes with a trace"] and counts["other writers: correct runs"]
+
+
+@pytest.mark.parametrize("seed", [1525, 700198, 700984, 701713, 702124, 702298, 702650, 704495])
+def test_one_wrong_call_is_not_reported_as_the_mistakes_of_others(seed):
+    assert check(range(seed, seed + 1))[1] == []
+
+
+def test_late_repetition_is_not_blamed_for_a_part_of_the_revision_of_another_call():
+    report = judge_run(read_run(generate(704203).lines(only_writer=True)))
+    assert '(w1:22) has also deleted "p/c/1", "p/marker"' in describe_run(report).replace("\n", " ")
 
 
 if __name__ == "__main__":
