@@ -1,5 +1,6 @@
 """`minik8s history --tree` without an audit log, during a rollout in which the leader of the store is killed."""
 
+import json
 import re
 import subprocess
 import sys
@@ -23,6 +24,7 @@ class Rollout(NamedTuple):
     rows: list[list[str]]
     followed: Path
     stored_revisions: list[int]
+    writes: list[dict]
 
 
 def cells(table: str) -> list[list[str]]:
@@ -60,7 +62,9 @@ def rollout(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rollout]:
                 rows = cells(run(*history))
                 versions = read_object_versions(cluster.store_urls, identity).versions
                 stored = [version.revision for version in versions if MEMBER_KEY.match(version.key)]
-                return Rollout(rows, followed, stored) if stored[-1] == int(rows[-1][0]) else None
+                if stored[-1] != int(rows[-1][0]):
+                    return None
+                return Rollout(rows, followed, stored, list(map(json.loads, run(*history, "-o", "json").splitlines())))
 
             yield wait_until(read_both, "the last write in the tree")
         finally:
@@ -70,6 +74,16 @@ def rollout(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rollout]:
 
 def test_tree_has_exactly_the_revisions_of_its_keys_in_their_order(rollout: Rollout) -> None:
     assert [int(row[0]) for row in rollout.rows] == rollout.stored_revisions
+
+
+def test_json_has_a_line_for_each_row_with_its_cause_and_its_fields(rollout: Rollout) -> None:
+    in_table = [(row[0], row[3]) for row in rollout.rows]
+    assert [(str(write["revision"]), str(write["because"] or "-")) for write in rollout.writes][
+        : len(in_table)
+    ] == in_table
+    image = {"path": "spec.template.spec.containers[web].image", "value": "web:2", "is_removed": False}
+    (update,) = (write for write in rollout.writes if image in write["changed"])
+    assert (update["user"], update["object"]["kind"], update["event"]) == ("kubernetes-admin", "Deployment", "changed")
 
 
 def test_followed_tree_has_each_write_once(rollout: Rollout) -> None:

@@ -70,15 +70,14 @@ _AUDIT_DELAY_S = 0.1  # The audit log has a request shortly after the store has 
 @click.option(
     "--tree",
     is_flag=True,
-    help="Also list the writes to what the object owns or feeds, such as pods and EndpointSlices. Refused with --at or "
-    "--output.  [default: only the object]",
+    help="Also list the writes to what the object owns or feeds, such as pods and EndpointSlices. With -o json, each "
+    "is a line.  [default: only the object]",
 )
 @click.option(
     "--follow",
     "-f",
     is_flag=True,
-    help="Also print new versions as they are made, until Ctrl-C. Refused with --at or --output.  [default: print the "
-    "versions so far]",
+    help="Also print new versions as they are made, until Ctrl-C.  [default: print the versions so far]",
 )
 @click.option(
     "--output",
@@ -89,8 +88,8 @@ _AUDIT_DELAY_S = 0.1  # The audit log has a request shortly after the store has 
 @click.option(
     "--show-secrets",
     is_flag=True,
-    help="In the table, also print values of Secrets that were copied into the object. --at and --output always print "
-    "whole objects.  [default: hide them]",
+    help="In the table and the tree, also print values of Secrets that were copied into the object. Whole objects are "
+    "never hidden.  [default: hide them]",
 )
 @click.option(
     "--kubeconfig",
@@ -133,8 +132,10 @@ def command(
     minik8s history pod/web-0 --at 5m
     minik8s history configmap/settings --follow
     """
-    if (follow or tree) and (at or output):
-        raise click.UsageError(f"{'--follow' if follow else '--tree'} cannot be used with --at or --output")
+    if tree and (at or output == "yaml"):
+        raise click.UsageError("--tree cannot be used with --at or -o yaml")
+    if follow and not tree and (at or output):
+        raise click.UsageError("--follow cannot be used with --at or --output")
     try:
         with exit_with_message_on_error(ClusterError, StoreCallError):
             directory = select_cluster_directory(name, data_dir)
@@ -154,7 +155,16 @@ def command(
             if tree:
                 may_get = cache(partial(_may_get_identity, kubectl))
                 hiding = None if show_secrets else redactor
-                print_tree(cluster, directory, all_records, root, redactor=hiding, may_get=may_get, follow=follow)
+                print_tree(
+                    cluster,
+                    directory,
+                    all_records,
+                    root,
+                    redactor=hiding,
+                    may_get=may_get,
+                    follow=follow,
+                    as_json=bool(output),
+                )
                 return
             records = _object_timeline_sources(all_records, root)
             if at or output:

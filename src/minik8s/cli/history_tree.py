@@ -1,5 +1,6 @@
 """`minik8s history --tree`: prints each write to an object and to what it owns or feeds, in the order of the store."""
 
+import json
 import time
 from collections.abc import Callable, Iterable
 from contextlib import closing
@@ -27,6 +28,8 @@ from minik8s.tools.timeline.secret_collection import list_secrets
 
 _HEADER = "REVISION\tTIME\tBY\tBECAUSE\tOBJECT\tCHANGED"
 _FOLLOWED_WIDTHS = (0, 15, 29, 0, 42)  # so that the first rows leave room for later ones
+_EVENTS = {"create": "created", "delete": "deleted"}
+_FIRST_KNOWN = "first known version"
 _FIELDS_MAX = 2
 _NAMED_SUBRESOURCES = ("binding", "eviction", "scale")
 _MINOR_FIELDS = ("metadata.annotations", "metadata.labels", "status.conditions", "status.containerStatuses")
@@ -42,20 +45,24 @@ def print_tree(
     redactor: Redactor | None,
     may_get: Callable[[ObjectIdentity], bool],
     follow: bool,
+    as_json: bool = False,
 ) -> None:
     """Print the writes so far, and with `follow` also new ones. Raises CommandError, StoreCallError."""
     tree = ObjectTree(root)
     if not tree.add(records.versions) and not follow:
         in_namespace = f" in namespace {root.namespace}" if root.namespace else ""
         raise CommandError(f'no version of {root.resource} "{root.name}"{in_namespace} is known')
+    format_write = format_tree_json if as_json else format_tree_row
     widths = list(_FOLLOWED_WIDTHS) if follow else []
     printed: set[tuple[str, int]] = set()  # An object can join the tree after its first writes.
 
     def print_rows(writes: Iterable[TreeWrite], *header: str) -> None:
         writes = [write for write in writes if _identify(write) not in printed]
         printed.update(map(_identify, writes))
-        rows = [format_tree_row(write, redactor) for write in writes if may_get(write.version.identity)]
-        if header or rows:
+        rows = [format_write(write, redactor) for write in writes if may_get(write.version.identity)]
+        if as_json:
+            click.echo("".join(f"{row}\n" for row in rows), nl=False)
+        elif header or rows:
             click.echo(align_columns("\n".join([*header, *rows]), remembered=widths))
         if len(rows) < len(writes):
             click.echo(
@@ -89,18 +96,61 @@ def _identify(write: TreeWrite) -> tuple[str, int]:
 def format_tree_row(write: TreeWrite, redactor: Redactor | None = None) -> str:
     """Return the line for a write, with tabs between the columns. Only a recorded request has an exact time."""
     change, identity, request, before, after = write.version
-    if redactor:
-        before, after = redactor.redact_document(before), redactor.redact_document(after)
     if before is None or after is None:
-        changed = {"create": "created", "delete": "deleted"}.get(change.type, "first known version")
+        changed = _EVENTS.get(change.type, _FIRST_KNOWN)
     else:
-        changed = _describe_changes(field_changes(before, after), has_values=identity.kind != "Secret")
+        changed = _describe_changes(_changes_of(write, redactor), has_values=identity.kind != "Secret")
     if request and request.path.endswith(tuple(f"/{identity.name}/{name}" for name in _NAMED_SUBRESOURCES)):
         changed = f"{request.path.rpartition('/')[2]}: {changed}"
-    at = micro_rfc3339((request.at_ms + request.duration_ms) / 1000)[11:23] if request and request.user else "-"
+    at = _time_of(request)[11:23] or "-"
     name = f"{'  ' * write.depth}{identity.kind.lower()}/{identity.name}"
     cells = (str(change.revision), at, _author(request), str(write.cause_revision or "-"), name, changed)
     return "\t".join(map(to_printable_line, cells))
+
+
+def format_tree_json(write: TreeWrite, redactor: Redactor | None = None) -> str:
+    """Return a write as one line of JSON, with all changed fields. What is not known is null."""
+    change, identity, request, before, after = write.version
+    fields = [
+        {
+            "path": field.path,
+            "value": None if identity.kind == "Secret" else field.value,
+            "is_removed": field.is_removed,
+        }
+        for field in _changes_of(write, redactor)
+    ]
+    document = {
+        "revision": change.revision,
+        "time": _time_of(request) or None,
+        "user": (request and request.user) or None,
+        "program": (request and request.agent) or None,
+        "because": write.cause_revision or None,
+        "depth": write.depth,
+        "object": {
+            "apiVersion": identity.api_version,
+            "kind": identity.kind,
+            "namespace": identity.namespace,
+            "name": identity.name,
+            "uid": identity.uid,
+        },
+        "event": "changed" if before and after else _EVENTS.get(change.type, _FIRST_KNOWN),
+        "changed": fields,
+    }
+    return json.dumps(document)
+
+
+def _changes_of(write: TreeWrite, redactor: Redactor | None) -> list[FieldChange]:
+    before, after = write.version.before, write.version.after
+    if before is None or after is None:
+        return []
+    if redactor:
+        return field_changes(redactor.redact_document(before), redactor.redact_document(after))
+    return field_changes(before, after)
+
+
+def _time_of(request: ApiRequest | None) -> str:
+    """Return when a recorded request has ended; "" for one that is only inferred from the object."""
+    return micro_rfc3339((request.at_ms + request.duration_ms) / 1000) if request and request.user else ""
 
 
 def _author(request: ApiRequest | None) -> str:
