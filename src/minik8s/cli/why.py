@@ -1,5 +1,6 @@
 """`minik8s why`: names the cause of a problem, and the command that resolves it."""
 
+import gc
 import json
 import sys
 from urllib.parse import urlsplit
@@ -33,6 +34,7 @@ from minik8s.tools.why.url_requests import PublishedAddresses
 _VERBS = frozenset(
     "get list watch create update patch delete deletecollection impersonate bind escalate approve sign use".split()  # noqa: SIM905
 )
+_EXIT_UNKNOWN = 3  # as with `minik8s verify`; 2 is for wrong arguments
 _SERVICE_ACCOUNT_PREFIX = "system:serviceaccount:"
 # The options that select the cluster. The suggested command repeats them.
 _CONNECTION_OPTIONS = ("kubeconfig", "context", "cluster", "user", "server")
@@ -72,7 +74,8 @@ _CONNECTION_OPTIONS = ("kubeconfig", "context", "cluster", "user", "server")
 @click.option(
     "--exit-code",
     is_flag=True,
-    help="Exit with 1 if a problem is found.  [default: exit with 0 after any answer]",
+    help="Exit with 1 for a problem, and with 3 if something is unclear or was not checked.  [default: exit "
+    "with 0 after any answer]",
 )
 @click.option(
     "--connect/--no-connect",
@@ -152,6 +155,9 @@ def command(
     if not as_:  # kubectl refuses groups without a user.
         request_flags += [f"--as-group={group}" for group in as_group]
 
+    if gc.isenabled():  # The objects of the cluster are needed to the end, so collections would only visit them.
+        gc.disable()
+        click.get_current_context().call_on_close(gc.enable)
     faults = []
     try:
         _, flag_values = parse(GLOBAL_FLAGS, [*connection_flags, *request_flags])
@@ -185,13 +191,15 @@ def command(
         survey = msgspec.structs.replace(diagnosis, remark=describe_lasting_faults(faults) if faults else "")
         click.echo((format_survey_json if output == "json" else format_survey_text)(survey, connection_flags))
         has_problem = bool(survey.problems)
+        has_passed = survey.is_healthy
     else:
         format_diagnosis = format_diagnosis_json if output == "json" else format_diagnosis_text
         has_proxy = not {"http", "https", "all"}.isdisjoint(getproxies())
         click.echo(format_diagnosis(with_lasting_faults(diagnosis, faults), connection_flags, has_proxy=has_proxy))
-        has_problem = diagnosis.is_current_problem or has_failed_request(diagnosis)
-    if exit_code and has_problem:
-        sys.exit(1)
+        has_problem = (diagnosis.is_current_problem and not diagnosis.is_note) or has_failed_request(diagnosis)
+        has_passed = diagnosis.has_passed and not has_problem
+    if exit_code and not has_passed:
+        sys.exit(1 if has_problem else _EXIT_UNKNOWN)
 
 
 def _diagnose_named(kubectl: CommandContext, kind: str, name: str, *, may_connect: bool | None) -> Diagnosis | Survey:
@@ -332,7 +340,7 @@ def format_diagnosis_json(diagnosis: Diagnosis, flags: list[str], *, has_proxy: 
     assumption = diagnosis.assumption if command else ""
     commands = {"fix": None if assumption else command, "conditional_fix": command if assumption else None}
     document = msgspec.to_builtins(diagnosis) | commands | {"assumption": assumption}
-    for internal in ("affects", "origin", "starting_until_s"):
+    for internal in ("affects", "origin", "starting_until_s", "is_note", "fails_requests"):
         del document[internal]
     if request := diagnosis.request:
         line = request.command_line(flags, has_proxy=has_proxy)

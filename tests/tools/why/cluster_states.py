@@ -120,10 +120,14 @@ def event(about: Document, reason: str, message: str) -> Document:
 def ask(
     documents: Sequence[Document], logs: Mapping[str, str] | None = None, listeners: Mapping[str, str] | None = None
 ) -> Diagnosis:
-    """Returns the answer for the first object.
+    """Returns the answer for the first object."""
+    return diagnose(resource_of(documents[0]), documents[0], objects_of(documents, logs, listeners))
 
-    `logs` has the output of containers, by `POD/CONTAINER`, and `listeners` the observed addresses of pods.
-    """
+
+def objects_of(
+    documents: Sequence[Document], logs: Mapping[str, str] | None = None, listeners: Mapping[str, str] | None = None
+) -> ClusterObjects:
+    """`logs` has the output of containers, by `POD/CONTAINER`, and `listeners` the observed addresses of pods."""
     known: dict[Key, list[Document]] = {}
     for each in documents if any(each["kind"] == "Node" for each in documents) else (*documents, node()):
         known.setdefault((resource_of(each), "", ""), []).append(each)
@@ -137,7 +141,7 @@ def ask(
         for ip, port in pairs:
             error = "connection refused" if ip == "127.0.0.1" else ""
             known["nodes/connections", "shop", f"n1/pods/{name}/{port}"] = [{"error": error}]
-    return diagnose(resource_of(documents[0]), documents[0], ClusterObjects(known, is_complete=True))
+    return ClusterObjects(known, is_complete=True)
 
 
 def command_of(diagnosis: Diagnosis) -> str:

@@ -166,7 +166,7 @@ def test_url_that_works_outdates_its_failure_in_the_log(application: Application
 
 def test_port_that_is_not_known_to_speak_http_gets_no_request(application: Application) -> None:
     answer = json.loads(format_diagnosis_json(application.why(application.expose("port: 7000")), []))
-    assert answer["is_unknown"] and not application.requests
+    assert answer["is_healthy"] and not application.requests
     assert answer["request"]["command"] == f"curl --head http://127.0.0.1:{application.server_port}/"
     assert answer["request"]["is_connection_only"] and "affects" not in answer
 

@@ -76,7 +76,7 @@ def refused(message: str) -> list[Document]:
 GATEWAY_API = "gateway.networking.k8s.io/v1"
 FROM = "podSelector: {}, ingress: [{from: [{podSelector: {matchLabels: {app: %s}}}]}]"
 DEPLOYMENT = workload("Deployment", pod())
-STATEFUL = workload("StatefulSet", pod("db-0"), spec="serviceName: db")
+STATEFUL = workload("StatefulSet", pod("db-0"), pod("db-1"), spec="serviceName: db")
 HEADLESS = service("db-svc", spec="selector: {app: db}, clusterIP: None")
 TLS = "tls: [{hosts: [%s], secretName: cert}]"
 BINDING = "roleRef: {kind: ClusterRole, name: view}, subjects: [{kind: ServiceAccount, name: robot, namespace: lab}]"

@@ -1,11 +1,10 @@
 """What `minik8s why` says without an object. `test_survey_runner` asks a running cluster."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import pytest
 
-from minik8s.tools.why.cluster_objects import cluster_objects_from_documents
 from minik8s.tools.why.diagnosis import Diagnosis, TriedRequest
 from minik8s.tools.why.diagnosis_dispatch import diagnose
 from minik8s.tools.why.start_times import whole_seconds
@@ -21,18 +20,21 @@ from tests.tools.why.cluster_states import (
     document,
     event,
     node,
+    objects_of,
     owned,
     pod,
+    secret,
     service,
     workload,
 )
 
 STARTED_S = whole_seconds("2030-01-01T00:00:00Z")
+POLICY = "networking.k8s.io/v1/NetworkPolicy"
 SETTINGS = "volumes: [{name: v, configMap: {name: settings}}]"
 
 
-def survey(documents: Sequence[Document], *, after_s: int = 600) -> Survey:
-    objects = cluster_objects_from_documents([node(), *documents])
+def survey(documents: Sequence[Document], *, after_s: int = 600, logs: Mapping[str, str] | None = None) -> Survey:
+    objects = objects_of([node(), *documents], logs)
     now_s = STARTED_S + after_s
     subjects = find_subjects([*CLUSTER_WIDE, *NAMESPACED, "shops.example.com"], "", objects, now_s=now_s)
     answers = [SurveyAnswer(subject, diagnose(subject.resource, subject.document, objects)) for subject in subjects]
@@ -111,3 +113,84 @@ def test_failed_request_is_a_problem_without_a_known_cause(status: int, level: E
 def test_survey_that_could_not_list_everything_is_not_healthy() -> None:
     partial = Survey(namespace="shop", not_checked=("services",), is_partial=True)
     assert not partial.is_healthy and "Nothing is wrong" not in format_survey_text(partial)
+
+
+@pytest.mark.parametrize(("type_", "is_healthy"), [("ClusterIP", True), ("LoadBalancer", False)])
+def test_port_that_only_the_machine_does_not_reach_is_a_note_unless_it_is_meant_for_it(
+    type_: str, is_healthy: bool
+) -> None:
+    web = service(spec=f"type: {type_}")
+    web[0]["status"] = {"loadBalancer": {"ingress": [{"ip": "10.0.0.7"}]}}
+    unserved = event(web[0], "FailedToServe", "10.0.0.7:80/TCP: it needs root") | {"type": "Warning"}
+    result = survey([*workload("Deployment", pod("web-1")), *web, unserved], after_s=70)
+    assert result.is_healthy == is_healthy
+    assert affected(result.notes if is_healthy else result.problems) == [["Service shop/web"]]
+
+
+def test_database_with_one_pod_and_a_policy_that_admits_its_client_are_healthy() -> None:
+    rule = "ingress: [{from: [{podSelector: {matchLabels: {app: web}}}]}]"
+    policy = document(
+        POLICY, "db", f"spec: {{podSelector: {{matchLabels: {{app: db}}}}, policyTypes: [Ingress], {rule}}}"
+    )
+    db = workload("StatefulSet", pod("db-0"), spec="serviceName: db")
+    assert survey([*db, *service("db"), policy, *workload("Deployment", pod("web-1"))]).is_healthy
+
+
+@pytest.mark.parametrize(("count", "is_problem"), [(1, False), (3, True)])
+def test_repeated_server_errors_are_one_problem_with_the_proxy_before_them(count: int, is_problem: bool) -> None:
+    log = '10.0.0.1 - - [x] "GET /items HTTP/1.1" 500 0\n' * count
+    web = workload("Deployment", pod("web-1", "env: [{name: API_URL, value: 'http://api'}]"))
+    result = survey(
+        [*web, *workload("Deployment", pod("api-1")), *service("api")], logs={"web-1/c": log, "api-1/c": log}
+    )
+    assert not result.is_healthy
+    assert (
+        affected(result.problems) == [["Deployment shop/api", "Deployment shop/web", "Service shop/api"]] * is_problem
+    )
+
+
+@pytest.mark.parametrize(
+    ("log", "after_s", "is_problem"),
+    [("waiting\n" * 9, 30, False), ("waiting\n" * 9, 70, True), ("step 1\nstep 2", 70, False)],
+)
+def test_init_container_is_a_problem_once_it_only_repeats_itself(log: str, after_s: int, is_problem: bool) -> None:
+    waiting = pod("web-1", spec="initContainers: [{name: i, image: a}]", state=CREATING)
+    waiting["status"]["initContainerStatuses"] = [{"name": "i"} | UNREADY]
+    result = survey(workload("Deployment", waiting), after_s=after_s, logs={"web-1/i": log})
+    assert bool(result.problems) == is_problem and not result.is_healthy
+
+
+@pytest.mark.parametrize(
+    ("host", "allowed_port", "words"),
+    [("db", 6379, ""), ("db", 443, "allows only the ports"), ("old-cache", 6379, "names no Service that exists")],
+)
+def test_address_in_a_secret_is_checked_before_any_request_has_failed(host: str, allowed_port: int, words: str) -> None:
+    web = pod("web-1", "env: [{name: DB_HOST, valueFrom: {secretKeyRef: {name: s, key: host}}}]")
+    rule = f"egress: [{{ports: [{{port: 53, protocol: UDP}}, {{port: 53}}, {{port: {allowed_port}}}]}}]"
+    policy = document(
+        POLICY, "web", f"spec: {{podSelector: {{matchLabels: {{app: web}}}}, policyTypes: [Egress], {rule}}}"
+    )
+    db = [*workload("Deployment", pod("db-1")), *service("db", "port: 6379")]
+    result = survey([*workload("Deployment", web), *db, policy, secret("s", host=host)])
+    assert result.is_healthy == (not words)
+    assert words in format_survey_text(result) and "old-cache" not in format_survey_text(result)
+
+
+def test_missing_host_with_the_port_of_another_service_does_not_pass() -> None:
+    web = workload("Deployment", pod("web-1", "env: [{name: CACHE_URL, value: 'redis://old-cache:6379'}]"))
+    assert survey(web).is_healthy
+    assert not survey([*web, *workload("Deployment", pod("db-1")), *service("db", "port: 6379")]).is_healthy
+
+
+def test_refused_pod_lacks_its_account_and_not_the_secret_of_the_same_name() -> None:
+    spec = "serviceAccountName: shop, volumes: [{name: v, secret: {secretName: shop}}]"
+    db, *_ = workload("StatefulSet", pod("db-0", spec=spec))
+    db["metadata"]["annotations"] = {"helm.sh/hook": "pre-install"}
+    text = format_survey_text(survey([db, event(db, "FailedCreate", 'serviceaccount "shop" not found')]))
+    assert "there is no ServiceAccount shop/shop" in text and "Helm runs this hook before" in text
+
+
+def test_secret_without_a_certificate_is_not_proposed_for_tls() -> None:
+    ingress = document("networking.k8s.io/v1/Ingress", "web", "spec: {tls: [{secretName: shop-tls}]}")
+    text = format_survey_text(survey([ingress, secret("shop", password="a")]))
+    assert "there is no Secret shop/shop-tls" in text and "but shop" not in text

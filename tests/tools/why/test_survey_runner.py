@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner, Result
@@ -9,7 +10,9 @@ from click.testing import CliRunner, Result
 from minik8s.cli.why import command
 from minik8s.kit.time.polling import poll_until
 from minik8s.testing import Cluster
-from minik8s.tools.why import survey_runner
+from minik8s.tools.ui.object_checks import admin_flags, take_survey
+from minik8s.tools.why.survey_output import format_survey_text
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.long
 PASSWORD = "correct-horse-battery"
@@ -23,6 +26,8 @@ def cluster() -> Iterator[Cluster]:
             cluster.kubectl("create", "deployment", "web", "--image=web:1", "-n", namespace)
             cluster.kubectl("expose", "deployment", "web", "--port=80", "-n", namespace)
             cluster.kubectl("rollout", "status", "deployment/web", "-n", namespace)
+        cluster.kubectl("create", "namespace", "alias")
+        cluster.kubectl("create", "service", "externalname", "db", "--external-name=db.example", "-n", "alias")
         cluster.kubectl("create", "secret", "generic", "db", f"--from-literal=password={PASSWORD}", "-n", "shop")
         cluster.kubectl("set", "selector", "service/web", f"app={PASSWORD}", "-n", "shop")
         slices = "get", "endpointslices", "-n", "shop", "-o", "jsonpath={..addresses}"
@@ -42,10 +47,34 @@ def test_namespace_as_an_object_gets_the_answer_for_its_contents_without_secrets
 
 
 @pytest.mark.parametrize(
-    ("words", "code"), [("-n good", 0), ("-n shop", 1), ("-n good service/web", 0), ("-n shop service/web", 1)]
+    ("words", "code"),
+    [
+        *[("-n good", 0), ("-n default", 0), ("-n good service/web", 0)],
+        *[("-n shop", 1), ("-n shop service/web", 1)],
+        *[("-n alias", 3), ("-n alias service/db", 3)],
+    ],
 )
-def test_exit_code_is_one_for_a_problem(cluster: Cluster, words: str, code: int) -> None:
+def test_exit_code_is_one_for_a_problem_and_three_for_an_unknown_result(
+    cluster: Cluster, words: str, code: int
+) -> None:
     assert why(cluster, "--exit-code", *words.split()).exit_code == code
+
+
+def test_helm_release_does_not_pass_until_its_last_revision_has_succeeded(cluster: Cluster) -> None:
+    cluster.kubectl("create", "namespace", "chart")
+    for version, status, code in ((9, "failed", 3), (10, "deployed", 0)):
+        cluster.kubectl("create", "secret", "generic", f"v{version}", "-n", "chart")
+        labels = "owner=helm", "name=shop", f"version={version}", f"status={status}"
+        cluster.kubectl("label", "secret", f"v{version}", *labels, "-n", "chart")
+        answer = why(cluster, "-n", "chart", "--exit-code")
+        assert answer.exit_code == code and ("release chart/shop has the status failed" in answer.output) == bool(code)
+
+
+def test_value_of_a_secret_that_is_the_name_of_a_service_is_not_hidden(cluster: Cluster) -> None:
+    cluster.kubectl("create", "namespace", "names")
+    cluster.kubectl("create", "secret", "generic", "settings", "--from-literal=host=shop-db", "-n", "names")
+    cluster.kubectl("create", "service", "clusterip", "shop-db", "--tcp=6379", "-n", "names")
+    assert "1. Service names/shop-db has no endpoints" in why(cluster, "-n", "names").output
 
 
 def test_namespace_that_does_not_exist_is_an_error(cluster: Cluster) -> None:
@@ -53,10 +82,19 @@ def test_namespace_that_does_not_exist_is_an_error(cluster: Cluster) -> None:
     assert answer.exit_code == 1 and "not found" in answer.output
 
 
-def test_limit_on_working_objects_hides_no_trouble_and_is_named(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+def test_command_checks_each_of_many_objects_and_a_page_names_those_that_it_skips(
+    cluster: Cluster, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr(survey_runner, "_SETTLED_MAX", 0)
-    output = why(cluster, "-n", "shop").output
-    assert output.startswith("1 problem in namespace shop.")
-    assert "Not checked: anything but the status of" in output
+    cluster.kubectl("create", "namespace", "many")
+    cluster.kubectl("create", "deployment", "web", "--image=web:1", "-n", "many")
+    cluster.kubectl("rollout", "status", "deployment/web", "-n", "many")
+    spec = {"clusterIP": "None", "selector": {"app": "web"}}
+    items = [
+        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": f"s{number}"}, "spec": spec}
+        for number in range(105)
+    ]
+    (file := tmp_path / "services.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    cluster.kubectl("create", "-n", "many", "-f", file)
+    wait_until(lambda: why(cluster, "-n", "many", "--exit-code").exit_code == 0, "the EndpointSlices")
+    for_page = take_survey(admin_flags(cluster.record, cluster.directory), cluster.directory, "many")
+    assert not for_page.is_healthy and "anything but the status of 6 objects" in format_survey_text(for_page)

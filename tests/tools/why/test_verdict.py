@@ -24,7 +24,7 @@ def test_problem_of_any_backend_can_explain_a_request_whose_backend_is_not_known
     assert decide_verdict([finding], ObservedRequest(RequestOutcome.FAILED, "503")) == finding
 
 
-@pytest.mark.parametrize(("error", "outcome"), [("", RequestOutcome.UNCLEAR), ("refused", RequestOutcome.FAILED)])
+@pytest.mark.parametrize(("error", "outcome"), [("", RequestOutcome.CONNECTED), ("refused", RequestOutcome.FAILED)])
 def test_accepted_connection_refutes_nothing_and_a_refused_one_has_failed(error: str, outcome: RequestOutcome) -> None:
     request = TriedRequest(("curl", "http://a/"), is_connection_only=True)
     attempt = UrlAttempt(UrlResponse(error=error, is_connected=not error), request=request)

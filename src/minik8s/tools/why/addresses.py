@@ -138,9 +138,11 @@ def _addresses_in_files(container: ContainerContext) -> Iterator[NetworkAddress]
 def secret_addresses(container: ContainerContext) -> Iterator[NetworkAddress]:
     """Yields the addresses in the variables from Secrets. No answer may show them."""
     for name, variable in container.variables.items():
-        if variable.is_secret:
-            if _HOST_VARIABLE.fullmatch(name) and re.fullmatch(_HOST, variable.text):
-                yield NetworkAddress(variable.text, 0, variable)
+        if variable.is_secret and not _NO_DESTINATION.search(name):
+            if (role := _HOST_VARIABLE.fullmatch(name)) and re.fullmatch(_HOST, variable.text):
+                yield NetworkAddress(
+                    variable.text, _port_beside(role["prefix"], container) if role["prefix"] else 0, variable
+                )
             addresses = _addresses_in(variable.text[:_SECRET_LENGTH_MAX], variable)
             yield from (address for address in addresses if address.scheme)
 

@@ -7,13 +7,14 @@ ObjectsNotFetchedYet, and `diagnosis_runner` repeats it with these objects. So o
 import copy
 import difflib
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Self, TypeVar
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from functools import partial
+from typing import Any, Self, TypeVar
 
 import msgspec
 
 from minik8s.api import documents
-from minik8s.api.documents import Document, controller_of, name_of, namespace_of, status_of
+from minik8s.api.documents import Document, controller_of, labels_of, name_of, namespace_of, spec_of, status_of
 from minik8s.api.encoding.decoding import model_decoder
 from minik8s.api.kind import guess_plural
 from minik8s.api.kinds import ALL
@@ -31,6 +32,7 @@ RESOURCES: Mapping[str, str] = {
 _SEPARATOR = re.compile(r"[-._/:]")
 _SIMILARITY_MIN = 0.8
 _DEPENDENCIES_MAX = 20
+_REPLICAS_MAX = 5
 _LINE_LENGTH_MAX = 1000
 
 INGRESS_CLASSES = "ingressclasses.networking.k8s.io"
@@ -61,6 +63,9 @@ class ClusterObjects:
     The value None means that the user may not read them.
     """
 
+    are_all_examined = False
+    """Whether each object gets a question of its own, so that no answer needs to look at those that depend on it."""
+
     def __init__(self, objects: Mapping[Key, Sequence[Document] | None], *, is_complete: bool = False) -> None:
         self.may_quote_variables = True
         self._objects = objects
@@ -70,6 +75,8 @@ class ClusterObjects:
         self._by_namespace: dict[str, dict[str, list[Document]]] = {}
         self._by_name: dict[Key, dict[str, list[Document]]] = {}
         self._indexes: dict[tuple[str, str, Callable[[Document], str]], dict[str, list[Document]]] = {}
+        self._by_label: dict[Key, dict[tuple[str, str], list[Document]]] = {}
+        self._models: dict[str, list[Any]] = {}
 
     def without_quoted_variables(self) -> Self:
         """Returns the same objects, for answers that name an environment variable without adding its value."""
@@ -96,11 +103,23 @@ class ClusterObjects:
         key = key_of(document)
         if self._question and key not in self._answers and len(self._answers) < _DEPENDENCIES_MAX:
             self._answers[key] = None
-            self._answers[key] = self._question(document, self)
+            ports = repr(spec_of(document).get("ports"))  # A client asks about the ports of a Service that it uses.
+            self._answers[key] = self.answer_once((key, ports), partial(self._question, document, self))
         answer = self._answers.get(key)
-        if answer and (answer.is_problem or answer.fix) and not (answer.is_past or answer.is_hint):
+        if answer and answer.fails_requests:
+            return answer
+        if answer and (answer.is_problem or answer.fix) and not (answer.is_past or answer.is_hint or answer.is_note):
             return msgspec.structs.replace(answer, is_unknown=False)
         return None
+
+    @property
+    def replicas_max(self) -> int:
+        """How many ready pods of a workload or a Service are examined."""
+        return _REPLICAS_MAX
+
+    def answer_once(self, key: Hashable, question: Callable[[], Diagnosis]) -> Diagnosis:
+        """Returns the answer to a question. For many questions, `SurveyedObjects` remembers it by its key."""
+        return question()
 
     def list_objects(self, resource: str, namespace: str = "") -> Sequence[Document]:
         """Returns the objects of a resource, in one or all namespaces; none if the user may not read them."""
@@ -129,6 +148,23 @@ class ClusterObjects:
                 index.setdefault(read(document), []).append(document)
             self._indexes[resource, namespace, read] = index
         return self._indexes[resource, namespace, read].get(value, ())
+
+    def list_labelled(self, labels: Mapping[str, str], resource: str, namespace: str) -> list[Document]:
+        """Returns the objects that have all these labels, of which there is at least one."""
+        if (list_key := (resource, namespace, "")) not in self._by_label:
+            index: dict[tuple[str, str], list[Document]] = {}
+            for document in self.list_objects(resource, namespace):
+                for label in labels_of(document).items():
+                    index.setdefault(label, []).append(document)
+            self._by_label[list_key] = index
+        candidates = min((self._by_label[list_key].get(label, []) for label in labels.items()), key=len)
+        return [document for document in candidates if labels.items() <= labels_of(document).items()]
+
+    def list_models(self, resource: str, model: type[T]) -> list[T]:
+        """Returns the objects of all namespaces as typed models, which must not be changed."""
+        if resource not in self._models:
+            self._models[resource] = [to_model(document, model) for document in self.list_objects(resource)]
+        return self._models[resource]
 
     def is_readable(self, resource: str, namespace: str = "") -> bool:
         """Whether the user may list the objects."""
@@ -171,7 +207,8 @@ class ClusterObjects:
             return self._objects[here]
         if self._is_complete:
             return None if everywhere in self._objects else ()
-        raise ObjectsNotFetchedYet(here)
+        self._fetch(here)
+        return self._objects[here]
 
     def _cached_object(self, resource: str, name: str, namespace: str) -> Sequence[Document] | None:
         key = (resource, namespace, name)
@@ -183,6 +220,10 @@ class ClusterObjects:
             if (list_key := (resource, namespace, "")) not in self._by_name:
                 self._by_name[list_key] = _grouped_by("name", documents)
             return self._by_name[list_key].get(name, [])
+        self._fetch(key)
+        return self._objects[key]
+
+    def _fetch(self, key: Key) -> None:
         raise ObjectsNotFetchedYet(key)
 
 

@@ -6,7 +6,7 @@ that the objects prove are reported: a name that no Service has can be that of a
 
 import re
 from collections.abc import Callable, Sequence
-from itertools import product
+from itertools import islice, product
 
 from msgspec.structs import replace
 
@@ -87,6 +87,23 @@ def diagnose_failed_connections(container: ContainerContext, *, is_waiting: bool
     for address in secret_addresses(container):
         if fact := _check_secret_address(address, container):
             return word_address_fact(fact, address, container)
+        if blocked := _diagnose_secret_route(address, container):
+            return blocked
+    return None
+
+
+def diagnose_secret_addresses(container: ContainerContext) -> Diagnosis | None:
+    """Returns the first address from a Secret that cannot work, although the container reports no failure."""
+    for address in islice(secret_addresses(container), _ADDRESSES_MAX):
+        host = address.host
+        if host in LOOPBACK or address.is_ipv4 or _is_in_hosts_file(host, container) or _is_machine_name(host):
+            continue
+        if not parse_service_name(host, container, has_failed=False):
+            continue
+        if fact := _check_secret_address(address, container):
+            return word_address_fact(fact, address, container).as_hint()
+        if blocked := _diagnose_secret_route(address, container):
+            return blocked
     return None
 
 
@@ -196,6 +213,7 @@ def _check_unblamed_address(address: NetworkAddress, container: ContainerContext
     if objects.is_missing("services", name.service, name.namespace):
         fact = find_meant_name(host, name, container)
         may_be_external = fact.fault is AddressFault.MISSING_SERVICE and not fact.right_host and ".svc" not in host
+        may_be_external = may_be_external and not _has_rare_port_of_other_service(address, container)
         return None if may_be_external else word_address_fact(fact, address, container).as_hint()
     if not (service := objects.get("services", name.service, name.namespace)):
         return None
@@ -209,6 +227,11 @@ def _check_unblamed_address(address: NetworkAddress, container: ContainerContext
         return None
     problem = _problem_of_used_port(address, service, container)
     return problem.as_hint() if problem else None
+
+
+def _has_rare_port_of_other_service(address: NetworkAddress, container: ContainerContext) -> bool:
+    """Whether the namespace has a server for this port under another name. Any server can have the ports of HTTP."""
+    return address.port not in (0, 80, 443, 8080) and bool(_other_service_with_port(address.port, container))
 
 
 def _check_secret_address(address: NetworkAddress, container: ContainerContext) -> AddressFact | None:
@@ -227,6 +250,21 @@ def _check_secret_address(address: NetworkAddress, container: ContainerContext) 
     if spec.get("clusterIP") not in (None, "None") and ports and address.port not in (0, *ports):
         return AddressFact(AddressFault.SECRET_MISSING_PORT, namespace=container.namespace)
     return None
+
+
+def _diagnose_secret_route(address: NetworkAddress, container: ContainerContext) -> Diagnosis | None:
+    """Returns what NetworkPolicies refuse on the way to the Service in a Secret. It only quotes other objects."""
+    objects = container.objects
+    name = parse_service_name(address.host, container, has_failed=False)
+    service = objects.get("services", name.service, name.namespace) if name else None
+    if not (service and (pods := active_pods_behind(service, objects))):
+        return None
+    ports = service_ports_of(service)
+    used = [port for port in ports if port["port"] == address.port or (len(ports) == 1 and not address.port)]
+    target = target_port(used[0], pods[0]) if used else 0
+    refusal = if_enforced(diagnose_connection(container.pod, pods[0], target, objects), objects)
+    blocked = _diagnose_blocked_lookups(container) or refusal
+    return blocked.with_subject(f"{address.setting.origin} names a Service") if blocked else None
 
 
 def _is_in_hosts_file(host: str, container: ContainerContext) -> bool:

@@ -24,6 +24,7 @@ _LINES_MAX = 2000
 _LINE_LENGTH_MAX = 1000
 _QUOTE_LENGTH_MAX = 300
 _QUOTED_LINES_MAX = 7
+_REPEATED_LINES_MIN = 5
 _REQUEST_FIELD = re.compile(r', (client|server|request|host|referrer): ("[^"]*"|[^,]*)')  # nginx adds these.
 
 
@@ -149,6 +150,11 @@ class ContainerContext:
     def last_words(self) -> str:
         """Returns the errors of the log as one line, or else its last line."""
         return self._quote(self.errors.quoted or parse_log(tuple(self._log))[-1:])
+
+    def repeats_last_line(self) -> bool:
+        """Whether the log ends with one line, printed again and again, as by a loop that waits."""
+        last_lines = [entry.lines[0] for entry in parse_log(tuple(self._log))[-_REPEATED_LINES_MIN:]]
+        return len(last_lines) == _REPEATED_LINES_MIN and len(set(last_lines)) == 1
 
     def last_line_with(self, pattern: str) -> str:
         """Returns the last line of the log that matches a pattern, in any case; "" if none does."""

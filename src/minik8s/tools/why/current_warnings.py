@@ -5,8 +5,10 @@ event, no change of a condition, and no write.
 """
 
 import re
+from collections.abc import Iterator
 
-from minik8s.api.documents import Document, status_of
+from minik8s.api.documents import Document, name_of, namespace_of, status_of
+from minik8s.api.nodes.runtime_version import has_pod_networks
 from minik8s.kubectl.commands.events import last_seen
 from minik8s.tools.why.cluster_objects import ClusterObjects, display_name
 from minik8s.tools.why.conditions import conditions_of
@@ -42,6 +44,10 @@ def diagnose_unserved_port(service: Document, objects: ClusterObjects, now_s: fl
     """Returns the answer if the proxy cannot serve a port that the Service still has. Other changes do not help it."""
     if (service["apiVersion"], service["kind"]) != ("v1", "Service"):
         return None
+    return min(_unserved_ports(service, objects, now_s), key=lambda answer: answer.is_note, default=None)
+
+
+def _unserved_ports(service: Document, objects: ClusterObjects, now_s: float | None) -> Iterator[Diagnosis]:
     for event in events_of(service, objects):
         frontend = _FRONTEND.search(event.get("message") or "") if event.get("reason") == "FailedToServe" else None
         if frontend is None:
@@ -56,8 +62,17 @@ def diagnose_unserved_port(service: Document, objects: ClusterObjects, now_s: fl
         is_node_port = any(port.get("nodePort") == number for port in ports)
         if is_node_port or any(port["port"] == number for port in ports):
             why = f"{display_name(service)} is not served to the programs of this machine at {event['message']}"
-            return _word_unserved_port(why, number, protocol, is_taken=is_taken, is_node_port=is_node_port)
-    return None
+            answer = _word_unserved_port(why, number, protocol, is_taken=is_taken, is_node_port=is_node_port)
+            is_reached = protocol != "SCTP" and not is_node_port and _has_other_way_for_clients(service, objects)
+            yield answer.as_note() if is_reached else answer
+
+
+def _has_other_way_for_clients(service: Document, objects: ClusterObjects) -> bool:
+    """Whether a port is meant for pods, which reach it in their own networks. The API server has its own address."""
+    if (namespace_of(service), name_of(service)) == ("default", "kubernetes"):
+        return True
+    is_for_pods = service["spec"].get("type") != "LoadBalancer" and not service["spec"].get("externalIPs")
+    return is_for_pods and all(map(has_pod_networks, objects.list_objects("nodes")))
 
 
 def _word_unserved_port(why: str, number: int, protocol: str, *, is_taken: bool, is_node_port: bool) -> Diagnosis:

@@ -92,6 +92,13 @@ class Diagnosis(msgspec.Struct, frozen=True):
     affects: AffectedRequests = AffectedRequests()
     origin: tuple[str, str, str] | None = None  # the Key of what is at fault; answers with the same one have one cause
     starting_until_s: float = 0.0  # Up to this time, a container that starts as it should gives the same answer.
+    is_note: bool = False  # `cause` is a limit that working set-ups have, and the object has passed its other checks
+    fails_requests: bool = False  # A log shows that a pod keeps answering with a server's error.
+
+    @property
+    def has_passed(self) -> bool:
+        """Whether nothing is wrong or unclear at present."""
+        return (self.is_healthy or self.is_past or self.is_note) and not self.fails_requests
 
     @property
     def is_problem(self) -> bool:
@@ -107,7 +114,11 @@ class Diagnosis(msgspec.Struct, frozen=True):
 
     def as_hint(self) -> "Diagnosis":
         """Returns the same answer for a setting that is often a mistake, but that working set-ups have too."""
-        return msgspec.structs.replace(self, is_unknown=True, is_hint=True)
+        return msgspec.structs.replace(self, is_unknown=True, is_hint=True, fails_requests=False)
+
+    def as_note(self) -> "Diagnosis":
+        """Returns the same answer for a limit that a survey only mentions."""
+        return msgspec.structs.replace(self, is_note=True)
 
     def with_effect(self, effect: EffectOnRequests, paths: Iterable[str] = ()) -> "Diagnosis":
         """Returns the same answer, with what it means for requests to these paths, or to all."""

@@ -71,7 +71,9 @@ def diagnose(resource: str, document: Document, objects: ClusterObjects, *, now_
     """
     diagnosis = _diagnose_object(document, objects.with_question(_diagnose_object, document), resource)
     if not diagnosis.is_current_problem and (unserved := diagnose_unserved_port(document, objects, now_s)):
-        diagnosis = unserved.with_details(*diagnosis.details)
+        diagnosis = (
+            unserved.with_details(*diagnosis.details) if diagnosis.has_passed or not unserved.is_note else diagnosis
+        )
     diagnosis = with_current_warning(diagnosis, document, objects, now_s)
     return diagnosis.with_details(condition_table(document), last_events_table(document, objects))
 

@@ -40,6 +40,7 @@ from minik8s.tools.why.ingresses import INGRESSES, has_own_address
 from minik8s.tools.why.log_entries import count_new_lines
 from minik8s.tools.why.observer import OBSERVED, NetworkObserver
 from minik8s.tools.why.permissions import UserAction, diagnose_permission
+from minik8s.tools.why.surveyed_objects import SurveyedObjects
 from minik8s.tools.why.url_requests import (
     PublishedAddresses,
     published_at,
@@ -69,14 +70,19 @@ _LOG_BYTES_MAX = 4 * 1024 * 1024
 _LOG_DELAY_S = 0.5  # A server logs a request after its response, and the runtime copies the line after that.
 _LOG_INTERVAL_S = 0.05
 _SALT_BYTES = 16
+_NAMED_BY_SECRETS = ("services", "deployments.apps", "statefulsets.apps")
 
 
 class IndexedObjects(Known):
-    """The objects that have been read, for many questions that share the indexes of their lists."""
+    """The objects that have been read, for many questions that share their indexes and answers."""
 
-    def __init__(self) -> None:
+    def __init__(self, kubectl: CommandContext, observer: NetworkObserver) -> None:
         super().__init__()
-        self.objects = ClusterObjects(self)
+
+        def read(key: Key, objects: ClusterObjects) -> list[Document] | None:
+            return observer.observe(key, objects) if key[0] in OBSERVED else _read_objects(kubectl, key)
+
+        self.objects = SurveyedObjects(self, read)
 
 
 def diagnose_object(
@@ -108,6 +114,11 @@ def examine_and_request(
         accused = next((finding.affects.backend for finding in findings if finding.is_current_problem), "")
         entrances = read_and_diagnose(kubectl, partial(ingress_entrances, document, backend=accused), known, observer)
 
+    # Only the lines that this object's pods print during the request are its evidence, and nobody else's.
+    if entrances and isinstance(known, IndexedObjects):
+        known = {key: documents for key, documents in known.items() if key[0] != LOGS}
+        examine = partial(_examine, kubectl, resource, document, known, observer)
+        findings = examine()
     observed = observe_own_request(request_first_entrance(entrances, observer, "HEAD"), document)
     if observed and _read_logs_again(kubectl, known, findings, observed):
         findings = examine()
@@ -230,6 +241,8 @@ def build_redactor(kubectl: CommandContext, name: str, known: Known, namespaces:
     for (resource, _, _), documents in known.items():
         if resource in ("pods", "services"):
             redactor.declare_words_in_names(map(name_of, documents or ()))
+        if resource in _NAMED_BY_SECRETS:  # A Secret with the host of a database does not make that name a secret.
+            redactor.declare_public((), map(name_of, documents or ()))
         if resource == "secrets":
             for secret in documents or ():
                 data = {field: value for field, value in (secret.get("data") or {}).items() if value not in words}

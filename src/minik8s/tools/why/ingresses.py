@@ -118,11 +118,13 @@ def _diagnose_configuration(
     mistakes = filter(None, (diagnose_rules(ingress, objects), _diagnose_policies(ingress, objects)))
     if mistake := min(mistakes, key=lambda diagnosis: diagnosis.is_hint, default=None):
         return mistake.with_subject(subject)
+    notes = [doubt for doubt in doubts if doubt.is_note]
+    doubts = [doubt for doubt in doubts if not doubt.is_note]
     if unknown := next((doubt for doubt in doubts if not doubt.is_hint), None):
         return unknown.with_subject(subject)
     if not load_balancer_addresses(ingress):
         return _diagnose_missing_address(ingress, objects)
-    hint = doubts[0] if doubts else diagnose_constant_rewrite(ingress)
+    hint = doubts[0] if doubts else diagnose_constant_rewrite(ingress) or next(iter(notes), None)
     return hint.with_subject(subject) if hint else None
 
 

@@ -45,8 +45,8 @@ def selects(service: Document, pod: Document) -> bool:
 
 def active_pods_behind(service: Document, objects: ClusterObjects) -> list[Document]:
     """Returns the pods that a Service selects, without those that have ended or are being deleted."""
-    pods = objects.list_objects("pods", namespace_of(service))
-    return [pod for pod in pods if is_active(pod) and selects(service, pod)]
+    selector = service["spec"].get("selector")
+    return list(filter(is_active, objects.list_labelled(selector, "pods", namespace_of(service)))) if selector else []
 
 
 def find_nearly_selected_pods(selector: Labels, owner: Document, objects: ClusterObjects) -> NearlySelectedPods | None:

@@ -14,6 +14,7 @@ from minik8s.api.ingress_controller import is_served
 from minik8s.tools.why import reference_checks as checks
 from minik8s.tools.why.cluster_objects import INGRESS_CLASSES, RESOURCES, ClusterObjects, display_name, object_names
 from minik8s.tools.why.diagnosis import Diagnosis, EffectOnRequests, kubectl_command
+from minik8s.tools.why.helm_releases import RECORD_TYPE
 from minik8s.tools.why.ingress_routes import backend_name
 from minik8s.tools.why.label_selectors import selects
 from minik8s.tools.why.near_misses import NearMiss, nearest_object
@@ -33,6 +34,7 @@ _NGINX = "metadata annotations nginx.ingress.kubernetes.io"
 _ERROR = "answers with an error"
 _FAIL = EffectOnRequests.FAILURE
 _NO_NAMES = "cannot rely on DNS names for its pods"
+_ADMITTED_KINDS = ("ServiceAccount", "PriorityClass", "RuntimeClass")
 _Field = ReferenceField
 
 # fmt: off
@@ -148,9 +150,11 @@ def diagnose_references(pod: Document, objects: ClusterObjects) -> Diagnosis | N
 
 
 def diagnose_template_references(template: PodTemplate, name: str, objects: ClusterObjects) -> Diagnosis | None:
-    """Returns the answer if the object of this name, which the pods of a workload name, is missing."""
+    """Returns the answer if the ServiceAccount or class of this name, without which pods are refused, is missing."""
     references = find_references(template.owner, objects, template)
-    return diagnose_first_broken([reference for reference in references if reference.name == name])
+    return diagnose_first_broken(
+        [reference for reference in references if reference.name == name and reference.kind in _ADMITTED_KINDS]
+    )
 
 
 def diagnose_references_of(
@@ -206,7 +210,13 @@ def _diagnose_missing(reference: NamedReference, same: Sequence[NamedReference])
     """Returns the answer for a missing target. `same` are all references of the holder to it."""
     near = _serving_service(reference)
     if near is None:
-        near = nearest_object(reference.resource, reference.name, reference.namespace, reference.objects)
+        near = nearest_object(
+            reference.resource,
+            reference.name,
+            reference.namespace,
+            reference.objects,
+            is_candidate=partial(_can_replace, reference),
+        )
     if reference.source.get("optional") and not (near.is_typing_error or near.kind):
         return None
 
@@ -217,6 +227,14 @@ def _diagnose_missing(reference: NamedReference, same: Sequence[NamedReference])
     else:
         fact = _other_kind_or_namespace(reference, near) or _absent_target(reference, near, same)
     return fact.diagnosis()
+
+
+def _can_replace(reference: NamedReference, other: Document) -> bool:
+    """Whether another object is worth naming. Helm's records, and Secrets of another type, are not."""
+    if reference.kind != "Secret":
+        return True
+    needs_certificate = reference.field.check is checks.is_certificate
+    return other.get("type") != RECORD_TYPE and not (needs_certificate and "tls.crt" not in (other.get("data") or {}))
 
 
 def _other_name(reference: NamedReference, near: NearMiss, same: Sequence[NamedReference]) -> ReferenceFact:

@@ -1,11 +1,11 @@
 """Finds what a name was meant to name, if nothing has it: another spelling, namespace or kind. Pure."""
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 
 import msgspec
 
-from minik8s.api.documents import name_of, namespace_of
+from minik8s.api.documents import Document, name_of, namespace_of
 from minik8s.tools.why.cluster_objects import ClusterObjects, object_names, similar_name
 
 _LISTED_MAX = 6
@@ -45,9 +45,16 @@ def meant_or_only(near: NearMiss, names: Collection[str]) -> str:
     return near.name or (next(iter(names)) if len(names) == 1 else "")
 
 
-def nearest_object(resource: str, name: str, namespace: str, objects: ClusterObjects) -> NearMiss:
+def nearest_object(
+    resource: str,
+    name: str,
+    namespace: str,
+    objects: ClusterObjects,
+    *,
+    is_candidate: Callable[[Document], bool] | None = None,
+) -> NearMiss:
     """Returns the object that was probably meant by the name of a missing one."""
-    names = set(object_names(objects.list_objects(resource, namespace))) - {"kube-root-ca.crt"}
+    names = set(object_names(filter(is_candidate, objects.list_objects(resource, namespace)))) - {"kube-root-ca.crt"}
     near = nearest_name(name, names)
     if near.is_typing_error:
         return near

@@ -142,7 +142,7 @@ def diagnose_admitted_clients(
     state += f" only {_peers_text(usable, 'Ingress', pod)}"
     peers = all_items(usable, "from")
     if not objects.is_readable("pods") or _may_have_client(peers, pod, objects):
-        return unknown_diagnosis(state, "Compare the rules with your client.")
+        return unknown_diagnosis(state, "Compare the rules with your client.").as_note()
     near = _near_peer_text(peers[0], policies[0], objects)
     return Diagnosis(f"{state}, and there is no such client{near}", advice=_CHANGE)
 

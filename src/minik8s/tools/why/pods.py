@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from functools import partial
 from itertools import product
 from typing import Any
 
@@ -33,7 +34,6 @@ from minik8s.tools.why.volume_attachments import diagnose_attachments
 from minik8s.tools.why.volume_claims import diagnose_claims_of
 from minik8s.tools.why.volume_holders import diagnose_volume_holder
 
-_REPLICAS_MAX = 5
 _SETTINGS = "the names and addresses in its settings"
 _USAGE = re.compile(r"Container (?P<container>\S+) was using (?P<amount>\w+), request is")
 _LOST_VOLUME = re.compile(r'for volume "(?P<volume>[^"]+)".* path ".*" does not exist')
@@ -41,6 +41,10 @@ _LOST_VOLUME = re.compile(r'for volume "(?P<volume>[^"]+)".* path ".*" does not 
 
 def diagnose_pod(pod: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a pod does not run as it should."""
+    return objects.answer_once(key_of(pod), partial(_diagnose_pod, pod, objects))
+
+
+def _diagnose_pod(pod: Document, objects: ClusterObjects) -> Diagnosis:
     diagnosis = _find_pod_problem(pod, objects)
     if diagnosis.is_problem and (outdated := _diagnose_stale_revision(pod, diagnosis, objects)):
         diagnosis = outdated
@@ -54,9 +58,13 @@ def diagnose_pod(pod: Document, objects: ClusterObjects) -> Diagnosis:
 
 def diagnose_ready_pods(pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
     """Returns the weightiest answer for some replicas; None if they are healthy. Each logs other requests."""
-    diagnoses = [diagnose_pod(pod, objects) for pod in pods[:_REPLICAS_MAX]]
+    diagnoses = [diagnose_pod(pod, objects) for pod in pods[: objects.replicas_max]]
     troubled = [diagnosis for diagnosis in diagnoses if not diagnosis.is_healthy]
-    return min(troubled, key=lambda answer: (answer.is_past, not answer.is_problem, not answer.is_hint), default=None)
+    return min(
+        troubled,
+        key=lambda answer: (answer.is_past, not answer.is_problem, not answer.fails_requests, not answer.is_hint),
+        default=None,
+    )
 
 
 def _find_pod_problem(pod: Document, objects: ClusterObjects) -> Diagnosis:

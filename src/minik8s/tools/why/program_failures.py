@@ -10,7 +10,11 @@ from msgspec.structs import replace
 
 from minik8s.api.documents import is_active, is_ready
 from minik8s.tools.why.api_access import diagnose_api_access
-from minik8s.tools.why.connections import diagnose_configured_addresses, diagnose_failed_connections
+from minik8s.tools.why.connections import (
+    diagnose_configured_addresses,
+    diagnose_failed_connections,
+    diagnose_secret_addresses,
+)
 from minik8s.tools.why.container_settings import ContainerContext
 from minik8s.tools.why.diagnosis import DetailsTable, Diagnosis, unknown_diagnosis
 from minik8s.tools.why.engine_limits import diagnose_missing_users
@@ -50,7 +54,12 @@ LOG_CHECKS: Sequence[Check] = (
 )
 """The checks that start from an error in the log."""
 
-SETTING_CHECKS: Sequence[Check] = (diagnose_secret_line_breaks, diagnose_configured_addresses, diagnose_mounts)
+SETTING_CHECKS: Sequence[Check] = (
+    diagnose_secret_line_breaks,
+    diagnose_configured_addresses,
+    diagnose_secret_addresses,
+    diagnose_mounts,
+)
 """The checks for mistakes that the objects show without an error in the log."""
 
 

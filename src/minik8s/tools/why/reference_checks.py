@@ -205,7 +205,8 @@ def is_headless_for_pods(reference: NamedReference, service: Document) -> Diagno
     if not has_labels(pod, selector):
         why = f"the Service {reference.name} does not select its pods: they have {label_difference(selector, pod)}"
         return Diagnosis(why, advice="Correct the selector of the Service.")
-    if not is_headless(service):
+    is_only_pod = reference.holder["kind"] == "StatefulSet" and reference.holder["spec"].get("replicas", 1) < 2
+    if not (is_headless(service) or is_only_pod):
         why = f"the Service {reference.name} is not headless, so its name has one address, and not those of the pods"
         return unknown_diagnosis(why, "If clients address single pods, create the Service again with clusterIP: None.")
     return None

@@ -6,8 +6,9 @@ from collections.abc import Callable, Sequence
 from itertools import product
 
 import msgspec
+from msgspec.structs import replace
 
-from minik8s.api.documents import name_of, namespace_of, spec_of, status_of
+from minik8s.api.documents import annotations_of, name_of, namespace_of, spec_of, status_of
 from minik8s.api.syntax import quantity
 from minik8s.tools.why.cluster_objects import ClusterObjects, object_names
 from minik8s.tools.why.diagnosis import Diagnosis, correction_diagnosis, kubectl_command, unknown_diagnosis
@@ -19,6 +20,8 @@ from minik8s.tools.why.webhooks import diagnose_silent_webhook
 
 DEFAULT_REQUESTS = {"cpu": "100m", "memory": "128Mi", "ephemeral-storage": "1Gi"}
 _RESTRICTED = re.compile(r"allowPrivilegeEscalation|unrestricted capabilities|runAsNonRoot|seccompProfile")
+
+_EARLY_HOOK = "Helm runs this hook before it creates the other objects of the chart, so make what it needs a hook, too."
 
 
 class PodCreationRejection(msgspec.Struct, frozen=True):
@@ -116,7 +119,8 @@ def _diagnose_missing_object(refusal: PodCreationRejection, match: re.Match[str]
     """The pods name a ServiceAccount or a class that did not exist."""
     name = match[1]
     if missing := diagnose_template_references(refusal.template, name, refusal.objects):
-        return missing
+        is_early_hook = "pre-" in annotations_of(refusal.template.owner).get("helm.sh/hook", "")
+        return replace(missing, advice=f"{missing.advice} {_EARLY_HOOK}".strip()) if is_early_hook else missing
     references = find_references(refusal.template.owner, refusal.objects, refusal.template)
     if any(reference.name == name and reference.target for reference in references):
         return _already_resolved_diagnosis(f"there was no {name}")

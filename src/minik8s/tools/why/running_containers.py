@@ -3,6 +3,8 @@
 import re
 from math import inf
 
+from msgspec.structs import replace
+
 from minik8s.api.documents import Document, status_of
 from minik8s.tools.why.cluster_objects import LOG_END, ClusterObjects
 from minik8s.tools.why.connections import diagnose_failed_connections
@@ -13,7 +15,7 @@ from minik8s.tools.why.environment_variables import diagnose_outdated_values
 from minik8s.tools.why.log_errors import current_errors
 from minik8s.tools.why.mounted_paths import diagnose_unused_volumes
 from minik8s.tools.why.program_failures import diagnose_program, diagnose_running_program, explained_symptom
-from minik8s.tools.why.start_times import while_starting
+from minik8s.tools.why.start_times import START_S, while_starting, whole_seconds
 
 # tail -f /dev/null, sleep infinity, or while true without a way out
 _ENDLESS = re.compile(r"tail -[fF]|sleep inf\w*|while (true|:)(?!.*(break|exit))", re.DOTALL)
@@ -54,17 +56,19 @@ def _diagnose_started_container(pod: Document, status: Document, objects: Cluste
     if reported and container.errors.failed_paths:
         reported = reported.with_effect(EffectOnRequests.FAILURE, container.errors.failed_paths)
     outdated = diagnose_outdated_values(container, (running or {}).get("startedAt") or "")
-    if not outdated:
-        return reported
-    if reported:  # The checks have read the new values, which the program does not have.
-        return outdated.with_symptom(reported.cause)
-    return outdated.with_subject(f"container {container.name}")
+    if not reported:
+        return outdated and outdated.with_subject(f"container {container.name}")
+    if outdated:  # The checks have read the new values, which the program does not have.
+        reported = outdated.with_symptom(reported.cause)
+    keeps_failing = running is not None and container.errors.fails_requests and container.errors.repeats > 1
+    return replace(reported, fails_requests=keeps_failing)
 
 
 def diagnose_running_init_container(pod: Document, status: Document, objects: ClusterObjects) -> Diagnosis:
     """An init container that has not ended waits for something, is a server, or only needs time."""
     container = running_container(pod, status["name"], objects)
-    last_words = container.last_words()
+    is_repeating = container.repeats_last_line()
+    last_words = container.last_line_with("") if is_repeating else container.last_words()
     cause = diagnose_failed_connections(container, is_waiting=True) or diagnose_program(container)
 
     why = f"its init container {container.name} has not ended since {status['state']['running'].get('startedAt')}"
@@ -76,7 +80,9 @@ def diagnose_running_init_container(pod: Document, status: Document, objects: Cl
     if is_endless:
         why += "; its command keeps running, but without the restartPolicy Always it is no sidecar"
     advice = "The other containers start after it. If it should keep running, give it the restartPolicy Always."
-    return Diagnosis(why, advice=f"{advice} {container.log_advice()}", starting_until_s=0.0 if is_endless else inf)
+    allowed_s = 0 if is_endless else START_S if is_repeating else inf
+    started_s = whole_seconds(status["state"]["running"].get("startedAt") or "")
+    return Diagnosis(why, advice=f"{advice} {container.log_advice()}", starting_until_s=started_s + allowed_s)
 
 
 def endless_program_text(pod: Document, objects: ClusterObjects) -> str:

@@ -33,7 +33,8 @@ def diagnose_service_and_clients(service: Document, objects: ClusterObjects) -> 
     diagnosis = diagnose_service(service, objects)
     if diagnosis.is_problem or diagnosis.fix:
         return diagnosis
-    of_client = _diagnose_clients(service, objects) if objects.is_asked_about(service) else None
+    needs_clients = objects.is_asked_about(service) and not objects.are_all_examined
+    of_client = _diagnose_clients(service, objects) if needs_clients else None
     mistakes = filter(None, (of_client, _diagnose_servers(service, objects)))
     mistake = min(mistakes, key=lambda answer: (answer.is_past, not answer.is_problem), default=None)
     if mistake is None or (mistake.is_past and not diagnosis.is_healthy):
@@ -93,4 +94,5 @@ def _diagnose_servers(service: Document, objects: ClusterObjects) -> Diagnosis |
     owner = template_of(ready[0], objects).owner
     is_checked = is_governing and objects.is_asked_about(service)
     unnamed = diagnose_references_of(owner, objects, is_required=False) if is_checked else None
-    return unnamed or diagnose_ready_pods(ready, objects)
+    of_pods = diagnose_ready_pods(ready, objects)
+    return of_pods if of_pods and of_pods.fails_requests else unnamed or of_pods

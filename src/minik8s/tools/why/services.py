@@ -24,7 +24,12 @@ from minik8s.tools.why.diagnosis import (
 from minik8s.tools.why.engine_limits import if_enforced
 from minik8s.tools.why.event_log import event_messages
 from minik8s.tools.why.images import runs_own_programs
-from minik8s.tools.why.label_selectors import find_nearly_selected_pods, has_labels, label_difference, selects
+from minik8s.tools.why.label_selectors import (
+    active_pods_behind,
+    find_nearly_selected_pods,
+    has_labels,
+    label_difference,
+)
 from minik8s.tools.why.near_misses import nearest_object
 from minik8s.tools.why.network_policies import POLICIES, diagnose_admitted_clients
 from minik8s.tools.why.observations import NOT_TRIED, connection_to, is_loopback, listeners_of
@@ -54,8 +59,8 @@ def _find_service_problem(service: Document, objects: ClusterObjects) -> Diagnos
         return _problem_as_failure(_diagnose_external_name(service, objects))
     if not spec.get("selector"):
         return _problem_as_failure(_diagnose_without_selector(service, objects))
-    pods = objects.list_or_raise("pods", namespace_of(service))
-    selected = [pod for pod in pods if is_active(pod) and selects(service, pod)]
+    objects.list_or_raise("pods", namespace_of(service))
+    selected = active_pods_behind(service, objects)
     is_down = not any(is_ready(pod) for pod in selected)
     if is_down and (revision := _diagnose_other_revision(service, objects)):
         return revision.with_effect(EffectOnRequests.FAILURE)
@@ -74,8 +79,7 @@ def _diagnose_pods(service: Document, pods: Sequence[Document], objects: Cluster
     subject = display_name(service)
     ready = [pod for pod in pods if is_ready(pod) or service["spec"].get("publishNotReadyAddresses")]
     waiting = [] if len(ready) == len(pods) else [pod for pod in pods if not is_ready(pod)]
-    answers = [diagnose_pod(pod, objects) for pod in waiting[:_SHOWN_MAX]]
-    unready = min(answers, key=lambda answer: (not answer.is_problem, answer.is_past), default=None)
+    unready = _diagnose_unready_pods(waiting[:_SHOWN_MAX], objects)
     if unready and not ready:
         if unready.is_healthy or unready.is_past:
             unready = replace(unknown_diagnosis(unready.cause), origin=unready.origin)
@@ -97,10 +101,22 @@ def _diagnose_pods(service: Document, pods: Sequence[Document], objects: Cluster
         missing = unready.with_subject(f"{subject} has {len(ready)} of {len(pods)} endpoints")
         findings.append(missing.with_effect(EffectOnRequests.NONE))  # A pod that is not ready gets no requests.
     if findings:
-        return min(findings, key=lambda diagnosis: (not diagnosis.is_problem, diagnosis.is_past, diagnosis.is_hint))
+        return min(
+            findings, key=lambda finding: (not finding.is_problem, finding.is_past, finding.is_note, finding.is_hint)
+        )
     if not _ready_slices(service, objects):
         return unknown_diagnosis(f"{subject} has {len(ready)} ready pods, but no EndpointSlice with a ready endpoint")
     return _describe_working_service(service, ready, objects)
+
+
+def _diagnose_unready_pods(pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
+    """Returns the first current problem, or else the weightiest answer."""
+    answers = []
+    for pod in pods:
+        answers.append(diagnose_pod(pod, objects))
+        if answers[-1].is_current_problem:
+            break
+    return min(answers, key=lambda answer: (not answer.is_problem, answer.is_past), default=None)
 
 
 def _diagnose_crashing_pod(service: Document, ready: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
@@ -365,10 +381,10 @@ def _diagnose_other_revision(service: Document, objects: ClusterObjects) -> Diag
 def _ready_slices(service: Document, objects: ClusterObjects) -> list[Document]:
     """Returns the EndpointSlices of a Service that have a ready endpoint."""
     ready_slices = []
-    for endpoint_slice in objects.list_or_raise(_SLICES, namespace_of(service)):
+    objects.list_or_raise(_SLICES, namespace_of(service))
+    for endpoint_slice in objects.list_labelled({_SERVICE_NAME: name_of(service)}, _SLICES, namespace_of(service)):
         conditions = [endpoint.get("conditions") or {} for endpoint in endpoint_slice.get("endpoints") or ()]
-        has_ready_endpoint = any(condition.get("ready") is not False for condition in conditions)
-        if has_ready_endpoint and labels_of(endpoint_slice).get(_SERVICE_NAME) == name_of(service):
+        if any(condition.get("ready") is not False for condition in conditions):
             ready_slices.append(endpoint_slice)
     return ready_slices
 

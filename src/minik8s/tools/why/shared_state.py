@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from itertools import product
 
 from minik8s.api.documents import Document, controller_of, is_active, name_of
-from minik8s.tools.why.addresses import configured_addresses
+from minik8s.tools.why.addresses import configured_addresses, secret_addresses
 from minik8s.tools.why.cluster_objects import display_name
 from minik8s.tools.why.container_settings import ContainerContext, ContainerSetting
 from minik8s.tools.why.diagnosis import Diagnosis, hint_diagnosis
@@ -14,7 +14,9 @@ from minik8s.tools.why.pod_template import recreate_strategy_diagnosis, template
 from minik8s.tools.why.volume_claims import CLAIMS, pods_using
 
 _LOCKED = r"\block|flock|temporarily unavailable|already (running|in use)|another (\w+ )?(process|instance)|\.pid\b"
-_REFUSED_LOGIN = r"authentication fail|access denied|WRONGPASS|(invalid|wrong|incorrect) (\w+ )?password|login failed"
+_REFUSED_LOGIN = (
+    r"authentication ?(fail|error)|access denied|WRONGPASS|(invalid|wrong|incorrect) (\w+[ -])?password|login failed"
+)
 _PASSWORD = re.compile("(pass|pwd)(?!.*_file)", re.IGNORECASE)  # DB_PASSWORD, but not DB_PASSWORD_FILE
 
 
@@ -76,7 +78,8 @@ def _servers(container: ContainerContext) -> Iterator[ContainerContext]:
     """Yields the first container of one pod behind each Service of the namespace that a container names."""
     objects = container.objects
     namespace = container.namespace
-    for name in dict.fromkeys(address.host.partition(".")[0] for address in configured_addresses(container)):
+    addresses = [*configured_addresses(container), *secret_addresses(container)]
+    for name in dict.fromkeys(address.host.partition(".")[0] for address in addresses):
         service = objects.get("services", name, namespace)
         pods = (pod for pod in objects.list_objects("pods", namespace) if service and selects(service, pod))
         if pod := next(pods, None):

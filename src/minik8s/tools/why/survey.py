@@ -15,6 +15,8 @@ from minik8s.tools.why.diagnosis import Diagnosis
 from minik8s.tools.why.observations import is_server_error
 from minik8s.tools.why.survey_subjects import SurveySubject
 
+_HIDDEN_CAUSE = "`minik8s why` names the cause, which can quote private values of the copied cluster."
+
 
 class EntryLevel(Enum):
     """What an answer means for a survey, the gravest first."""
@@ -63,10 +65,25 @@ class Survey(msgspec.Struct, frozen=True, kw_only=True):
         return not (self.problems or self.unclear or self.is_partial)
 
 
+def without_causes(survey: Survey) -> Survey:
+    """Returns a survey that only names objects. Causes and commands can quote the settings of a copied cluster."""
+
+    def name_objects(entries: Iterable[SurveyEntry], state: str) -> tuple[SurveyEntry, ...]:
+        return tuple(
+            SurveyEntry(entry.affected, (Diagnosis(f"{entry.affected[0].name} {state}", advice=_HIDDEN_CAUSE),))
+            for entry in entries
+        )
+
+    problems = name_objects(survey.problems, "has a problem")
+    unclear = name_objects(survey.unclear, "is not known to work")
+    return msgspec.structs.replace(survey, problems=problems, unclear=unclear, notes=())
+
+
 def has_failed_request(diagnosis: Diagnosis) -> bool:
-    """Whether the request of an answer has got a server's error, or no response. Its cause may be unknown."""
+    """Whether a request has got a server's error, or no response, by a log or by a try. The cause may be unknown."""
     request = diagnosis.request
-    return request is not None and (bool(request.error) or is_server_error(request.status))
+    has_failed_try = request is not None and (bool(request.error) or is_server_error(request.status))
+    return has_failed_try or diagnosis.fails_requests
 
 
 def group_by_cause(answers: Iterable[SurveyAnswer], *, now_s: float) -> dict[EntryLevel, tuple[SurveyEntry, ...]]:
@@ -96,7 +113,7 @@ def _level_of(answer: SurveyAnswer, now_s: float) -> EntryLevel:
         return EntryLevel.UNCLEAR
     if has_failed_request(diagnosis):
         return EntryLevel.PROBLEM
-    if diagnosis.is_past or subject.is_as_requested:
+    if diagnosis.is_past or diagnosis.is_note or subject.is_as_requested:
         return EntryLevel.NOTE
     return EntryLevel.PROBLEM if diagnosis.is_problem else EntryLevel.UNCLEAR
 

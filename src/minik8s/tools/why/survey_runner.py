@@ -1,35 +1,33 @@
 """Reads the objects of a namespace or a cluster, asks about each of them, and returns the `survey`.
 
-Every object whose status shows trouble gets the same checks as with `minik8s why KIND/NAME`. Of the others, only a
-limited number do, because those checks read logs and open connections.
+Every object gets the same checks as with `minik8s why KIND/NAME`, unless the caller is in a hurry.
 """
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from functools import partial
 
 import msgspec
 
-from minik8s.api.core_v1 import NAMESPACES
+from minik8s.api.core_v1 import NAMESPACES, SECRETS
 from minik8s.api.documents import namespace_of
 from minik8s.kit.time.clock import MachineClock
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.tools.why.cluster_objects import LOGS, RESOURCES, ClusterObjects
+from minik8s.tools.why.cluster_objects import LOGS, RESOURCES
 from minik8s.tools.why.diagnosis_runner import (
     IndexedObjects,
     build_redactor,
     examine_and_request,
-    read_and_diagnose,
     redact_answer,
 )
+from minik8s.tools.why.helm_releases import RECORD_SELECTOR, diagnose_releases
 from minik8s.tools.why.observations import CONNECTIONS, LISTENERS
 from minik8s.tools.why.observer import NetworkObserver
 from minik8s.tools.why.survey import EntryLevel, Survey, SurveyAnswer, group_by_cause
 from minik8s.tools.why.survey_subjects import CLUSTER_WIDE, NAMESPACED, SLICES, SurveySubject, find_subjects
 
-_SETTLED_MAX = 60
-_POD_VISITS_MAX = 4000  # The checks of one object can look at each pod, so fewer get them in a large cluster.
+_METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
+_EVENTS_GROUP = "events.k8s.io"  # It serves the same objects as `events`.
 
 
 class PodsNotListed(CommandError):
@@ -37,37 +35,40 @@ class PodsNotListed(CommandError):
 
 
 def survey_cluster(
-    kubectl: CommandContext, namespace: str, *, may_connect: bool | None = None, now_s: float | None = None
+    kubectl: CommandContext,
+    namespace: str,
+    *,
+    may_connect: bool | None = None,
+    now_s: float | None = None,
+    settled_max: int | None = None,
 ) -> Survey:
     """Returns what is broken in a namespace, or in the cluster if it is empty. Raises CommandError.
 
-    For `may_connect`, see NetworkObserver.
+    For `may_connect`, see NetworkObserver. Of the objects whose status shows no trouble, only `settled_max` get the
+    checks that read logs and open connections.
     """
     now_s = MachineClock().now_s() if now_s is None else now_s
     _require_namespace(kubectl, namespace)
-    known = IndexedObjects()
+    observer = NetworkObserver(kubectl, may_connect)
+    known = IndexedObjects(kubectl, observer)
     resources = [*(() if namespace else CLUSTER_WIDE), *NAMESPACED, *_custom_resources(kubectl, namespace)]
     unreadable = [
-        resource
-        for resource in (*resources, SLICES, "events")
-        if not read_and_diagnose(kubectl, partial(_is_readable, resource, namespace), known)
+        resource for resource in (*resources, SLICES, "events") if not known.objects.is_readable(resource, namespace)
     ]
     if "pods" in unreadable:
         raise PodsNotListed(f"cannot list the pods of {f'namespace {namespace}' if namespace else 'all namespaces'}")
+    known.objects.list_objects("configmaps", namespace)  # Otherwise, each one that a pod uses is a request.
     readable = [resource for resource in resources if resource not in unreadable]
-    subjects = read_and_diagnose(
-        kubectl, lambda objects: list(find_subjects(readable, namespace, objects, now_s=now_s)), known
-    )
+    subjects = list(find_subjects(readable, namespace, known.objects, now_s=now_s))
 
     settled = [subject for subject in subjects if subject.is_settled and subject.has_further_checks]
-    pod_count = len(known.objects.list_objects("pods", namespace))
-    skipped = {subject.key for subject in settled[min(_SETTLED_MAX, _POD_VISITS_MAX // max(1, pod_count)) :]}
-    observer = NetworkObserver(kubectl, may_connect)
+    skipped = set() if settled_max is None else {subject.key for subject in settled[settled_max:]}
     answers = [
         SurveyAnswer(subject, examine_and_request(kubectl, subject.resource, subject.document, known, observer))
         for subject in subjects
         if not subject.is_settled or (subject.has_further_checks and subject.key not in skipped)
     ]
+    answers += _ask_about_releases(kubectl, namespace)
     entries = group_by_cause(_redacted_complaints(kubectl, answers, known), now_s=now_s)
 
     not_checked = [f"{', '.join(unreadable)}, which cannot be listed"] if unreadable else []
@@ -94,18 +95,26 @@ def _require_namespace(kubectl: CommandContext, namespace: str) -> None:
             raise
 
 
-def _is_readable(resource: str, namespace: str, objects: ClusterObjects) -> bool:
-    return objects.is_readable(resource, namespace)
-
-
 def _custom_resources(kubectl: CommandContext, namespace: str) -> list[str]:
     """Returns the resources of groups that are not built in. Those that cannot be watched are only computed."""
-    built_in_groups = {resource.partition(".")[2] for resource in RESOURCES.values()}
+    built_in_groups = {_EVENTS_GROUP, *(resource.partition(".")[2] for resource in RESOURCES.values())}
     return [
         resource.full_name
         for resource in kubectl.discovery.preferred_resources()
         if resource.group not in built_in_groups and "watch" in resource.verbs
         if resource.is_namespaced or not namespace
+    ]
+
+
+def _ask_about_releases(kubectl: CommandContext, namespace: str) -> list[SurveyAnswer]:
+    """Helm's records are large, so only their metadata is read. A user who may not list them gets no answer."""
+    try:
+        records = kubectl.rest.get(SECRETS.path(namespace=namespace), accept=_METADATA, labelSelector=RECORD_SELECTOR)
+    except ServerStatusError:
+        return []
+    return [
+        SurveyAnswer(SurveySubject("secrets", record | {"kind": "Secret"}, is_settled=False), diagnosis)
+        for record, diagnosis in diagnose_releases(records.get("items") or ())
     ]
 
 

@@ -441,10 +441,10 @@ def _node_table(results: Sequence[NodeFitResult]) -> DetailsTable:
 def _build_simulation(pod: Document, objects: ClusterObjects) -> SchedulerSimulation:
     nodes = {name_of(node): node for node in objects.list_objects("nodes")}
     snapshot = build_snapshot(
-        [to_model(node, Node) for node in nodes.values()],
-        [to_model(pod, Pod) for pod in objects.list_objects("pods")],
-        [to_model(namespace, Namespace) for namespace in objects.list_objects("namespaces")],
-        [to_model(service, Service) for service in objects.list_objects("services")],
+        objects.list_models("nodes", Node),
+        objects.list_models("pods", Pod),
+        objects.list_models("namespaces", Namespace),
+        objects.list_models("services", Service),
     )
     storage: Any = [_models_by_key(objects, resource, model) for resource, model in _STORAGE.items()]
     attached = AttachedVolumes(

@@ -179,7 +179,7 @@ def observe_own_request(attempt: UrlAttempt | None, target: Document) -> Observe
 def _outcome_of_guess(request: TriedRequest, response: UrlResponse) -> RequestOutcome:
     """The path is a guess, so only a server's error, or no answer at all, is a failure."""
     if request.is_connection_only:
-        return RequestOutcome.UNCLEAR if response.is_connected else RequestOutcome.FAILED
+        return RequestOutcome.CONNECTED if response.is_connected else RequestOutcome.FAILED
     if not response.status or is_server_error(response.status):
         return RequestOutcome.FAILED
     if response.status in UNSUPPORTED_METHOD_STATUSES:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from minik8s.tools.why.diagnosis import Diagnosis, EffectOnRequests, TriedRequest, unknown_diagnosis
 
-_ASK_FOR_URL = "That is neither success nor failure. If it serves HTTP, ask for a URL that should work: minik8s why URL"
+_ASK_FOR_URL = "That is neither success nor failure. Ask for a URL that should work: minik8s why URL"
 
 
 class RequestOutcome(Enum):
@@ -19,7 +19,8 @@ class RequestOutcome(Enum):
 
     WORKED = "worked"
     REACHED = "reached"  # The server has refused the method, so the route works, and nothing is known of the page.
-    UNCLEAR = "unclear"  # Only a connection was opened, or a guessed path has got a redirect or a client's error.
+    CONNECTED = "connected"  # A port that is not known to speak HTTP has accepted a connection, and got no request.
+    UNCLEAR = "unclear"  # A guessed path has got a redirect or a client's error.
     FAILED = "failed"
 
 
@@ -63,7 +64,7 @@ def _explain_failure(findings: Sequence[Diagnosis], observed: ObservedRequest) -
 
 def _may_explain(finding: Diagnosis, observed: ObservedRequest) -> bool:
     affects = finding.affects
-    if finding.is_healthy or finding.is_past or affects.effect is EffectOnRequests.NONE:
+    if finding.is_healthy or finding.is_past or finding.is_note or affects.effect is EffectOnRequests.NONE:
         return False
     return not (affects.backend and observed.backend) or affects.backend == observed.backend
 
@@ -73,7 +74,7 @@ def _weigh_against(findings: Sequence[Diagnosis], observed: ObservedRequest) -> 
     first = findings[0]
     if first.is_healthy and observed.outcome is RequestOutcome.WORKED and observed.is_asked_for:
         return replace(first, checked=("this request", *first.checked))
-    if first.is_healthy and observed.outcome is RequestOutcome.UNCLEAR:
+    if (first.is_healthy or first.is_note) and observed.outcome is RequestOutcome.UNCLEAR:
         return _with_result(unknown_diagnosis(first.cause, _ASK_FOR_URL).with_details(*first.details), observed, "but")
     if not _is_refuted(first, observed):
         return first

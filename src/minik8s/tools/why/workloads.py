@@ -68,7 +68,12 @@ def diagnose_workload(workload: Document, objects: ClusterObjects) -> Diagnosis:
     pods = _pods_of(workload, objects)
     if not diagnosis.is_current_problem and objects.is_asked_about(workload):
         mistake = _diagnose_working_workload(workload, pods, objects)
-        if mistake and (mistake.is_current_problem or not diagnosis.is_past):
+        hides_doubt = mistake and mistake.is_note and diagnosis.is_unknown
+        if (
+            mistake
+            and not hides_doubt
+            and (mistake.is_current_problem or mistake.fails_requests or not diagnosis.is_past)
+        ):
             diagnosis = mistake
     diagnosis = diagnosis.with_origin(key_of(template_of(workload, objects).owner))
     rows = tuple((name_of(pod), status_of(pod).get("phase") or "-", _ready_column_text(pod)) for pod in pods)
@@ -88,8 +93,9 @@ def _diagnose_working_workload(workload: Document, pods: list[Document], objects
     if mistake and mistake.is_problem:
         return mistake
     if workload["kind"] == "DaemonSet":
-        return _diagnose_tainted_nodes(workload, {pod["spec"].get("nodeName") for pod in pods}, objects) or mistake
-    return mistake or _diagnose_autoscaled(workload, objects) or broken
+        tainted = _diagnose_tainted_nodes(workload, {pod["spec"].get("nodeName") for pod in pods}, objects)
+        return mistake if mistake and not mistake.is_past else tainted or mistake
+    return mistake or broken or _diagnose_autoscaled(workload, objects)
 
 
 def _diagnose_shared_claim(workload: Document, objects: ClusterObjects) -> Diagnosis | None:
@@ -123,7 +129,7 @@ def _diagnose_autoscaled(workload: Document, objects: ClusterObjects) -> Diagnos
                 "Remove replicas from the manifest, because each apply sets them for a moment. "
                 "Then run `kubectl apply set-last-applied -f FILE`, or the next apply sets them to 1."
             )
-            return hint_diagnosis(why, advice=advice)
+            return hint_diagnosis(why, advice=advice).as_note()
     return None
 
 
@@ -228,7 +234,7 @@ def _diagnose_tainted_nodes(daemonset: Document, served: set[str], objects: Clus
     for node in _matching_nodes(daemonset, objects.list_objects("nodes")):
         if name_of(node) not in served and (tainted := _diagnose_taints(daemonset, node)):
             subject = f"{display_name(daemonset)} has no pod on some nodes"
-            return msgspec.structs.replace(tainted.with_subject(subject), is_unknown=True)
+            return msgspec.structs.replace(tainted.with_subject(subject), is_unknown=True, is_note=True)
     return None
 
 
