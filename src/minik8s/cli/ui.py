@@ -29,9 +29,7 @@ _TOKEN_BYTES = 24
 @click.option(
     "--port",
     type=click.IntRange(0, 65535),
-    default=0,
-    show_default=True,
-    help="Port on 127.0.0.1 at which the page is served. 0: any free port. The command prints the URL.",
+    help="Port on 127.0.0.1 at which the page is served. 0: any free port.  [default: the cluster's usual one]",
 )
 @click.option(
     "--kubeconfig",
@@ -47,7 +45,7 @@ _TOKEN_BYTES = 24
     help="Context of the kubeconfig whose user reads the cluster. It must lead to this cluster. The page shows only "
     "what its user may read.  [default: `minik8s-NAME`, with the name of the cluster, also with --kubeconfig]",
 )
-def command(name: str | None, data_dir: Path | None, port: int, kubeconfig: str, context: str) -> None:
+def command(name: str | None, data_dir: Path | None, port: int | None, kubeconfig: str, context: str) -> None:
     """Show a cluster in the browser: live, and at any earlier moment.
 
     Prints the URL of the page, and serves it until Ctrl-C. The URL contains a secret: whoever has it can read the
@@ -71,7 +69,7 @@ def command(name: str | None, data_dir: Path | None, port: int, kubeconfig: str,
 
 
 async def _serve_page(
-    watched: WatchedCluster, access: UserApiCredentials, namespace: str, port: int, flags: list[str]
+    watched: WatchedCluster, access: UserApiCredentials, namespace: str, port: int | None, flags: list[str]
 ) -> None:
     """Serve the page until SIGINT, SIGTERM or SIGHUP. Then all faults that the page has started are ended."""
     task = asyncio.current_task()

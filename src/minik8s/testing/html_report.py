@@ -33,11 +33,18 @@ def write_report(
     timeline = collect_timeline(
         cluster, directory, title=title, summary=summary, since_ms=since_s * 1000, shows_copied=shows_copied
     )
-    if shows_copied or not cluster.is_copy:  # The answers of `minik8s why` can quote the private values of a copy.
-        checks = check_objects(admin_flags(cluster, directory), directory)
+    write_page(file, with_object_checks(timeline, cluster, directory, shows_copied=shows_copied))
+
+
+def with_object_checks(
+    timeline: Timeline, cluster: Cluster, directory: Path, *, shows_copied: bool = False
+) -> Timeline:
+    """Return the timeline of a running cluster with what `minik8s why` finds in it now."""
+    hides_causes = cluster.is_copy and not shows_copied
+    checks = check_objects(admin_flags(cluster, directory), directory, hides_causes=hides_causes)
+    if checks.problems or checks.unclear:  # They can quote the value of a Secret that no longer exists.
         checks = redact_timeline(checks, build_cluster_secret_redactor(cluster, directory))
-        timeline = msgspec.structs.replace(timeline, checks=checks)
-    write_page(file, timeline)
+    return msgspec.structs.replace(timeline, checks=checks)
 
 
 def write_page(file: Path, timeline: Timeline) -> None:

@@ -5,15 +5,14 @@ from pathlib import Path
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.tools.ui.object_checks import admin_flags, take_survey
+from minik8s.tools.why.survey import without_causes
 from minik8s.tools.why.survey_output import format_survey_text
 
 
 def describe_problems(cluster: Cluster, directory: Path, namespace: str) -> str:
     """Return the answer; "" if it has found nothing, which explains no failure."""
-    if cluster.is_copy:  # The answer could quote the variables and settings of a real cluster.
-        return ""
     try:
         survey = take_survey(admin_flags(cluster, directory), directory, namespace)
     except CommandError as error:
         return f"the objects cannot be checked: {error.message()}"
-    return "" if survey.is_healthy else format_survey_text(survey)
+    return "" if survey.is_healthy else format_survey_text(without_causes(survey) if cluster.is_copy else survey)

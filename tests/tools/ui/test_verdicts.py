@@ -6,11 +6,14 @@ import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
+from urllib.parse import urlsplit
 
+import msgspec
 import pytest
 
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.html_report import write_report
+from minik8s.testing.namespace_problems import describe_problems
 from tests.helpers.waiting import wait_until
 from tests.tools.ui.browser import Browser
 from tests.tools.ui.serving import place_of, served
@@ -67,6 +70,11 @@ def test_service_without_pods_is_a_problem_and_workloads_are_on_the_first_screen
     assert page.run("return document.querySelector('.workloads').getBoundingClientRect().bottom") < 800
 
 
+def test_wrong_target_port_is_a_problem(page: Browser, shop: Shop) -> None:
+    shop.run("alice", "expose", "deployment/web", "--port=80", "--target-port=htpp")
+    page.wait_for("its pods have no port htpp", ".verdict.bad, .problems")
+
+
 def test_running_job_is_no_problem(page: Browser, shop: Shop) -> None:
     shop.run("alice", "create", "job", "load", "--image=load:1", "--", "sleep", "600")
     page.wait_for("jobs (1)", ".checked")
@@ -80,13 +88,14 @@ def test_refusal_by_a_quota_is_named(page: Browser, shop: Shop) -> None:
     page.wait_for("small", ".problems")
 
 
-def test_deleted_configmap_is_blamed_and_not_the_new_image(page: Browser, shop: Shop) -> None:
+@pytest.mark.parametrize("change", ["set image deployment/web web=web:2", "scale deployment/web --replicas=2"])
+def test_deleted_configmap_is_blamed_and_not_the_later_change(page: Browser, shop: Shop, change: str) -> None:
     shop.run("alice", "create", "configmap", "settings")
     template = {"spec": {"containers": [{"name": "web"} | READS_SETTINGS]}}
     shop.run("alice", "patch", "deployment/web", "-p", json.dumps({"spec": {"template": template}}))
     shop.run("alice", "rollout", "status", "deployment/web")
     shop.run("bob", "delete", "configmap", "settings")
-    shop.run("alice", "set", "image", "deployment/web", "web=web:2")
+    shop.run("alice", *change.split())
     page.wait_for(f"because bob (minik8s-kubectl) deleted ConfigMap {shop.namespace}/settings", ".problems")
     assert "alice" not in page.text(".problems")
 
@@ -99,6 +108,22 @@ def test_change_that_is_undone_and_made_again_is_attributed_to_the_second_author
     shop.run("bob", "patch", "deployment/web", "-p", UNSCHEDULABLE.replace('{"template"', '{"replicas": 2, "template"'))
     page.wait_for("the pod exists because bob", ".problems")
     assert "nodeSelector" in page.text(".problems .causes") and "replicas: 1 → 2" in page.text(".problems .causes")
+
+
+def test_change_of_several_fields_shows_the_missing_volume(page: Browser, shop: Shop) -> None:
+    template = {"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "absent"}}]}}
+    shop.run("bob", "patch", "deployment/web", "-p", json.dumps({"spec": {"replicas": 2, "template": template}}))
+    page.wait_for("absent", ".problems")
+    page.wait_for("volumes", ".problems .causes")
+
+
+def test_object_of_a_deleted_namespace_names_who_has_asked(page: Browser, shop: Shop, own_url: str) -> None:
+    shop.run("alice", "create", "namespace", "brief")
+    uid = shop.run("alice", "create", "configmap", "settings", "-n", "brief", "-o", "jsonpath={.metadata.uid}")
+    shop.run("bob", "delete", "namespace", "brief")
+    page.open("about:blank")
+    page.open(f"{own_url}#object={uid}")
+    page.wait_for("after a request of bob", "#object .note")
 
 
 def test_deleted_pod_names_who_has_asked(page: Browser, shop: Shop, own_url: str) -> None:
@@ -133,6 +158,24 @@ def test_page_claims_nothing_after_its_server_has_quit(browser: Browser, own_clu
     browser.errors()  # Its requests have failed.
 
 
+def test_bookmark_leads_to_its_object_in_a_later_run(browser: Browser, shop: Shop) -> None:
+    uid = shop.run("alice", "get", "deployment/web", "-o", "jsonpath={.metadata.uid}")
+    with served(shop.cluster, "--port=0") as first:
+        browser.open(bookmark := f"{first}#object={uid}")
+        browser.wait_for("web", "#object")
+        browser.open("about:blank")
+    with served(shop.cluster, f"--port={urlsplit(first).port}") as second:
+        browser.open(bookmark)
+        browser.wait_for("from an earlier run", "body")
+        browser.open(second)
+        browser.wait_for("The cluster", "#state")
+        browser.open(bookmark)
+        browser.wait_for("web", "#object")
+        assert browser.run("return location.href").startswith(f"{second}#") and first != second
+        browser.open("about:blank")
+    assert all("403" in error for error in browser.errors())
+
+
 def test_report_has_the_cause_and_does_not_count_its_own_requests(browser: Browser, shop: Shop, tmp_path: Path) -> None:
     overrides = {"spec": {"containers": [{"name": "waiting", "image": "web:1"} | READS_SETTINGS]}}
     shop.run("alice", "run", "waiting", "--image=web:1", f"--overrides={json.dumps(overrides)}")
@@ -146,17 +189,34 @@ def test_report_has_the_cause_and_does_not_count_its_own_requests(browser: Brows
     browser.wait("return !document.querySelector('#list .row')")
 
 
-def test_page_has_all_history_that_is_kept_and_ends_with_its_cluster(browser: Browser) -> None:
+def test_report_of_a_copy_names_the_broken_object_without_its_settings(
+    browser: Browser, shop: Shop, tmp_path: Path
+) -> None:
+    shop.run("alice", "create", "service", "externalname", "db", "--external-name=10.11.12.13")
+    record, directory = shop.cluster.record, shop.cluster.directory
+    assert "10.11.12.13" in describe_problems(record, directory, shop.namespace)
+    copy = msgspec.structs.replace(record, is_copy=True)
+    assert "10.11.12.13" not in describe_problems(copy, directory, shop.namespace)
+    write_report(tmp_path / "page.html", copy, directory, title="test", summary="failed")
+    browser.open((tmp_path / "page.html").as_uri())
+    browser.wait_for(f"Service {shop.namespace}/db has a problem", ".problems")
+    assert "10.11.12.13" not in browser.text(".problems")
+
+
+def test_page_keeps_its_port_has_all_history_that_is_kept_and_ends_with_its_cluster(browser: Browser) -> None:
     with ExitStack() as stack:
         cluster = stack.enter_context(Cluster(stores=1, apiservers=1, nodes=1, engine="fake"))
         cluster.kubectl("create", "secret", "generic", "early")
         cluster.kubectl("delete", "secret", "early")
         cluster.later("10m")
+        with served(cluster) as earlier_url:
+            earlier_port = urlsplit(earlier_url).port
         command = [Path(sys.executable).with_name("minik8s"), "ui", *place_of(cluster)]
         ui = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         try:
             assert ui.stdout
-            browser.open(ui.stdout.readline().split()[-1])
+            browser.open(url := ui.stdout.readline().split()[-1])
+            assert urlsplit(url).port == earlier_port
             browser.wait_for_moment("deleted Secret early")
             browser.open("about:blank")
             stack.close()

@@ -6,6 +6,7 @@ It opens no connection to an application, which would then log requests that nob
 import os
 from collections.abc import Sequence
 from contextlib import closing, suppress
+from functools import partial
 from pathlib import Path
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -16,11 +17,12 @@ from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.tools.timeline.document import CheckedCause, ObjectChecks
 from minik8s.tools.why.observer import USER_AGENT
-from minik8s.tools.why.survey import Survey, SurveyEntry
+from minik8s.tools.why.survey import Survey, SurveyEntry, without_causes
 from minik8s.tools.why.survey_output import describe_checks, remedy_lines, verdict_of
 from minik8s.tools.why.survey_runner import PodsNotListed, survey_cluster
 
 _TIMEOUT = "--request-timeout=5s"
+_SETTLED_MAX = 100  # A page repeats the checks every few seconds.
 
 
 def admin_flags(cluster: Cluster, directory: Path) -> list[str]:
@@ -42,25 +44,28 @@ def take_survey(flags: Sequence[str], directory: Path, namespace: str = "") -> S
     """
     kubectl = CommandContext(parse(GLOBAL_FLAGS, [*flags, _TIMEOUT])[1])
     now_s = clock_skip.cluster_time_s(directory)
+    survey = partial(survey_cluster, kubectl, may_connect=False, now_s=now_s, settled_max=_SETTLED_MAX)
     with closing(kubectl.rest) as rest:
         rest.headers["User-Agent"] = USER_AGENT
         try:
             if not namespace:
                 with suppress(PodsNotListed):
-                    return survey_cluster(kubectl, "", may_connect=False, now_s=now_s)
-            return survey_cluster(kubectl, namespace or kubectl.namespace, may_connect=False, now_s=now_s)
+                    return survey("")
+            return survey(namespace or kubectl.namespace)
         except (LookupError, TypeError, AttributeError, ValueError) as error:
             # A check that cannot read one odd object must not cost the user the page or the report.
             raise CommandError(f"a check has failed with {type(error).__name__}; run `minik8s why -A`") from error
 
 
-def check_objects(flags: Sequence[str], directory: Path) -> ObjectChecks:
+def check_objects(flags: Sequence[str], directory: Path, *, hides_causes: bool = False) -> ObjectChecks:
     """Return the result of `take_survey` as a part of a timeline, also if the cluster does not respond."""
     at_ms = clock_skip.cluster_time_s(directory) * 1000
     try:
         survey = take_survey(flags, directory)
     except CommandError as error:
         return ObjectChecks(at_ms=at_ms, title="The objects could not be checked", text=error.message())
+    if hides_causes:
+        survey = without_causes(survey)
     return ObjectChecks(
         at_ms=at_ms,
         title=verdict_of(survey),

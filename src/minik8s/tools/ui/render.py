@@ -20,6 +20,13 @@ _IMPORT = re.compile(r'^import \{([^}]*)\} from "\./(\w+)\.js";\n', re.MULTILINE
 _EXPORT = re.compile(r"^export (?:function|class|const) (\w+)", re.MULTILINE)  # export function draw
 _PLACEHOLDER = re.compile(r"\{\{(\w+)\}\}")  # {{title}}
 _COMPRESSED_FROM_BYTES = 1_000_000  # A timeline of this size or more is embedded as gzip in base64.
+_BOOKMARK_PAGE = """<!doctype html>
+<html lang="en"><meta charset="utf-8"><meta name="color-scheme" content="light dark">
+<meta http-equiv="Content-Security-Policy" content="{policy}"><link rel="icon" href="data:,"><title>minik8s ui</title>
+<p>The token of this URL is missing, or is from an earlier run. In another tab, open the URL that
+<code>minik8s ui</code> has printed. This page then continues.</p>
+<script>{script}</script>
+"""
 
 
 class _NoScriptSummary(msgspec.Struct):
@@ -55,6 +62,13 @@ def render_page(timeline: bytes, *, is_live: bool = False) -> str:
     }
     # One pass, so that text of the cluster that looks like a placeholder stays text.
     return _PLACEHOLDER.sub(lambda match: placeholders[match[1]], _read_asset("page.html"))
+
+
+def render_bookmark_page() -> str:
+    """Return the page for a URL whose token is not the present one. It contains nothing of the cluster."""
+    script = _read_asset("bookmark.js")
+    policy = f"default-src 'none'; img-src data:; script-src {_csp_hash(script)}"
+    return _BOOKMARK_PAGE.format(policy=policy, script=script)
 
 
 def _escape_json_for_html(json: str) -> str:

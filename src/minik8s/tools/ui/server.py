@@ -8,6 +8,7 @@ import asyncio
 import hmac
 import json
 import re
+import zlib
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -22,12 +23,14 @@ from minik8s.tools.timeline.document import ObjectChecks
 from minik8s.tools.ui.api_object_watcher import Unreachable
 from minik8s.tools.ui.fault_control import UiFaultInjector
 from minik8s.tools.ui.recorder import TimelineRecorder, WatchedCluster
-from minik8s.tools.ui.render import render_page
+from minik8s.tools.ui.render import render_bookmark_page, render_page
 from minik8s.tools.ui.user_api import RequestRefused, UserApiClient, UserApiCredentials
 
 _FAULT_THREADS_MAX = 16  # Further faults wait for a thread.
 _LOG_LINES = "1000"
 _OBJECT_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]*[a-z0-9])?")  # such as web-1
+_WRONG_TOKEN = "the token is missing or wrong: open the URL that minik8s ui has printed"  # noqa: S105
+_USUAL_PORTS = range(61_000, 65_536)  # Linux gives none of these to outgoing connections.
 _SECURITY_HEADERS = {
     "Cache-Control": "no-store",
     "Content-Security-Policy": "frame-ancestors 'none'",
@@ -49,7 +52,7 @@ def refusal_reason(headers: dict[str, str], token: str, *, host: str, expected_t
     if origin is not None and origin not in {f"http://{allowed_host}" for allowed_host in hosts}:
         return "the request comes from another origin"
     if not hmac.compare_digest(token.encode(), expected_token.encode()):
-        return "the token is missing or wrong: open the URL that minik8s ui has printed, with the #… of this one"
+        return _WRONG_TOKEN
     return ""
 
 
@@ -67,7 +70,7 @@ class PageServer:
         self._host = ""
         self._threads = ThreadPoolExecutor(_FAULT_THREADS_MAX, "minik8s-fault-control")
 
-    async def start(self, port: int) -> web.AppRunner:
+    async def start(self, port: int, *, may_take_another: bool = False) -> web.AppRunner:
         """Listen on loopback. Port 0 chooses a free one. Raises OSError."""
         app = web.Application(middlewares=[self._authorize_request])
         app.add_routes(
@@ -81,9 +84,13 @@ class PageServer:
         )
         runner = web.AppRunner(app, access_log=None, handler_cancellation=True, shutdown_timeout=0.5)
         await runner.setup()
-        await web.TCPSite(runner, "127.0.0.1", port).start()
-        bound_port = runner.addresses[0][1]
-        self._host = f"127.0.0.1:{bound_port}"
+        try:
+            await web.TCPSite(runner, "127.0.0.1", port).start()
+        except OSError:
+            if not may_take_another:
+                raise
+            await web.TCPSite(runner, "127.0.0.1", 0).start()
+        self._host = f"127.0.0.1:{runner.addresses[0][1]}"
         return runner
 
     @property
@@ -94,7 +101,11 @@ class PageServer:
     @web.middleware
     async def _authorize_request(self, request: web.Request, handler: _Handler) -> web.StreamResponse:
         token = request.query.get("token", "")
-        if reason := refusal_reason(dict(request.headers), token, host=self._host, expected_token=self._token):
+        reason = refusal_reason(dict(request.headers), token, host=self._host, expected_token=self._token)
+        if reason == _WRONG_TOKEN and request.path == "/":
+            page = render_bookmark_page()
+            return web.Response(status=403, text=page, content_type="text/html", headers=_SECURITY_HEADERS)
+        if reason:
             return web.Response(status=403, text=reason, headers=_SECURITY_HEADERS)
         response = await handler(request)
         if not response.prepared:
@@ -175,16 +186,20 @@ async def serve(
     access: UserApiCredentials,
     namespace: str,
     token: str,
-    port: int,
+    port: int | None,
     report: Callable[[str], None],
     check: Callable[[], ObjectChecks],
 ) -> None:
-    """Serve the page of a cluster until cancelled. `report` gets a line with its URL. Raises OSError, ClusterError."""
+    """Serve the page of a cluster until cancelled. `report` gets a line with its URL. Raises OSError, ClusterError.
+
+    Without a `port`, a cluster gets the same one each time that it is free, so that bookmarks stay valid.
+    """
     api = UserApiClient(access)
     recorder = TimelineRecorder(api, local.cluster.name, namespace, local, check)
     faults = UiFaultInjector(*local)
     server = PageServer(recorder, api, faults, token)
-    runner = await server.start(port)
+    usual_port = _USUAL_PORTS[zlib.crc32(bytes(local.directory.resolve())) % len(_USUAL_PORTS)]
+    runner = await server.start(usual_port if port is None else port, may_take_another=port is None)
     try:
         report(f"cluster {local.cluster.name}: {server.url}")
         await recorder.run()

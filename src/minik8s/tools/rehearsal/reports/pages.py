@@ -10,6 +10,7 @@ import msgspec
 
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.testing.cluster_handle import ClusterHandle
+from minik8s.testing.html_report import with_object_checks
 from minik8s.tools.harness.pages import numbered_page, write_finding_page
 from minik8s.tools.rehearsal.reports.text import RepeatCommand, format_finding, format_report, summary_lines
 from minik8s.tools.rehearsal.verdict.findings import RehearsalResult
@@ -32,7 +33,7 @@ _OVERVIEW = """<!doctype html>
 def record_timeline(fork: ClusterHandle) -> bytes:
     """Return what has happened in a fork; nothing if that cannot be read, as no finding depends on its page."""
     try:
-        return encode(collect_timeline(fork.record, fork.directory))
+        return encode(with_object_checks(collect_timeline(fork.record, fork.directory), fork.record, fork.directory))
     except (ClusterError, OSError):
         return b""
 
@@ -78,4 +79,5 @@ def _focus_on(problem: Problem, timeline: Timeline) -> Timeline:
         marks=[mark for mark in timeline.marks if mark.at_ms < end_ms and mark.type != "election"],
         members=[],  # The store of a fork says nothing about the source.
         focus=focus,
+        checks=timeline.checks if end_ms == timeline.end_ms else None,  # They are about the fork's last moment.
     )

@@ -12,6 +12,7 @@ from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.faults import fault_log
 from minik8s.testing.fault_injection import FaultInjection
+from minik8s.testing.html_report import with_object_checks
 from minik8s.tools.harness.pages import numbered_page, write_finding_page
 from minik8s.tools.sweep.disturbances.disturbance import Disturbance
 from minik8s.tools.sweep.observation.differences import main_difference
@@ -34,6 +35,7 @@ def record_timeline(
     """Keep in the outcome of a run what has happened in its cluster."""
     try:
         timeline = collect_timeline(cluster.record, cluster.directory, since_ms=(time.time() - lasted_s) * 1000)
+        timeline = with_object_checks(timeline, cluster.record, cluster.directory)
         faults = fault_log.read_faults(cluster.directory)
     except (ClusterError, OSError):
         return  # The finding does not depend on its page.

@@ -16,8 +16,20 @@ const MESSAGE_MS = 8000;
  * @param {string} name @param {Record<string, string>} [query]
  */
 function address(name, query = {}) {
-  const token = new URLSearchParams(location.search).get("token") ?? "";
-  return `${name}?${new URLSearchParams({token, ...query})}`;
+  return `${name}?${new URLSearchParams({token: tokenOfPage(), ...query})}`;
+}
+
+function tokenOfPage() {
+  return new URLSearchParams(location.search).get("token") ?? "";
+}
+
+/** Lets the bookmarks of earlier runs work (`bookmark.js`). Unlike a cookie, it reaches no server at another port. */
+function rememberToken() {
+  try {
+    localStorage.setItem("token", tokenOfPage());
+  } catch {
+    // The browser forbids storage, so only this URL works.
+  }
 }
 
 /** Keeps a page up to date. */
@@ -28,6 +40,7 @@ export class Live {
     this.status = /** @type {HTMLElement} */ (document.getElementById("connection"));
     this.message = /** @type {HTMLElement} */ (document.getElementById("message"));
     this.messageTimer = 0;
+    rememberToken();
     this.#start();
     setInterval(() => this.readLogs(), LOGS_EVERY_MS);
   }
