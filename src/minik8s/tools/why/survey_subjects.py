@@ -43,7 +43,7 @@ CLUSTER_WIDE = (
     *(f"{kind}webhookconfigurations.admissionregistration.k8s.io" for kind in ("mutating", "validating")),
 )
 _LIMITING = ("resourcequotas", BUDGETS, POLICIES, "persistentvolumes")
-_CLUSTER_DNS = ("services", "kube-system", "kube-dns")
+_OWN_SERVICES = (("services", "default", "kubernetes"), ("services", "kube-system", "kube-dns"))
 _MIRROR = "kubernetes.io/config.mirror"
 
 
@@ -61,7 +61,7 @@ class SurveySubject(NamedTuple):
     @property
     def has_further_checks(self) -> bool:
         """Whether more than its status can be examined. `minik8s status` checks the cluster's own components."""
-        is_component = _MIRROR in annotations_of(self.document) or self.key == _CLUSTER_DNS
+        is_component = _MIRROR in annotations_of(self.document) or self.key in _OWN_SERVICES
         return self.resource in QUESTIONS and not is_component
 
     @property
