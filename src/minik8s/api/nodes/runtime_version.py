@@ -18,5 +18,14 @@ _POLICY_OBSTACLES = {
 
 def policy_obstacle(node: Document) -> tuple[str, str] | None:
     """Returns why no NetworkPolicy applies to a node's pods, as the rest of "the pods …", and the remedy; or None."""
+    return _POLICY_OBSTACLES.get(_features_of(node))
+
+
+def has_pod_networks(node: Document) -> bool:
+    """Returns False if the node runs only programs of its machine, in the machine's network."""
+    return _features_of(node) != WITHOUT_NAMESPACES
+
+
+def _features_of(node: Document) -> str:
     version = ((node.get("status") or {}).get("nodeInfo") or {}).get("containerRuntimeVersion") or ""
-    return _POLICY_OBSTACLES.get(version.rpartition("+")[2]) if version.startswith("minik8s://") else None
+    return version.rpartition("+")[2] if version.startswith("minik8s://") else ""
