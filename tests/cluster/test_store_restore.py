@@ -11,6 +11,7 @@ from click.testing import CliRunner, Result
 from minik8s.cli.restore import command
 from minik8s.cluster import launch, store_restore
 from minik8s.cluster.backups.archive import ArchiveError
+from minik8s.cluster.backups.progress import BackupProgress
 from minik8s.cluster.backups.restore import RestoreOptions
 from minik8s.cluster.directory.cluster import load_cluster, save_cluster
 from minik8s.cluster.directory.identity import read_cluster_uid
@@ -47,6 +48,17 @@ def test_cluster_keeps_its_uid_and_a_second_restore_repeats_no_revision(tmp_path
     uid = read_cluster_uid(load_cluster(directory), directory)
     assert restore(file, directory) + LEAP < restore(file, directory)
     assert read_cluster_uid(load_cluster(directory), directory) == uid
+
+
+def test_progress_follows_the_check_and_the_writing_of_the_store(tmp_path: Path) -> None:
+    def noting_progress(step):
+        return lambda *arguments: (shown.append(str(progress).partition(":")[0]), step(*arguments))[1]
+
+    saved(tmp_path, tmp_path / "a.backup")
+    progress, shown = BackupProgress(), []
+    steps = map(noting_progress, (check_backup, create_from_backup))
+    restore_store(tmp_path / "a.backup", tmp_path / "a", RestoreOptions(), *steps, "", progress=progress)
+    assert shown == ["verifying", "writing the new store"]
 
 
 def test_foreign_or_incomplete_backup_changes_nothing(tmp_path: Path) -> None:

@@ -11,8 +11,10 @@ from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 import click
+import msgspec
 
 from minik8s.cli.options.cluster_selection import cluster_flags, require_name_among_several, select_cluster_directory
+from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.cli.options.option_types import DURATION, FILE, exit_with_message_on_error
 from minik8s.cli.options.progress_line import progress_line
 from minik8s.cluster.backups import backup
@@ -89,8 +91,8 @@ def _check_claim_names(ctx: click.Context, param: click.Parameter, names: tuple[
     "--volumes/--no-volumes",
     "has_volumes",
     default=True,
-    help="Whether to save the data of volumes. The containers that can write to them are paused while it is copied. "
-    "If a bound PVC cannot be saved, the command fails.  [default: save it]",
+    help="Whether to save the data of volumes. A pod is paused while its volumes are copied. If one cannot be saved, "
+    "the command fails.  [default: save it]",
 )
 @click.option(
     "--skip-claim",
@@ -100,6 +102,13 @@ def _check_claim_names(ctx: click.Context, param: click.Parameter, names: tuple[
     callback=_check_claim_names,
     help="A PVC whose data the backup need not have, such as one on NFS or on another machine. Can be repeated.  "
     "[default: none]",
+)
+@click.option(
+    "--skip-host-paths",
+    "skipped_nodes",
+    metavar="NODE",
+    multiple=True,
+    help="A node of another machine whose hostPath volumes the backup need not have. Can be repeated.  [default: none]",
 )
 @click.option(
     "--images/--no-images",
@@ -140,17 +149,20 @@ def _check_claim_names(ctx: click.Context, param: click.Parameter, names: tuple[
     "it is damaged, the command fails. FILE may also be a snapshot of a store. No cluster is needed.  "
     "[default: make a backup]",
 )
+@output_flag
 def command(
     file: Path,
     name: str | None,
     data_dir: Path | None,
     has_volumes: bool,
     skipped_claims: tuple[str, ...],
+    skipped_nodes: tuple[str, ...],
     has_images: bool,
     secret: str,
     every_s: float | None,
     keep: int | None,
     only_check: bool,
+    output: str,
 ) -> None:
     """Save a whole running cluster in FILE: its store, volumes, local images, CA keys and settings.
 
@@ -163,20 +175,16 @@ def command(
     minik8s backup /var/backups --every 1h --keep 24
     minik8s backup --check cluster.backup
     """
-    from minik8s.store.backups import restore_member_data
-
     if only_check:
-        if not (has_volumes and has_images) or skipped_claims or every_s is not None or keep:
+        if not (has_volumes and has_images) or skipped_claims or skipped_nodes or every_s is not None or keep:
             raise click.UsageError("--check cannot be used with the flags that say what or when to save")
         if backup_formats.is_store_snapshot(file):
-            click.echo(_check_store_snapshot(file))
-            return
-        progress = BackupProgress()
-        with exit_with_message_on_error(*BACKUP_ERRORS), progress_line(progress.__str__):
-            summary = backup.verify_backup(file, restore_member_data.check_backup, secret, progress)
-        click.echo(summary)
-        _report_mounts(summary)
+            _check_store_snapshot(file, as_json=output == "json")
+        else:
+            _check_backup(file, secret, as_json=output == "json")
         return
+    if output == "json":
+        raise click.UsageError("--output json needs --check")
     if (every_s is not None or keep) and not file.is_dir():
         raise click.UsageError(f"--every and --keep need a directory, but {file} is not one")
     if every_s == 0:
@@ -186,7 +194,7 @@ def command(
 
     # Chosen once: a later backup must not be that of a cluster with another name.
     directory = functools.cache(lambda: select_cluster_directory(name, data_dir))
-    scope = _Scope(has_volumes, has_images, skipped_claims)
+    scope = _Scope(has_volumes, has_images, skipped_claims, skipped_nodes)
     job = functools.cache(lambda: _BackupJob(directory(), file, secret, keep, scope))
 
     click.get_current_context().with_resource(exiting_on_signals())
@@ -196,18 +204,37 @@ def command(
         job().save()
 
 
-def _check_store_snapshot(file: Path) -> str:
-    """Verifies the snapshot of a store, and returns its summary. Raises click.ClickException."""
+def _check_backup(file: Path, passphrase: str, *, as_json: bool) -> None:
+    """Verifies the backup of a cluster, and prints its summary. Raises click.ClickException."""
+    from minik8s.store.backups.restore_member_data import check_backup
+
+    progress = BackupProgress()
+    with exit_with_message_on_error(*BACKUP_ERRORS), progress_line(progress.__str__):
+        summary = backup.verify_backup(file, check_backup, passphrase, progress)
+    if as_json:
+        sorted_sets = {"volume_paths": sorted(summary.volume_paths), "mounts": sorted(summary.mounts)}
+        print_json({"kind": "backup", **msgspec.structs.asdict(summary), **sorted_sets})
+        return
+    click.echo(summary)
+    _report_mounts(summary)
+
+
+def _check_store_snapshot(file: Path, *, as_json: bool) -> None:
+    """Verifies the snapshot of a store, and prints its summary. Raises click.ClickException."""
     from minik8s.cli.store_snapshot_files import read_snapshot
 
     snapshot = read_snapshot(file)
     mvcc = snapshot.machine.space.mvcc
-    summary = (
-        f"snapshot of a store: revision {mvcc.revision}, {mvcc.key_count} keys, {file.stat().st_size / 1e6:.1f} MB"
+    size_bytes = file.stat().st_size
+    if as_json:
+        facts = {"revision": mvcc.revision, "keys": mvcc.key_count, "size_bytes": size_bytes}
+        print_json({"kind": "snapshot", **facts, "is_unconfirmed": bool(snapshot.unconfirmed)})
+        return
+    doubt = "; it may lack acknowledged writes" if snapshot.unconfirmed else ""
+    click.echo(
+        f"snapshot of a store: revision {mvcc.revision}, {mvcc.key_count} keys, {size_bytes / 1e6:.1f} MB{doubt}"
     )
-    if snapshot.unconfirmed:
-        summary += "; it may lack acknowledged writes"
-    return f"{summary}\nit has no certificates and settings, so `minik8s restore` takes it only with --store-only"
+    click.echo("it has no certificates and settings, so `minik8s restore` takes it only with --store-only")
 
 
 def _save_at_interval(job: Callable[[], "_BackupJob"], interval_s: float) -> NoReturn:
@@ -228,6 +255,7 @@ class _Scope(NamedTuple):
     has_volumes: bool
     has_images: bool
     skipped_claims: tuple[str, ...]
+    skipped_nodes: tuple[str, ...]
 
 
 class _BackupJob:

@@ -125,14 +125,15 @@ def command(
 
         with lock_cluster(directory, may_create=True), exiting_on_signals():
             replaced = None
+            reading = BackupProgress()
             if store_only:
-                origin, replaced = _replace_store(file, directory, options, secret)
+                with progress_line(reading.__str__):
+                    origin, replaced = _replace_store(file, directory, options, secret, reading)
                 progress.print_line(f"restored the store of {origin}; no volume changed")
                 old_data = f"{directory}/store-*{force_new_cluster.REPLACED}"
                 progress.print_line(f"the old data of the store is kept in {old_data}, until you delete it")
             else:
                 write_members = restore_member_data.create_from_backup
-                reading = BackupProgress()
                 with progress_line(reading.__str__):
                     restore_cluster(
                         file,
@@ -157,7 +158,7 @@ def command(
 
 
 def _replace_store(
-    file: Path, directory: Path, options: RestoreOptions, passphrase: str
+    file: Path, directory: Path, options: RestoreOptions, passphrase: str, progress: BackupProgress
 ) -> tuple[str, force_new_cluster.ForceNewClusterResult]:
     """Gives the cluster the store in a backup or a snapshot. Also returns whose store it is, and as of when."""
     from minik8s.cli.store_snapshot_files import read_snapshot
@@ -165,10 +166,18 @@ def _replace_store(
 
     if not backup_formats.is_store_snapshot(file):
         summary, replaced = restore_store(
-            file, directory, options, check_backup, create_from_backup, passphrase, is_named=explicit_name() is not None
+            file,
+            directory,
+            options,
+            check_backup,
+            create_from_backup,
+            passphrase,
+            is_named=explicit_name() is not None,
+            progress=progress,
         )
         return f"{summary.cluster} as of {summary.made}", replaced
 
+    progress.show("verifying the snapshot")
     mvcc = read_snapshot(file).machine.space.mvcc
 
     def read_value(key: bytes) -> bytes | None:
@@ -177,5 +186,5 @@ def _replace_store(
 
     if doubt := check_snapshot_owner(file, directory, read_value):
         click.echo(f"warning: {doubt}", err=True)
-    replaced = restore_store_snapshot(file, directory, options, create_from_backup)
+    replaced = restore_store_snapshot(file, directory, options, create_from_backup, progress)
     return f"{directory.name} as of revision {mvcc.revision}", replaced

@@ -16,6 +16,7 @@ import msgspec
 from minik8s.cluster.backups import contents, keys_dropped_on_restore
 from minik8s.cluster.backups.backup import BackupSummary, Check, verify_backup
 from minik8s.cluster.backups.keys_dropped_on_restore import Selector
+from minik8s.cluster.backups.progress import BackupProgress
 from minik8s.cluster.backups.restore import RestoreOptions
 from minik8s.cluster.directory.cluster import Cluster, load_cluster, save_cluster
 from minik8s.cluster.directory.known_members import with_known_members
@@ -43,6 +44,7 @@ def restore_store(
     passphrase: str,
     *,
     is_named: bool = True,
+    progress: BackupProgress | None = None,
 ) -> tuple[BackupSummary, ForceNewClusterResult]:
     """Stop the cluster in a locked directory, and give it the store of a backup. `up` can then start it.
 
@@ -65,9 +67,12 @@ def restore_store(
                 f"{file} is a backup of the cluster {backup.cluster.name}, and nothing was changed. To replace the "
                 f"objects of {directory.name} by it, add --name {directory.name}"
             )
-        summary = verify_backup(file, check, passphrase)
+        progress = progress or BackupProgress()
+        summary = verify_backup(file, check, passphrase, progress)
         store = next(part for name, part in backup.parts if name == contents.STORE)
-        return summary, _replace_members(cluster, directory, options, str(file), partial(write_members, store))
+        return summary, _replace_members(
+            cluster, directory, options, str(file), partial(write_members, store), progress
+        )
 
 
 def check_snapshot_owner(file: Path, directory: Path, read_value: Callable[[bytes], bytes | None]) -> str | None:
@@ -98,12 +103,17 @@ def check_snapshot_owner(file: Path, directory: Path, read_value: Callable[[byte
 
 
 def restore_store_snapshot(
-    file: Path, directory: Path, options: RestoreOptions, write_members: WriteMembers
+    file: Path,
+    directory: Path,
+    options: RestoreOptions,
+    write_members: WriteMembers,
+    progress: BackupProgress | None = None,
 ) -> ForceNewClusterResult:
     """Do what `restore_store` does, with a snapshot of the store that the caller has verified."""
     cluster = _load_cluster_with_store(directory)
     with file.open("rb") as source:
-        return _replace_members(cluster, directory, options, str(file), partial(write_members, source))
+        write = partial(write_members, source)
+        return _replace_members(cluster, directory, options, str(file), write, progress or BackupProgress())
 
 
 def _replace_members(
@@ -112,6 +122,7 @@ def _replace_members(
     options: RestoreOptions,
     origin: str,
     write_members: Callable[[Sequence[Path], Sequence[Selector], int], None],
+    progress: BackupProgress,
 ) -> ForceNewClusterResult:
     address = options.advertise_address or ""
     with_address(cluster, address or cluster.advertise_address)  # It refuses a wrong one while the cluster still runs.
@@ -125,10 +136,12 @@ def _replace_members(
         old_members: Mapping[str, Path], new_members: Sequence[Path], dropped_keys: Sequence[Selector]
     ) -> tuple[str, dict[str, str]]:
         """Write the new members. Returns where their data is from, and the host of each former remote member."""
+        progress.show("writing the new store")
         write_members(new_members, [*dropped_keys, *lost_nodes], restore_count * _REVISIONS_PER_RESTORE)
         return origin, {name: urlsplit(member.peer).hostname or "" for name, member in remote_members.items()}
 
     refuse_second_store(cluster, directory)
+    progress.show("stopping the cluster")
     stop_cluster(directory)
     save_cluster(msgspec.structs.replace(cluster, store_restores=restore_count), directory)
     return rebuild_store_locally(directory, from_backup, address)

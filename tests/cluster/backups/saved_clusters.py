@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import msgspec
@@ -37,6 +37,7 @@ def saved(
     kept: int = 0,
     volumes: Sequence[Document] = (),
     mounts: Sequence[NodeMount] = (),
+    objects: Mapping[str, Document] | None = None,
     **options,
 ) -> list[str]:
     """Save a cluster whose store has `kept` keys in each of the files; what was said."""
@@ -49,9 +50,10 @@ def saved(
         async with serving(certificates.store_member_identity("store-0")) as (store, address):
             for number in range(kept):
                 await store.put(rpc.PutRequest(key=b"/registry/minions/%d" % number).SerializeToString())
-            for each in volumes:
-                key = f"/registry/persistentvolumes/{each['metadata']['name']}".encode()
-                await store.put(rpc.PutRequest(key=key, value=json.dumps(each).encode()).SerializeToString())
+            stored = {f"persistentvolumes/{each['metadata']['name']}": each for each in volumes} | dict(objects or {})
+            for key, document in stored.items():
+                request = rpc.PutRequest(key=f"/registry/{key}".encode(), value=json.dumps(document).encode())
+                await store.put(request.SerializeToString())
             ports = cluster.ports | {"store-0/client": int(address.rpartition(":")[2])}
             here = msgspec.structs.replace(
                 cluster, ports=ports, engine="process" if volumes else "fake", mounts=list(mounts)

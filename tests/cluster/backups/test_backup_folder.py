@@ -33,6 +33,7 @@ def save(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Save:
     monkeypatch.setattr(store_members, "up_to_date_member_url", lambda urls, identity: "")
     monkeypatch.setattr(store_members, "stream_snapshot", lambda url, identity: (piece for piece in [b"store"]))
     monkeypatch.setattr(backup, "read_bound_claims", lambda *_: set())
+    monkeypatch.setattr(backup, "read_remote_host_paths", lambda *_: [])
     monkeypatch.setattr(restore_member_data, "check_backup", lambda source: (1, len(source.read())))
 
     def run(now_s: int, keep: int, *flags: str) -> str:

@@ -6,45 +6,48 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.backups.paused_containers import can_write_to_volumes, paused_containers
+from minik8s.api.volumes.volume_matching import LOCAL_DIRECTORY
+from minik8s.cluster.backups.paused_containers import held_container_starts, paused_containers
+from minik8s.cluster.backups.progress import BackupProgress
+from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
+from minik8s.cluster.backups.volume_users import find_volume_users
 from minik8s.kit.linux.proc_files import read_process_stat
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime import pause_file
 from minik8s.node.runtime.engines.process_records import write_process_identity
-from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore
-from minik8s.wire.cri.api_pb2 import ContainerConfig, Device, Mount
+from minik8s.store.backups.restore_member_data import create_from_backup
+from tests.cluster.backups.containers import record_container
+from tests.cluster.backups.saved_clusters import saved, volume
 from tests.helpers.waiting import until
-
-POD = "/c/kubelet-node-0/pods/u"
-
-
-def config_with(path: str, **fields) -> ContainerConfig:
-    return ContainerConfig(labels={"io.kubernetes.pod.uid": "u"}, mounts=[Mount(host_path=path, **fields)])
 
 
 @pytest.fixture
-def start(tmp_path) -> Iterator:
-    """Starts a container that mounts a path. Returns its first process, and a child in a session of its own."""
-    state = RuntimeStateStore(tmp_path / "runtime-node-0")
+def cluster_directory(tmp_path) -> Path:
+    return tmp_path / "a"
+
+
+@pytest.fixture
+def start(cluster_directory) -> Iterator:
+    """Starts a container with a volume. Returns its first process, and a child in a session of its own."""
     with ExitStack() as stack:
 
-        def run(name: str, path: str) -> list[int]:
+        def run(name: str, *, is_readonly: bool = False) -> list[int]:
             script = "import os, signal; os.fork() or (os.setsid(), print(os.getpid(), flush=True)); signal.pause()"
             program = subprocess.Popen([sys.executable, "-Sc", script], stdout=subprocess.PIPE, start_new_session=True)
             stack.enter_context(program)
             pids = [program.pid, int(program.stdout.readline())]
             for pid in pids:
                 stack.callback(os.kill, pid, signal.SIGKILL)
-            config = config_with(path).SerializeToString()
-            state.save_container(
-                ContainerRecord(id=name, sandbox_id="", config=config, log_path="", created_at_ns=0, state="running")
-            )
-            write_process_identity(state.container_directory(name) / "pid", Path(f"/proc/{pids[0]}/stat").read_bytes())
+            path = cluster_directory / "volumes" / name
+            path.mkdir(parents=True)
+            (path / "rows").write_text(name)
+            home = record_container(cluster_directory, name, path, is_readonly=is_readonly)
+            write_process_identity(home / "pid", Path(f"/proc/{pids[0]}/stat").read_bytes())
             return pids
 
         yield run
@@ -54,60 +57,89 @@ def are_stopped(pids: list[int]) -> list[bool]:
     return [read_process_stat(pid).state == "T" for pid in pids]
 
 
-@pytest.mark.parametrize(
-    ("config", "can_write"),
-    [
-        (config_with("/c/volumes/pvc-1"), True),
-        (config_with("/c/volumes/pvc-1", readonly=True), False),
-        (config_with(f"{POD}/volumes/kubernetes.io~csi/data/mount"), True),
-        (config_with(f"{POD}/volume-subpaths/app/0"), True),
-        (config_with(f"{POD}/volumes/kubernetes.io~empty-dir/cache"), False),
-        (config_with(f"{POD}/etc-hosts"), False),
-        (ContainerConfig(devices=[Device(host_path="/dev/loop0")]), True),
-    ],
-)
-def test_only_files_that_end_with_their_pod_need_no_pause(config, can_write):
-    assert can_write_to_volumes(config) == can_write
+@contextmanager
+def all_paused(directory: Path) -> Iterator[None]:
+    with (
+        held_container_starts(directory) as files,
+        paused_containers(find_volume_users(directory, list(files), ()), files),
+    ):
+        yield
 
 
-def test_writers_are_paused_with_their_children_and_resume_after_an_error(start, tmp_path):
-    writer, other = start("writer", "/c/volumes/pvc-1"), start("other", f"{POD}/etc-hosts")
-    with suppress(KeyboardInterrupt), paused_containers(tmp_path):
-        assert are_stopped(writer + other) == [True, True, False, False]
+def test_pod_is_paused_only_while_its_own_volumes_are_copied_and_all_are_restored(start, tmp_path):
+    class Observer(BackupProgress):
+        def count(self, step, pieces):
+            for piece in pieces:
+                for name in processes:
+                    if step.startswith("copying") and f"{name}/rows".encode() in piece:
+                        paused[name] = [pod for pod, pids in processes.items() if all(are_stopped(pids))]
+                yield piece
+
+    saved(tmp_path)
+    processes = {"large": start("large"), "small": start("small"), "reader": start("reader", is_readonly=True)}
+    paused = {}
+    claims = [volume(name, LOCAL_DIRECTORY) for name in processes]
+    saved(tmp_path, tmp_path / "a.backup", volumes=claims, progress=Observer())
+    assert paused == {"large": ["large"], "small": ["small"], "reader": []}
+    restore_cluster(tmp_path / "a.backup", tmp_path / "b", RestoreOptions(), create_from_backup)
+    assert [(tmp_path / "b/volumes" / name / "rows").read_text() for name in processes] == list(processes)
+
+
+def test_commands_wait_only_in_paused_containers(start, cluster_directory):
+    async def main() -> None:
+        with all_paused(cluster_directory):
+            root = cluster_directory / "runtime-node-0"
+            commands = [asyncio.create_task(pause_file.wait_until_resumed(root, name)) for name in ("writer", "other")]
+            await asyncio.sleep(0)
+            assert [command.done() for command in commands] == [False, True]
+        await asyncio.wait_for(commands[0], 30)
+
+    start("writer")
+    asyncio.run(main())
+
+
+def test_writers_are_paused_with_their_children_and_resume_after_an_error(start, cluster_directory):
+    writer = start("writer")
+    with suppress(KeyboardInterrupt), all_paused(cluster_directory):
+        assert are_stopped(writer) == [True, True]
         raise KeyboardInterrupt
     assert are_stopped(writer) == [False, False]
 
 
-def test_process_that_was_stopped_before_stays_stopped(start, tmp_path):
-    first, child = start("writer", "/c/volumes/pvc-1")
+def test_process_that_was_stopped_before_stays_stopped(start, cluster_directory):
+    first, child = start("writer")
     os.kill(first, signal.SIGSTOP)
     os.waitpid(first, os.WUNTRACED)
-    with paused_containers(tmp_path):
+    with all_paused(cluster_directory):
         pass
     assert are_stopped([first, child]) == [True, False]
 
 
-def test_kubelet_can_tell_whether_a_probe_has_met_a_pause(start, tmp_path):
-    start("writer", "/c/volumes/pvc-1")
-    root, now_s = tmp_path / "runtime-node-0", SystemClock().now_s()
-    with paused_containers(tmp_path):
+def test_kubelet_can_tell_whether_a_probe_has_met_a_pause(start, cluster_directory):
+    start("writer")
+    root, now_s = cluster_directory / "runtime-node-0", SystemClock().now_s()
+    with all_paused(cluster_directory):
         assert pause_file.was_paused_between(root, now_s + 500, now_s + 501)
     assert pause_file.was_paused_between(root, now_s, now_s + 500)
     assert not pause_file.was_paused_between(root, now_s + 500, now_s + 501)
 
 
-def test_runtime_resumes_the_containers_of_a_killed_backup_and_starts_none_until_then(start, tmp_path):
-    asyncio.run(kill_backup_and_wait_for(start("writer", "/c/volumes/pvc-1"), tmp_path))
+def test_runtime_resumes_the_containers_of_a_killed_backup_and_starts_none_until_then(start, cluster_directory):
+    asyncio.run(kill_backup_and_wait_for(start("writer"), cluster_directory))
 
 
-async def kill_backup_and_wait_for(writer: list[int], tmp_path: Path) -> None:
-    root = tmp_path / "runtime-node-0"
-    script = (
-        f"import pathlib, sys; from {paused_containers.__module__} import paused_containers\n"
-        "with paused_containers(pathlib.Path(sys.argv[1])): print(flush=True); input()"
-    )
+async def kill_backup_and_wait_for(writer: list[int], directory: Path) -> None:
+    root = directory / "runtime-node-0"
+    script = """import pathlib, sys
+from minik8s.cluster.backups import paused_containers as pauses, volume_users
+directory = pathlib.Path(sys.argv[1])
+with pauses.held_container_starts(directory) as files:
+    with pauses.paused_containers(volume_users.find_volume_users(directory, list(files), ()), files):
+        print(flush=True)
+        input()
+"""
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    backup = await asyncio.create_subprocess_exec(sys.executable, "-c", script, str(tmp_path), **pipes)
+    backup = await asyncio.create_subprocess_exec(sys.executable, "-c", script, str(directory), **pipes)
     await backup.stdout.readline()
 
     async def start_container() -> None:

@@ -11,8 +11,8 @@ import hashlib
 import os
 import re
 import socket
-from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager, suppress
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from datetime import UTC, datetime
 from importlib import metadata
 from itertools import groupby
@@ -26,10 +26,14 @@ from minik8s.cluster.backups.archive import ArchiveError, ArchiveWriter
 from minik8s.cluster.backups.bound_claims import BoundClaim, join_claim_names, read_bound_claims
 from minik8s.cluster.backups.contents import BackupMetadata
 from minik8s.cluster.backups.first_machine_nodes import with_first_machine_nodes
-from minik8s.cluster.backups.paused_containers import paused_containers
+from minik8s.cluster.backups.paused_containers import held_container_starts, paused_containers
 from minik8s.cluster.backups.progress import BackupProgress
 from minik8s.cluster.backups.read_ahead import Piece, read_ahead
+from minik8s.cluster.backups.remote_host_paths import RemoteHostPath, read_remote_host_paths
+from minik8s.cluster.backups.stored_objects import store_urls
 from minik8s.cluster.backups.tar_process import VolumesError
+from minik8s.cluster.backups.volume_groups import group_volumes
+from minik8s.cluster.backups.volume_users import find_volume_users
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
@@ -80,6 +84,7 @@ def save_backup(
     has_volumes: bool = True,
     has_images: bool = True,
     skipped_claims: Collection[str] = (),
+    skipped_nodes: Collection[str] = (),
     number: int = 0,
     progress: BackupProgress | None = None,
 ) -> BackupSummary:
@@ -89,11 +94,12 @@ def save_backup(
     cluster = with_known_members(cluster, directory)
     progress = progress or BackupProgress()
     part = file.with_name(f"{file.name}{PART_SUFFIX}")
-    claims = read_bound_claims(cluster, directory, _store_urls(cluster)) if has_volumes else set()
+    claims = read_bound_claims(cluster, directory) if has_volumes else set()
     kept_data = {claim.data for claim in claims if claim.name not in skipped_claims}
     skipped_data = [claim.data for claim in claims if claim.is_own_data and claim.data and claim.data not in kept_data]
     claims = {claim for claim in claims if claim.name not in skipped_claims}
-    _refuse_foreign_claims(claims, directory)
+    host_paths = read_remote_host_paths(cluster, directory, skipped_nodes) if has_volumes else []
+    _refuse_foreign_data(claims, host_paths, directory)
     part_lock = ExitStack()
     try:
         durable_files.require_replaceable(file)
@@ -119,7 +125,7 @@ def save_backup(
             progress.follow("verifying", source)
             summary = _verify_open_backup(source, check, passphrase)
         if claims:  # A claim that was deleted meanwhile needs no data.
-            still_bound = claims & read_bound_claims(cluster, directory, _store_urls(cluster))
+            still_bound = claims & read_bound_claims(cluster, directory)
             summary = _compare_with_claims(summary, still_bound)
 
         part.replace(file)
@@ -224,11 +230,20 @@ def backups_to_delete(
     return [name for name in backups[:-keep] if name != newest]
 
 
-def _refuse_foreign_claims(claims: set[BoundClaim], directory: Path) -> None:
+def _refuse_foreign_data(claims: set[BoundClaim], host_paths: Sequence[RemoteHostPath], directory: Path) -> None:
+    subjects = []
+    flags = []
     if foreign := [claim.name for claim in claims if claim.is_foreign]:
+        subjects.append(f"the claims {join_claim_names(foreign)}")
+        flags.append(_skip_flags(foreign))
+    if host_paths:
+        uses = {f"{use.path} of {use.pod} on {use.node}" for use in host_paths}
+        subjects.append(f"the hostPath volumes {join_claim_names(uses)}")
+        flags += [f"--skip-host-paths {node}" for node in sorted({use.node for use in host_paths})]
+    if subjects:
         raise ClusterError(
-            f"cannot save these claims, because their data is not in {directory}: {join_claim_names(foreign)}. Save it "
-            f"with the tools of its storage or on its machine, and pass {_skip_flags(foreign)}"
+            f"cannot save {' and '.join(subjects)}, because their data is not in {directory}. Save it with the tools "
+            f"of its storage or on its machine, and pass {' '.join(flags)}"
         )
 
 
@@ -257,10 +272,6 @@ def _origin(directory: Path) -> str:
     return hashlib.sha256((machine or socket.gethostname().encode()) + bytes(directory.resolve())).hexdigest()[:32]
 
 
-def _store_urls(cluster: Cluster) -> list[str]:
-    return [*cluster.store_urls, *(member.client for member in cluster.others.values())]
-
-
 def _write_entries(
     writer: ArchiveWriter, cluster: Cluster, directory: Path, number: int, image_names: tuple[str, ...]
 ) -> None:
@@ -281,7 +292,7 @@ def _write_entries(
 
 def _write_store(writer: ArchiveWriter, cluster: Cluster, directory: Path, progress: BackupProgress) -> None:
     identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
-    url = store_members.up_to_date_member_url(_store_urls(cluster), identity)
+    url = store_members.up_to_date_member_url(store_urls(cluster), identity)
     # A stream that is still open when Python ends would wait forever for a thread of gRPC.
     with closing(store_members.stream_snapshot(url, identity)) as pieces:
         writer.add_entry(contents.STORE, progress.count("saving the store", pieces))
@@ -299,8 +310,9 @@ def _write_volumes(
         closing(_read_volumes(cluster, directory, skipped, progress)) as source,
         closing(read_ahead(source, directory)) as pieces,
     ):
-        for name, group in groupby(pieces, key=lambda piece: piece[0]):
-            root = directory / ("volumes" if name == contents.VOLUMES else "disks")
+        for label, group in groupby(pieces, key=lambda piece: piece[0]):
+            name, _, _ = label.partition(" ")
+            root = directory / contents.FOLDERS[name]
             counted = progress.count("saving volumes", (data for _, data in group))
             writer.add_entry(name, _while_there_is_room(counted, root, target_directory))
 
@@ -308,18 +320,37 @@ def _write_volumes(
 def _read_volumes(
     cluster: Cluster, directory: Path, skipped: list[PurePosixPath], progress: BackupProgress
 ) -> Generator[Piece, None, None]:
-    """Yield the volumes, even if there are none, and the disks if their folder exists. All are of one instant."""
-    with ExitStack() as stack:
-        if cluster.engine != "fake":
-            stack.enter_context(paused_containers(directory))
-        for name, folder in ((contents.VOLUMES, "volumes"), (contents.DISKS, "disks")):
-            if name == contents.VOLUMES or (directory / folder).exists():
-                paths = [str(path.relative_to(folder)) for path in skipped if path.is_relative_to(folder)]
-                pieces = volumes.stream_volume_archive(directory / folder, are_disks=folder == "disks", skipped=paths)
-                stack.enter_context(closing(pieces))
-                yield from (
-                    (name, data) for data in progress.count("copying volumes while their pods are paused", pieces)
-                )
+    """Yield archives of each group of volumes that containers can write to, and then of all other volumes."""
+    left_out = set(skipped)
+    with held_container_starts(directory) if cluster.engine != "fake" else nullcontext({}) as pause_files:
+        for number, group in enumerate(group_volumes(find_volume_users(directory, list(pause_files), skipped))):
+            with paused_containers(group.writers, pause_files):
+                for name, folder in contents.FOLDERS.items():
+                    if only := _names_in(folder, group.volumes):
+                        pieces = volumes.stream_volume_archive(
+                            directory / folder, are_disks=folder == "disks", only=only
+                        )
+                        step = f"copying the volumes of {group.writers[0].pod}, which is paused"
+                        yield from _labelled(f"{name} {number}", step, pieces, progress)
+            left_out |= group.volumes
+
+        for name, folder in contents.FOLDERS.items():
+            if name == contents.VOLUMES or (directory / folder).exists():  # The first shows that volumes were saved.
+                names = _names_in(folder, left_out)
+                pieces = volumes.stream_volume_archive(directory / folder, are_disks=folder == "disks", skipped=names)
+                yield from _labelled(name, "copying volumes", pieces, progress)
+
+
+def _names_in(folder: str, paths: Iterable[PurePosixPath]) -> list[str]:
+    return [str(path.relative_to(folder)) for path in paths if path.is_relative_to(folder)]
+
+
+def _labelled(
+    label: str, step: str, pieces: Generator[bytes, None, None], progress: BackupProgress
+) -> Generator[Piece, None, None]:
+    with closing(pieces):
+        for data in progress.count(step, pieces):
+            yield label, data
 
 
 def _while_there_is_room(pieces: Iterable[bytes], root: Path, target_directory: Path) -> Generator[bytes, None, None]:

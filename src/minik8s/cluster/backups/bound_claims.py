@@ -1,31 +1,21 @@
 """Finds the bound claims of a cluster and the place of their data, so that a backup can be compared with them."""
 
-import json
 import os
 from collections.abc import Collection, Iterable, Sequence
-from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
 import msgspec
 
 from minik8s.api.core_v1 import PERSISTENTVOLUMES
 from minik8s.api.documents import Document, phase_of
-from minik8s.api.encoding import store_values
 from minik8s.api.volumes import volume_matching
 from minik8s.api.volumes.host_path_ties import TIED_NODE
-from minik8s.cluster.clients import store_members
-from minik8s.cluster.clients.api import API_FAILURES, admin_api
-from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.backups.stored_objects import read_stored_objects
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS
 from minik8s.kit.linux.node_mounts import is_always_on_machine, normalized_path
-from minik8s.wire.etcd import rpc_pb2
 
 NAMED_MAX = 20  # how many claims a message lists
-_KEYS = b"/registry/persistentvolumes/"
-_KEYS_END = b"/registry/persistentvolumes0"  # "0" is the character after "/".
-_PAGE_KEYS = 500
 
 
 class BoundClaim(msgspec.Struct, frozen=True):
@@ -57,14 +47,11 @@ def bound_claims(volumes: Iterable[Document], nodes: Collection[str], *, has_dis
     return claims
 
 
-def read_bound_claims(cluster: Cluster, directory: Path, urls: Sequence[str]) -> set[BoundClaim]:
-    """Return the bound claims of a running cluster. Raises StoreCallError, ClusterError.
-
-    They are read from the store's members at `urls`, as a backup must also be possible while the API is down.
-    """
+def read_bound_claims(cluster: Cluster, directory: Path) -> set[BoundClaim]:
+    """Return the bound claims of a running cluster. Raises StoreCallError, ClusterError."""
     if cluster.engine == "fake":
         return set()  # Simulated pods have no files.
-    volumes = _read_volumes(cluster, directory, urls)
+    volumes = read_stored_objects(cluster, directory, PERSISTENTVOLUMES)
     folders = list(directory.glob(f"volumes/{HOST_PATHS}*"))
     by_name = {volume["metadata"]["name"]: volume for volume in volumes}
     claims = bound_claims(volumes, cluster.registered_names, has_disks=not cluster.machine)
@@ -91,32 +78,6 @@ def _locate(
         return msgspec.structs.replace(claim, machine_path=path if os.path.lexists(path) else "")
     # No pod has used the volume on this machine, but one may have on another.
     return msgspec.structs.replace(claim, is_foreign=bool(cluster.advertise_address) or place.is_relative_to(directory))
-
-
-def _read_volumes(cluster: Cluster, directory: Path, urls: Sequence[str]) -> list[Document]:
-    """Return all PersistentVolumes: from the store, or from the API if the store has them encrypted."""
-    values = _read_stored_volumes(cluster, directory, urls)
-    with suppress(ValueError):
-        return [json.loads(store_values.decompress(value)) for value in values]
-    try:
-        return admin_api(cluster, directory).get(PERSISTENTVOLUMES.path(), timeout_s=30.0)["items"]
-    except API_FAILURES as error:
-        raise ClusterError(f"cannot find out which claims have volumes: {error}") from error
-
-
-def _read_stored_volumes(cluster: Cluster, directory: Path, urls: Sequence[str]) -> list[bytes]:
-    """Return the values that the store has for PersistentVolumes, which may be compressed or encrypted."""
-    certificates = ClusterCertificates(cluster, directory / "pki")
-    request = rpc_pb2.RangeRequest(key=_KEYS, range_end=_KEYS_END, limit=_PAGE_KEYS)
-    values: list[bytes] = []
-    while True:
-        page = store_members.call_any_member(
-            urls, certificates.store_client_identity(), "KV/Range", request, rpc_pb2.RangeResponse
-        )
-        values += [pair.value for pair in page.kvs]
-        if not page.more:
-            return values
-        request.key = page.kvs[-1].key + b"\0"
 
 
 def _node_folder(volume: Document, folders: Iterable[Path], cluster: Cluster) -> PurePosixPath | None:

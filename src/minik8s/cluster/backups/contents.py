@@ -12,13 +12,14 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record_files import RECORD
 from minik8s.cluster.directory.record_migration import migrate_record
 
-# The names of the parts. KEYS is a prefix, which the name of a file follows.
+# The names of the parts. KEYS is a prefix, which the name of a file follows. VOLUMES and DISKS can occur repeatedly.
 ABOUT = "about.json"
 KEYS = "pki/"
 STORE = "store"
 VOLUMES = "volumes.tar"
 DISKS = "disks.tar"
 IMAGES = "images.tar"
+FOLDERS = {VOLUMES: "volumes", DISKS: "disks"}  # in the cluster's directory
 T = TypeVar("T")
 
 

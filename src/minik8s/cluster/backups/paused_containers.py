@@ -1,4 +1,4 @@
-"""Pauses the containers that can write to volumes, so that a backup has all volumes from one instant.
+"""Pauses the containers that can write to volumes, so that a backup has a group of volumes from one instant.
 
 The result is what a power cut would leave, which databases are built to recover from. Processes are stopped by SIGSTOP,
 because a cluster without root has no cgroups to freeze. node/runtime/pause_file.py tells the runtimes and kubelets.
@@ -8,84 +8,60 @@ import os
 import signal
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
-from pathlib import Path, PurePosixPath
-from typing import NamedTuple
+from functools import partial
+from pathlib import Path
 
+from minik8s.cluster.backups.volume_groups import VolumeUser
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.linux.proc_files import ProcessStat, read_process_stat
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 from minik8s.node.runtime.pause_file import PauseFile
-from minik8s.node.runtime.state import RuntimeStateStore
-from minik8s.wire.cri.api_pb2 import ContainerConfig
 
 # A process stops only after its system call, and never while it waits for a stopped one, as after vfork. So all of them
 # are resumed after each of these times, and stopped again.
 _ATTEMPTS_S = (0.5, 1, 2, 4, 8, 16, 32)
 _POLL_S = 0.005
 _STOPPED_STATES = ("T", "t", "Z", "X")
-# What a kubelet creates in the directory of a pod, and deletes with it.
-_FILES_OF_POD = (
-    "etc-hosts",
-    "containers",
-    *(f"volumes/kubernetes.io~{kind}" for kind in ("empty-dir", "configmap", "secret", "downward-api", "projected")),
-)
 
-
-class _Container(NamedTuple):
-    """A container that can write to a volume."""
-
-    pod: str  # NAMESPACE/NAME
-    home: Path
-    pause_file: PauseFile
+PauseFiles = Mapping[Path, PauseFile]
+"""The locked pause file of each runtime, by its directory."""
 
 
 @contextmanager
-def paused_containers(directory: Path) -> Iterator[None]:
-    """Pause the writers of a cluster's volumes within the context. Raises ClusterError, OSError."""
+def held_container_starts(directory: Path) -> Iterator[PauseFiles]:
+    """Keep containers from starting within the context, so that no volume gets a further user. Raises OSError."""
     with ExitStack() as stack:
-        containers: list[_Container] = []
+        pause_files = {}
         for root in sorted(directory.glob("runtime-node*")):  # In this order, two backups cannot block each other.
-            pause_file = stack.enter_context(closing(PauseFile(root)))
-            pause_file.begin_pause()
-            stack.callback(pause_file.resume_processes)
-            containers += _find_writers(root, pause_file)
-        _stop_all(containers)
+            pause_files[root] = stack.enter_context(closing(PauseFile(root)))
+            pause_files[root].hold_starts()
+        yield pause_files
+
+
+@contextmanager
+def paused_containers(containers: Sequence[VolumeUser], pause_files: PauseFiles) -> Iterator[None]:
+    """Pause containers within the context. Raises ClusterError, OSError."""
+    with ExitStack() as stack:
+        for root, pause_file in pause_files.items():
+            if ids := [container.home.name for container in containers if container.runtime_root == root]:
+                stack.callback(pause_file.resume_processes)
+                pause_file.begin_pause(ids)
+        _stop_all(containers, pause_files)
         yield
 
 
-def can_write_to_volumes(config: ContainerConfig) -> bool:
-    """Whether a container has a device, or can write to anything but the files that end with its pod."""
-    pod_directory = f"/pods/{config.labels.get('io.kubernetes.pod.uid', '')}/"
-    paths = [
-        PurePosixPath(mount.host_path.partition(pod_directory)[2]) for mount in config.mounts if not mount.readonly
-    ]
-    return bool(config.devices) or not all(any(map(path.is_relative_to, _FILES_OF_POD)) for path in paths)
-
-
-def _find_writers(root: Path, pause_file: PauseFile) -> Iterator[_Container]:
-    state = RuntimeStateStore(root)
-    for home in root.glob("containers/*"):
-        record = state.read_container(home.name)
-        if record and record.state != "exited":
-            config = ContainerConfig.FromString(record.config)
-            if can_write_to_volumes(config):
-                pod = "/".join(config.labels.get(f"io.kubernetes.pod.{part}", "") for part in ("namespace", "name"))
-                yield _Container(pod, home, pause_file)
-
-
-def _stop_all(containers: Sequence[_Container]) -> None:
+def _stop_all(containers: Sequence[VolumeUser], pause_files: PauseFiles) -> None:
     clock = SystemClock()
     running: list[str] = []
     for timeout_s in _ATTEMPTS_S:
         stopped: set[ProcessIdentity] = set()
         deadline_s = clock.monotonic_s() + timeout_s
+        signal_running = partial(_signal_running, containers, pause_files, stopped)
         # A process can have a new child until it has stopped, so only a second look at stopped processes is complete.
-        while (running := _signal_running(containers, stopped) or _signal_running(containers, stopped)) and (
-            clock.monotonic_s() < deadline_s
-        ):
+        while (running := signal_running() or signal_running()) and clock.monotonic_s() < deadline_s:
             time.sleep(_POLL_S)
         if not running:
             return
@@ -99,14 +75,15 @@ def _stop_all(containers: Sequence[_Container]) -> None:
     )
 
 
-def _signal_running(containers: Sequence[_Container], stopped: set[ProcessIdentity]) -> list[str]:
+def _signal_running(
+    containers: Sequence[VolumeUser], pause_files: PauseFiles, stopped: set[ProcessIdentity]
+) -> list[str]:
     """Send SIGSTOP to the processes that still run, and return their pods. What others have stopped stays theirs."""
-    table = _ProcessTable() if containers else None
+    table = _ProcessTable()
     pods = []
     for container in containers:
-        assert table
         running = [process for process in table.processes_of(container.home) if not _has_stopped(process.pid)]
-        container.pause_file.add_processes(set(running) - stopped)
+        pause_files[container.runtime_root].add_processes(set(running) - stopped)
         stopped.update(running)
         for process in running:
             pods.append(container.pod)

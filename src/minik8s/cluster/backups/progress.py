@@ -19,6 +19,10 @@ class BackupProgress:
             return self._describe()
         return ""
 
+    def show(self, step: str) -> None:
+        """Show a step whose size is unknown."""
+        self._describe = lambda: step
+
     def count(self, step: str, pieces: Iterable[bytes]) -> Iterator[bytes]:
         """Yield the pieces, and show their size so far."""
         size_bytes = 0

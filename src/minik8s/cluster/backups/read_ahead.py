@@ -10,7 +10,7 @@ from typing import BinaryIO
 from minik8s.kit.linux import durable_files
 
 Piece = tuple[str, bytes]
-"""The name of a part of the backup, and some of its bytes."""
+"""What tells a part of the backup from the one before it, and some of its bytes."""
 
 FILE_BYTES = 128 << 20  # Each file frees its room as soon as it is read, which the backup itself may need.
 _FILES_MAX = 512  # They are all open.

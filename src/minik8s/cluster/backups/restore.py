@@ -9,6 +9,7 @@ the old machines' servers are removed from the store; `up` and the components wr
 import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import cache
 from ipaddress import IPv4Network
 from pathlib import Path
 from typing import BinaryIO
@@ -101,13 +102,12 @@ def _write_directory(
 ) -> None:
     """Write the store's data, volumes, images, the keys and the record. If that fails, they are deleted again."""
     with deletion.create_or_roll_back(directory), ExitStack() as rollback:
+        folder_of = cache(lambda name: rollback.enter_context(_empty_folder(directory / contents.FOLDERS[name])))
         for name, part in backup.parts:
             if name == contents.STORE:
                 write_members(part, [directory / member for member in cluster.initial_store_members], dropped_keys)
-            elif name == contents.VOLUMES:
-                volumes.restore_volumes(part, rollback.enter_context(_empty_folder(directory / "volumes")))
-            elif name == contents.DISKS:
-                volumes.restore_volumes(part, rollback.enter_context(_empty_folder(directory / "disks")))
+            elif name in contents.FOLDERS:
+                volumes.restore_volumes(part, folder_of(name))
             elif name == contents.IMAGES:
                 images.restore_images(part, directory, is_rootless=cluster.is_rootless)
 

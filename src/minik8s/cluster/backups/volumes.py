@@ -10,7 +10,7 @@ import os
 import stat
 import sys
 import tarfile
-from collections.abc import Callable, Collection, Generator, Iterator
+from collections.abc import Callable, Collection, Generator, Iterator, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
 from pathlib import Path, PurePosixPath
@@ -24,6 +24,8 @@ from minik8s.node.disks import volume_store
 
 _DISK_LEVELS = 3  # the parts of a disk's path, such as volumes/ID/disk
 _NAME_BYTES_MAX = 3800  # With the path of the cluster's folder before it, a longer name could not be restored.
+_ONLY = "+"  # before the name of a volume in the arguments of the process that packs
+_SKIPPED = "-"
 _TYPES = {
     stat.S_IFREG: tarfile.REGTYPE,
     stat.S_IFDIR: tarfile.DIRTYPE,
@@ -38,11 +40,15 @@ Still = Callable[[Path], AbstractContextManager[Path]]
 
 
 def stream_volume_archive(
-    root: Path, *, are_disks: bool = False, skipped: Collection[str] = ()
+    root: Path, *, are_disks: bool = False, only: Collection[str] = (), skipped: Collection[str] = ()
 ) -> Generator[bytes, None, None]:
-    """Yield a tar archive of everything below `root`, but for the `skipped` paths. Raises VolumesError, OSError."""
+    """Yield a tar archive of the volumes below `root`: `only` these, or all but the `skipped` ones.
+
+    Raises VolumesError, OSError.
+    """
     if root.exists():
-        yield from tar_process.stream_output(pack_disks if are_disks else pack_directories, root, *skipped)
+        selection = [*(f"{_ONLY}{name}" for name in only), *(f"{_SKIPPED}{name}" for name in skipped)]
+        yield from tar_process.stream_output(pack_disks if are_disks else pack_directories, root, *selection)
     else:
         yield sparse_tar.END_OF_ARCHIVE
 
@@ -73,14 +79,14 @@ def saved_paths(source: BinaryIO, *, are_disks: bool = False) -> set[PurePosixPa
     return paths
 
 
-def pack_directories(root: Path, *skipped: str) -> None:
+def pack_directories(root: Path, *selection: str) -> None:
     """Write a tar archive of volumes that are directories to standard output."""
-    _pack(root, skipped)
+    _pack(root, selection)
 
 
-def pack_disks(root: Path, *skipped: str) -> None:
+def pack_disks(root: Path, *selection: str) -> None:
     """Write a tar archive of volumes of the driver `disks` to standard output."""
-    _pack(root, skipped, volume_store.consistent_disk_copy)
+    _pack(root, selection, volume_store.consistent_disk_copy)
 
 
 def extract(root: Path) -> str:
@@ -93,17 +99,16 @@ def extract(root: Path) -> str:
         return archive.warning
 
 
-def _pack(root: Path, skipped: Collection[str], still: Still | None = None) -> None:
+def _pack(root: Path, selection: Collection[str], still: Still | None = None) -> None:
     """For disks, `still` provides a copy that does not change.
 
     The user may have moved the volumes, or one of them, and left a link. Links within a volume are saved as links.
     """
-    includes = partial(_holds_volumes, root, skipped, are_disks=bool(still))
+    includes = partial(_holds_volumes, root, selection, are_disks=bool(still))
     first_names: dict[tuple[object, ...], str] = {}
     with open(sys.stdout.fileno(), "wb", buffering=sparse_tar.PIECE_BYTES, closefd=False) as output:
         for entry in walk_tree(root, linked_levels=_DISK_LEVELS if still else 1, includes=includes):
-            # The driver's temporary files begin with a dot.
-            if still and ("/".join(entry.parts[:2]) in skipped or any(part.startswith(".") for part in entry.parts)):
+            if still and not _is_of_selected_disk(entry.parts, selection):
                 continue
             try:
                 member = tar_header(entry, first_names)
@@ -119,11 +124,22 @@ def _pack(root: Path, skipped: Collection[str], still: Still | None = None) -> N
         output.write(sparse_tar.END_OF_ARCHIVE)
 
 
-def _holds_volumes(root: Path, skipped: Collection[str], name: str, *, are_disks: bool) -> bool:
+def _is_selected(name: str, selection: Collection[str]) -> bool:
+    if any(item.startswith(_ONLY) for item in selection):
+        return f"{_ONLY}{name}" in selection
+    return f"{_SKIPPED}{name}" not in selection
+
+
+def _is_of_selected_disk(parts: Sequence[str], selection: Collection[str]) -> bool:
+    is_temporary = any(part.startswith(".") for part in parts)
+    return not is_temporary and (len(parts) == 1 or _is_selected("/".join(parts[:2]), selection))
+
+
+def _holds_volumes(root: Path, selection: Collection[str], name: str, *, are_disks: bool) -> bool:
     """Whether an entry of `root` is saved. `root` may be a partition, or a disk with other files of the user."""
     if are_disks:
         return name in ("volumes", "snapshots")
-    if name in skipped:
+    if not _is_selected(name, selection):
         return False
     # A PersistentVolume of the user can refer to any other entry, so these are saved if they can be read.
     return name.startswith("pvc-") or (name != "lost+found" and os.access(root / name, os.R_OK))

@@ -33,7 +33,7 @@ from minik8s.node.runtime.engines.pipes import PipeWriter
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import CriCallError, failed_precondition, invalid_argument, operation_failed
 from minik8s.node.runtime.logs import FULL_BYTES, LineSplitter, LogFile
-from minik8s.node.runtime.pause_file import between_pauses
+from minik8s.node.runtime.pause_file import between_pauses, wait_until_resumed
 from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -286,9 +286,8 @@ class Container:
         return await exec_command.run_to_completion(self._exec_spec(argv, has_terminal=False), timeout_s)
 
     async def wait_while_paused(self) -> None:
-        """Waits until no backup is copying volumes, to which a new command could write."""
-        async with between_pauses(self._state.root):
-            pass
+        """Waits while a backup copies the container's volumes, to which a new command could write."""
+        await wait_until_resumed(self._state.root, self.record.id)
 
     def start_exec(
         self, argv: Sequence[str], *, has_stdin: bool, has_terminal: bool, size: bytes = b""

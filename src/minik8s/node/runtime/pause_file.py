@@ -1,9 +1,10 @@
 """The file by which a backup tells a runtime and its kubelet that it has paused containers.
 
-    ROOT/paused    locked exclusively while containers are paused, and shared while a program is being started
+    ROOT/paused    locked exclusively while a backup copies volumes, and shared while a program is being started
 
-During a pause, the file lists the stopped processes. Afterwards it is empty, and its time is that of the end. If it has
-a list but no lock, the backup was killed, and the runtime resumes the processes.
+During a pause, the first line has the boot's ID and the paused containers, and the others list the stopped processes.
+Afterwards the file is empty, and its time is that of the end. If it has a list but no lock, the backup was killed, and
+the runtime resumes the processes.
 """
 
 import asyncio
@@ -36,11 +37,14 @@ class PauseFile:
     def close(self) -> None:
         self._file.close()
 
-    def begin_pause(self) -> None:
-        """Waits for other pauses and for programs that are starting, and keeps new ones from starting."""
+    def hold_starts(self) -> None:
+        """Waits for other backups and for programs that are starting, and keeps new ones from starting."""
         fcntl.flock(self._file, fcntl.LOCK_EX)
         self.resume_processes()
-        self._file.write(f"{boot_id()}\n".encode())
+
+    def begin_pause(self, container_ids: Iterable[str]) -> None:
+        """Records that these containers are about to be paused. Call it after `hold_starts`."""
+        self._file.write(f"{' '.join([boot_id(), *container_ids])}\n".encode())
 
     def add_processes(self, processes: Iterable[ProcessIdentity]) -> None:
         """Records processes. Call it before they are stopped."""
@@ -54,8 +58,8 @@ class PauseFile:
         text = self._file.read().decode(errors="replace")
         if not text:
             return False
-        boot, *lines = text.split("\n")
-        for line in lines[:-1] if boot == boot_id() else ():  # The last line is empty, or was cut short.
+        header, *lines = text.split("\n")
+        for line in lines[:-1] if header.startswith(boot_id()) else ():  # The last line is empty, or was cut short.
             process = ProcessIdentity(*map(int, line.split()))
             if process.is_alive():
                 with contextlib.suppress(ProcessLookupError):
@@ -64,7 +68,7 @@ class PauseFile:
         return True
 
     def try_shared_lock(self) -> bool:
-        """Keeps a pause from beginning. Returns False during one."""
+        """Keeps a backup from copying volumes. Returns False while one does."""
         try:
             fcntl.flock(self._file, fcntl.LOCK_SH | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -74,7 +78,7 @@ class PauseFile:
 
 @contextlib.asynccontextmanager
 async def between_pauses(root: Path) -> AsyncIterator[None]:
-    """Waits for the end of a pause, and delays the next one until the context ends."""
+    """Waits until no backup copies volumes, and delays the next one until the context ends."""
     try:
         file = PauseFile(root, may_create=False)
     except OSError:  # A runtime that only simulates containers has no such file.
@@ -84,6 +88,20 @@ async def between_pauses(root: Path) -> AsyncIterator[None]:
         while not file.try_shared_lock():  # noqa: ASYNC110 (no event)
             await asyncio.sleep(_POLL_S)
         yield
+
+
+async def wait_until_resumed(root: Path, container_id: str) -> None:
+    """Waits while a container is paused."""
+    while _is_paused(root, container_id):  # noqa: ASYNC110 (no event)
+        await asyncio.sleep(_POLL_S)
+
+
+def _is_paused(root: Path, container_id: str) -> bool:
+    try:
+        with (root / NAME).open("rb") as file:
+            return container_id.encode() in file.readline().split()
+    except OSError:
+        return False
 
 
 async def resume_abandoned_pauses(root: Path) -> None:

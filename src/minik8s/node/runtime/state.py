@@ -111,6 +111,10 @@ class RuntimeStateStore:
         """Returns all stored containers."""
         return self._load_records("containers", "container.json", ContainerRecord)
 
+    def read_sandbox(self, sandbox_id: str) -> SandboxRecord | None:
+        """Returns the record of a sandbox; None if it is unreadable. Other processes may call it, too."""
+        return _read_record(self.sandbox_directory(sandbox_id) / "sandbox.json", SandboxRecord)
+
     def read_container(self, container_id: str) -> ContainerRecord | None:
         """Returns the record of a container; None if it is unreadable. Other processes may call it, too."""
         return _read_record(self.container_directory(container_id) / "container.json", ContainerRecord)

@@ -23,6 +23,16 @@ class SubPathEscapesVolume(Exception):
     """A symbolic link leads out of the volume."""
 
 
+def mount_point_of(home: Path, container: str, index: int, volume: str) -> Path:
+    """Returns the place of a container's mount with this index. It names the volume, which a backup needs to know."""
+    return home / DIRECTORY / container / f"{index}-{volume}"
+
+
+def volume_name_of(mount_point_name: str) -> str:
+    """Returns the volume that the last part of such a place names; "" for a container that 0.10.0 has started."""
+    return mount_point_name.partition("-")[2]
+
+
 @contextmanager
 def open_sub_path(volume: Path, sub_path: str, *, create: bool = False) -> Iterator[Path]:
     """Opens a path in a volume. Yields a path in /proc that leads to the opened file, whatever happens to its name.

@@ -252,7 +252,7 @@ def container_mounts(
             path = path.readlink()
         # A bind mount would end the propagation to the host. Only privileged containers have that.
         may_bind = may_mount and mount.mountPropagation != "Bidirectional"
-        bind_target = home / sub_paths.DIRECTORY / container.name / str(index) if may_bind else None
+        bind_target = sub_paths.mount_point_of(home, container.name, index, mount.name) if may_bind else None
         try:
             source_path = _prepare_sub_path(volume, path, sub_path, bind_target) if sub_path else str(path)
         except OSError as error:  # for example, because the volume is read-only
