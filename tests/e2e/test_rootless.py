@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,12 +11,15 @@ from pathlib import Path
 import pytest
 
 from tests.chaos.pods import Trouble
+from tests.cluster.backups.containers import PAUSE_ALL
 from tests.e2e import abilities
 from tests.e2e.harness import (
     find_kubectl,
+    run,
     strays,
 )
 from tests.e2e.rootless_cluster import Rootless
+from tests.helpers.factories import pod_document
 from tests.helpers.waiting import wait_until
 
 _PROGRAMS = ("runc", "nft", "ip", "busybox", "curl")
@@ -113,6 +117,23 @@ def test_log_collector_finds_the_files_of_its_node(user: Rootless) -> None:
     wait_until(lambda: user.get("pod", "collector")["status"]["phase"] == "Succeeded", "its success")
     assert {"pods", "containers", "positions"} <= set(user.kubectl("logs", "collector").splitlines())
     assert (user.directory / "volumes/host-paths-node-0/minik8s-collector/state/a").exists()
+
+
+def test_backup_pauses_a_writer_in_the_clusters_pid_namespace_which_resumes_even_after_a_kill(user: Rootless) -> None:
+    def count_lines(word: str) -> int:
+        return user.kubectl("logs", "writer", check=False).splitlines().count(word)
+
+    script = "trap 'echo resumed' CONT; echo started; while :; do sleep 0.1; done"
+    container = {"image": abilities.IMAGE, "command": ["sh", "-c", script]}
+    container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+    spec = {"volumes": [{"name": "data", "hostPath": {"path": "/minik8s-writer"}}], "terminationGracePeriodSeconds": 0}
+    user.kubectl("apply", "-f", "-", stdin=json.dumps(pod_document("writer", container=container, spec=spec)))
+    wait_until(lambda: count_lines("started"), "its start")
+    user.minik8s("backup", str(user.data_directory / "a.backup"), "--no-images")
+    count = wait_until(lambda: count_lines("resumed"), "the end of its pause")
+    run([sys.executable, "-c", PAUSE_ALL, str(user.directory)])
+    wait_until(lambda: count_lines("resumed") > count, "the runtime to resume it")
+    user.kubectl("delete", "pod", "writer")
 
 
 def test_down_leaves_nothing_behind_after_runtime_kubelet_or_supervisor_is_killed(user: Rootless) -> None:

@@ -6,6 +6,18 @@ from pathlib import Path
 from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import ContainerConfig, Device, Mount, PodSandboxConfig
 
+PAUSE_ALL = """import os, pathlib, sys
+from minik8s.cluster.backups import paused_containers as pauses, volume_users
+directory = pathlib.Path(sys.argv[1])
+with pauses.held_container_starts(directory) as files:
+    users = [user for user in volume_users.find_volume_users(directory, list(files), ()) if user.can_write]
+    with pauses.paused_containers(users, files):
+        print(flush=True)
+        sys.stdin.read()
+        os._exit(0)
+"""
+"""A program that pauses the writers of a cluster. At the end of its input, it ends like a backup that is killed."""
+
 
 def pod_directory(directory: Path, pod: str) -> Path:
     return directory / "kubelet-node-0/pods" / pod

@@ -21,7 +21,7 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime import pause_file
 from minik8s.node.runtime.engines.process_records import write_process_identity
 from minik8s.store.backups.restore_member_data import create_from_backup
-from tests.cluster.backups.containers import record_container
+from tests.cluster.backups.containers import PAUSE_ALL, record_container
 from tests.cluster.backups.saved_clusters import saved, volume
 from tests.helpers.waiting import until
 
@@ -130,16 +130,8 @@ def test_runtime_resumes_the_containers_of_a_killed_backup_and_starts_none_until
 
 async def kill_backup_and_wait_for(writer: list[int], directory: Path) -> None:
     root = directory / "runtime-node-0"
-    script = """import pathlib, sys
-from minik8s.cluster.backups import paused_containers as pauses, volume_users
-directory = pathlib.Path(sys.argv[1])
-with pauses.held_container_starts(directory) as files:
-    with pauses.paused_containers(volume_users.find_volume_users(directory, list(files), ()), files):
-        print(flush=True)
-        input()
-"""
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    backup = await asyncio.create_subprocess_exec(sys.executable, "-c", script, str(directory), **pipes)
+    backup = await asyncio.create_subprocess_exec(sys.executable, "-c", PAUSE_ALL, str(directory), **pipes)
     await backup.stdout.readline()
 
     async def start_container() -> None:

@@ -2,20 +2,22 @@
 
 The result is what a power cut would leave, which databases are built to recover from. Processes are stopped by SIGSTOP,
 because a cluster without root has no cgroups to freeze. node/runtime/pause_file.py tells the runtimes and kubelets.
+
+The runtimes of a rootless cluster have a PID namespace of their own, so their files have other PIDs than we see.
 """
 
 import os
 import signal
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
 from minik8s.cluster.backups.volume_groups import VolumeUser
 from minik8s.cluster.directory.record_files import ClusterError
-from minik8s.kit.linux.proc_files import ProcessStat, read_process_stat
+from minik8s.kit.linux.proc_files import ProcessStat, read_namespace_pids, read_process_stat
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 from minik8s.node.runtime.pause_file import PauseFile
@@ -83,7 +85,7 @@ def _signal_running(
     pods = []
     for container in containers:
         running = [process for process in table.processes_of(container.home) if not _has_stopped(process.pid)]
-        pause_files[container.runtime_root].add_processes(set(running) - stopped)
+        pause_files[container.runtime_root].add_processes(_with_inner_pids(set(running) - stopped))
         stopped.update(running)
         for process in running:
             pods.append(container.pod)
@@ -94,6 +96,20 @@ def _signal_running(
             except PermissionError as error:
                 raise ClusterError(f"cannot pause the pod {container.pod}: {error.strerror}") from error
     return pods
+
+
+def _with_inner_pids(processes: Iterable[ProcessIdentity]) -> Iterator[ProcessIdentity]:
+    """Yield each process with each of its PIDs, so that both a runtime and a later backup can resume it."""
+    for process in processes:
+        yield from (ProcessIdentity(pid, process.start_ticks) for pid in _pids_of(process.pid))
+
+
+def _pids_of(pid: int) -> list[int]:
+    """Return the PIDs of a process in all of its namespaces; none if it has ended."""
+    try:
+        return read_namespace_pids(pid)
+    except OSError:
+        return []
 
 
 class _ProcessTable:
@@ -113,23 +129,29 @@ class _ProcessTable:
     def processes_of(self, home: Path) -> list[ProcessIdentity]:
         """Return the processes of a container, with those of `kubectl exec`."""
         first = read_process_identity(home / "pid")
-        if not first or first.pid not in self._stats or self._stats[first.pid].start_ticks != first.start_ticks:
+        first_pid = self._find(first) if first else None
+        if first_pid is None:
             return []
-        pids = self._with_descendants([first.pid])
-        pids += [pid for pid, stat in self._stats.items() if stat.session_id == first.pid]
-        if own := self._own_namespace(home, first.pid, pids):
+        pids = self._with_descendants([first_pid])
+        pids += [pid for pid, stat in self._stats.items() if stat.session_id == first_pid]
+        if own := self._own_namespace(home, first_pid, pids):
             pids += [pid for pid, namespace in self._namespaces.items() if namespace == own]
         return [ProcessIdentity(pid, self._stats[pid].start_ticks or 0) for pid in self._with_descendants(pids)]
+
+    def _find(self, process: ProcessIdentity) -> int | None:
+        """Return our PID of a process that a runtime has recorded; None if it has ended."""
+        same_age = [pid for pid, stat in self._stats.items() if stat.start_ticks == process.start_ticks]
+        return next((pid for pid in same_age if process.pid in _pids_of(pid)), None)
 
     def _own_namespace(self, home: Path, first_pid: int, pids: Sequence[int]) -> str | None:
         """Return the mount namespace of a container's program, unless it is still in that of its shim or launcher."""
         try:
-            program_pid = int((home / "init").read_bytes().split()[0])
+            recorded_pid = int((home / "init").read_bytes().split()[0])
         except (OSError, ValueError, IndexError):
             return None
         shared = {self._namespaces.get(pid) for pid in (self._stats[first_pid].parent_pid, os.getpid())}
-        own = self._namespaces.get(program_pid)
-        return own if program_pid in pids and own not in shared else None
+        namespaces = [self._namespaces.get(pid) for pid in pids if recorded_pid in _pids_of(pid)]
+        return next((namespace for namespace in namespaces if namespace and namespace not in shared), None)
 
     def _with_descendants(self, pids: Sequence[int]) -> list[int]:
         found = dict.fromkeys(pids)

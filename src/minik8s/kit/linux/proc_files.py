@@ -100,6 +100,14 @@ def read_process_stat(pid: int | str) -> ProcessStat:
     return ProcessStat.parse(read_proc_file(f"/proc/{pid}/stat"))
 
 
+def read_namespace_pids(pid: int) -> list[int]:
+    """Reads the PIDs of a process, from that in our PID namespace to that in its own. Raises OSError."""
+    for line in Path(f"/proc/{pid}/status").read_bytes().splitlines():
+        if line.startswith(b"NSpid:"):  # such as "NSpid: 4711 1"
+            return [int(word) for word in line.split()[1:]]
+    return [pid]  # The kernel has no PID namespaces.
+
+
 def read_tcp_sockets(table: Path) -> Iterator[TcpSocket]:
     """Yields the sockets in a file such as /proc/net/tcp, which takes milliseconds. Raises OSError."""
     for line in table.read_text().splitlines()[1:]:  # The first line has the headings.
