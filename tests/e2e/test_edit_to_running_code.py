@@ -30,7 +30,6 @@ def test_edit_runs_after_one_command_and_an_older_image_is_named(tmp_path: Path)
     page.write_text("one")
     item = f"{page.parent}:/www"
     with testing.Cluster(engine="oci", stores=1, apiservers=1, nodes=1) as cluster:
-        (tmp_path / "minik8s").symlink_to(cluster.directory.parent)
         environment = os.environ | {"XDG_DATA_HOME": str(tmp_path), "KUBECONFIG": cluster.kubeconfig}
 
         def minik8s(*words: str) -> str:
@@ -50,6 +49,7 @@ def test_edit_runs_after_one_command_and_an_older_image_is_named(tmp_path: Path)
 
         page.write_text("two")
         build = ["image", "build", "shop:dev", item, "--from=server:1", f"--name={cluster.record.name}"]
+        build.append(f"--data-dir={cluster.directory.parent}")
         advice = re.search("deployment/shop .* runs an older shop:dev.*: (kubectl .*)", minik8s(*build, "--load"))
         assert advice
         for subject in ("deployment/shop", "service/shop", "--all-namespaces"):

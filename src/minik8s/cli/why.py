@@ -3,7 +3,6 @@
 import gc
 import json
 import sys
-from urllib.parse import urlsplit
 from urllib.request import getproxies
 
 import click
@@ -15,10 +14,8 @@ from minik8s.cli.options.json_output import output_flag
 from minik8s.cli.options.table import format_table
 from minik8s.cli.why_faults import describe_lasting_faults, find_lasting_faults, with_lasting_faults
 from minik8s.cli.why_images import with_older_image, with_older_images
-from minik8s.cluster.directory.cluster import load_cluster
-from minik8s.cluster.directory.record_files import ClusterError, list_cluster_names
+from minik8s.cluster.processes.local_clusters import find_local_cluster
 from minik8s.kit.data.terminal_text import to_printable_line
-from minik8s.kit.process.advice import find_default_data_directory
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
@@ -211,19 +208,10 @@ def _diagnose_named(kubectl: CommandContext, kind: str, name: str, *, may_connec
 
 
 def _published_ports(kubectl: CommandContext) -> PublishedAddresses:
-    """Returns what `minik8s up --publish` serves, if the API server is that of a cluster in the data directory."""
-    data_directory = find_default_data_directory()
-    if data_directory is None:
-        return {}
-    for name in list_cluster_names(data_directory):
-        try:
-            cluster = load_cluster(data_directory / name)
-        except ClusterError:  # It need not be the cluster in question.
-            continue
-        if cluster and cluster.published_ports and urlsplit(cluster.api_url).netloc == kubectl.rest.url.netloc:
-            tcp_ports = [published for published in cluster.published_ports if published.protocol == "TCP"]
-            return {(published.ip, published.port): published.target for published in tcp_ports}
-    return {}
+    """Returns what `minik8s up --publish` serves, if the API server is that of a cluster of this machine."""
+    cluster = find_local_cluster(kubectl.rest.url.netloc)
+    ports = cluster.record.published_ports if cluster else ()
+    return {(published.ip, published.port): published.target for published in ports if published.protocol == "TCP"}
 
 
 def _parse_kind_and_name(words: tuple[str, ...]) -> tuple[str, str]:

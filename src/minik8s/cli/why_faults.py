@@ -1,30 +1,16 @@
 """Adds the injected faults that last to the answers of `minik8s why`. The API does not show them."""
 
-from urllib.parse import urlsplit
-
 import msgspec
 
-from minik8s.cluster.directory.cluster import load_cluster
-from minik8s.cluster.directory.record_files import ClusterError, list_cluster_names
 from minik8s.cluster.processes.lasting_faults import LastingFault, read_lasting_faults
-from minik8s.kit.process.advice import find_default_data_directory
+from minik8s.cluster.processes.local_clusters import find_local_cluster
 from minik8s.tools.why.diagnosis import DetailsTable, Diagnosis
 
 
 def find_lasting_faults(api_address: str) -> list[LastingFault]:
-    """Returns the faults of the cluster in the data directory whose API has this HOST:PORT."""
-    data_directory = find_default_data_directory()
-    if data_directory is None:
-        return []
-    faults = []
-    for name in list_cluster_names(data_directory):
-        try:
-            cluster = load_cluster(data_directory / name)
-        except ClusterError:  # It need not be the cluster in question.
-            continue
-        if cluster and urlsplit(cluster.api_url).netloc == api_address:
-            faults += read_lasting_faults(data_directory / name)
-    return faults
+    """Returns the faults of this machine's cluster whose API has this HOST:PORT."""
+    cluster = find_local_cluster(api_address)
+    return read_lasting_faults(cluster.directory) if cluster else []
 
 
 def with_lasting_faults(diagnosis: Diagnosis, faults: list[LastingFault]) -> Diagnosis:

@@ -1,22 +1,17 @@
 """Adds pods that run an older image to the answers of `minik8s why`. The API does not show which image has a name."""
 
 from collections.abc import Iterator
-from contextlib import suppress
-from urllib.parse import urlsplit
 
 import msgspec
 
 from minik8s.api.apps_v1 import REPLICASETS
 from minik8s.api.core_v1 import PODS
 from minik8s.api.documents import Document, controller_of, labels_of, name_of, namespace_of, spec_of
-from minik8s.cluster.directory.cluster import Cluster, load_cluster
-from minik8s.cluster.directory.record_files import ClusterError, list_cluster_names
 from minik8s.cluster.outdated_workloads import OutdatedWorkload, find_outdated_workloads
-from minik8s.kit.process.advice import find_default_data_directory
+from minik8s.cluster.processes.local_clusters import find_local_cluster
 from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.records import ImageRecords
 from minik8s.tools.why.cluster_objects import display_name
 from minik8s.tools.why.diagnosis import Diagnosis, ShellCommand
@@ -60,30 +55,20 @@ def _diagnose_older_image(workload: OutdatedWorkload) -> Diagnosis:
 def _read_outdated_workloads(
     kubectl: CommandContext, namespace: str
 ) -> Iterator[tuple[OutdatedWorkload, list[Document]]]:
-    """Yields the outdated workloads with their pods; none unless the cluster is one of the data directory."""
-    for cluster, images in _local_images(kubectl.rest.url.netloc):
-        try:
-            pods, replica_sets = (
-                kubectl.rest.get(kind.path(namespace=namespace))["items"] for kind in (PODS, REPLICASETS)
-            )
-        except CommandError:  # The user may only be allowed to read the object.
+    """Yields the outdated workloads with their pods; none unless the cluster is one of this machine."""
+    cluster = find_local_cluster(kubectl.rest.url.netloc)
+    if cluster is None:
+        return
+    try:
+        images = ImageRecords(cluster.directory / "images").images()
+        if not images:
             return
-        pods_by_name = {(namespace_of(pod), name_of(pod)): pod for pod in pods}
-        for workload in find_outdated_workloads(pods, replica_sets, images, cluster.node_names):
-            yield workload, [pods_by_name[workload.namespace, name] for name in workload.pods]
-
-
-def _local_images(api_address: str) -> Iterator[tuple[Cluster, list[Image]]]:
-    data_directory = find_default_data_directory()
-    for name in list_cluster_names(data_directory) if data_directory else ():
-        assert data_directory
-        images = []
-        with suppress(ClusterError, OSError, DataFormatTooNewError):  # It need not be the cluster in question.
-            cluster = load_cluster(data_directory / name)
-            if cluster and urlsplit(cluster.api_url).netloc == api_address:
-                images = ImageRecords(data_directory / name / "images").images()
-        if images and cluster:
-            yield cluster, images
+        pods, replica_sets = (kubectl.rest.get(kind.path(namespace=namespace))["items"] for kind in (PODS, REPLICASETS))
+    except (CommandError, OSError, DataFormatTooNewError):  # The user may only be allowed to read the object.
+        return
+    pods_by_name = {(namespace_of(pod), name_of(pod)): pod for pod in pods}
+    for workload in find_outdated_workloads(pods, replica_sets, images, cluster.record.node_names):
+        yield workload, [pods_by_name[workload.namespace, name] for name in workload.pods]
 
 
 def _belongs_to(pod: Document, subject: Document) -> bool:
