@@ -52,7 +52,7 @@ def test_documented_commands_work_with_the_root_of_a_runtime(tmp_path, monkeypat
         (f"build a@sha256:{'a' * 64} . --output a.tar", "must not contain a digest"),
         ("build a:1 . --env A --output a.tar", "must have the form NAME=VALUE"),
         ("build a:1 . --workdir app --output a.tar", "must be an absolute path"),
-        ("build a:1 . --from 127.0.0.1:1/a --output a.tar", "for --output, --from takes an archive or"),
+        ("build a:1 . --from 127.0.0.1:1/a --output a.tar", "dial tcp 127.0.0.1:1: connect: connection refused"),
         ("build a:1 --dockerfile a.txt --load --root r", "needs Docker, Podman or Buildah, and none of them is"),
     ],
 )
@@ -90,6 +90,23 @@ def test_load_advises_prune_which_removes_only_replaced_images_without_a_user(tm
     done = CliRunner().invoke(main, shlex.split(re.findall("image prune.*", outputs[-1])[0]))
     assert done.output == f"removed {ids[1][7:20]}\nkept {ids[0][7:20]}: a pod uses its files\n"
     assert {path.name for path in tmp_path.glob("images/layers/*/*")} == {"a", "e"}
+
+
+def test_archive_is_built_on_a_base_that_is_only_loaded(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("page").write_text("page")
+    base = oci_archive(tmp_path / "base.tar", *image([tar(entry("server"))], Cmd=["server"]), name="127.0.0.1:1/base:1")
+    asyncio.run(ImageStore(tmp_path / "r/images").load(base))
+    for output in ("a.tar", "b.tar"):
+        line = f"image build site:1 ./page:/page --from 127.0.0.1:1/base:1 --output {output} --root r"
+        done = CliRunner().invoke(main, line.split())
+        assert done.exit_code == 0, done.output
+    assert Path("a.tar").read_bytes() == Path("b.tar").read_bytes()
+    (site,) = asyncio.run(ImageStore(tmp_path / "other").load(tmp_path / "a.tar"))
+    assert ([path.name for layer in site.layers for path in layer.iterdir()], site.config.cmd) == (
+        ["server", "page"],
+        ("server",),
+    )
 
 
 BUILDER = """#!/bin/sh

@@ -210,7 +210,7 @@ def remove(image: str, open_store: "OpenStore") -> None:
 @command.command()
 @with_image_store
 def prune(open_store: "OpenStore") -> None:
-    """Remove the images that later loads have replaced, and that no pod uses.
+    """Remove the images that later loads have replaced and that no pod uses, and the layers of failed pulls.
 
     An image stays if it has a tag or a registry's digest, or if a container uses it, even one that has exited. While
     the cluster runs, it also stays if a pod names it by its ID.

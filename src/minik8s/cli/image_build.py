@@ -9,11 +9,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
+import msgspec
 
 from minik8s.cli.options.image_store import (
     MINIK8S,
     RESTART_FLAG,
     enter_image_store,
+    find_image_directory,
     format_flags,
     image_store_flags,
     run_and_report_errors,
@@ -25,6 +27,7 @@ from minik8s.cli.options.registry import registry_flags
 from minik8s.kit.process.umask import node_umask
 
 if TYPE_CHECKING:
+    from minik8s.node.runtime.image_builder.builder import BuildProgress
     from minik8s.node.runtime.image_builder.recipe import ImageRecipe
     from minik8s.node.runtime.images.image import Image
     from minik8s.node.runtime.images.registry_hosts import RegistriesConfig
@@ -41,7 +44,7 @@ _MB = 1_000_000
     default="",
     metavar="IMAGE|FILE",
     help="Base image, whose settings are kept: an archive, or an image of the cluster, which is pulled if it is "
-    "missing. With --output, an image comes from its registry.  [default: none]",
+    "missing.  [default: none]",
 )
 @click.option(
     "--command",
@@ -123,7 +126,7 @@ def command(
             name=image, items=paths, base=base, command=shlex.split(line), env=env, workdir=workdir, project=Path.cwd()
         )
     if output:
-        _build_archive(output, recipe, registries)
+        _build_archive(output, recipe, registries, selection)
         _load_archive(output, load_flags)
     else:
         _build_into_store(recipe, registries, selection, restart=restart)
@@ -148,13 +151,45 @@ def _build_into_store(
     report_loaded_images(open_store(), [image], restart=restart)
 
 
-def _build_archive(output: Path, recipe: "ImageRecipe", registries: "RegistriesConfig") -> None:
+def _build_archive(
+    output: Path, recipe: "ImageRecipe", registries: "RegistriesConfig", selection: Mapping[str, Any]
+) -> None:
     from minik8s.node.runtime.image_builder.builder import BuildProgress, build_archive
 
     progress = BuildProgress()
-    with progress_line(lambda: progress):
+    with progress_line(lambda: progress), tempfile.TemporaryDirectory(prefix="minik8s-build-") as scratch:
+        base_archive = Path(scratch, "base.tar")
+        if (
+            recipe.base
+            and not recipe.base_archive
+            and _export_loaded_image(recipe.base, base_archive, selection, progress)
+        ):
+            recipe = msgspec.structs.replace(recipe, base=str(base_archive))
         run_and_report_errors(build_archive(output, recipe, registries, progress))
     _report_archive(output)
+
+
+def _export_loaded_image(name: str, archive: Path, selection: Mapping[str, Any], progress: "BuildProgress") -> bool:
+    """Writes an image to an archive if the selected store has it, and has not pulled it. Returns whether that is so.
+
+    A pulled image is better taken from its registry, because a layer that is packed again gets another digest.
+    """
+    from minik8s.cluster.backups import images
+    from minik8s.cluster.backups.tar_process import VolumesError
+    from minik8s.node.runtime.errors import CriCallError
+    from minik8s.node.runtime.images.reference import parse_reference
+
+    directory = find_image_directory(**selection)
+    if directory is None:
+        return False
+    with exit_with_message_on_error(CriCallError, VolumesError, OSError):
+        reference = str(parse_reference(name))
+        ids = [image.id for image in images.list_local_images(directory) if reference in images.local_names(image)]
+        if ids:
+            with archive.open("wb") as file:
+                for piece in images.stream_image_archive(directory, *ids):
+                    progress.count_packed(file.write(piece))
+    return bool(ids)
 
 
 def _build_dockerfile(

@@ -94,6 +94,16 @@ def select_image_directory(name: str | None, data_dir: Path | None, root: Path |
     return directory
 
 
+def find_image_directory(name: str | None, data_dir: Path | None, root: Path | None) -> Path | None:
+    """Does what `select_image_directory` does, but returns None if no flag selects a store, and none is the default."""
+    try:
+        return select_image_directory(name, data_dir, root)
+    except click.ClickException:
+        if name or data_dir or root:
+            raise
+        return None
+
+
 def selected_directory() -> Path:
     """Returns the directory of the cluster or runtime whose store the command has entered."""
     directory: Path = click.get_current_context().meta[_DIRECTORY_KEY]

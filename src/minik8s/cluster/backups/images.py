@@ -40,17 +40,20 @@ def list_local_images(directory: Path) -> list[Image]:
     return [image for image in ImageRecords(directory / "images").images() if local_names(image)]
 
 
-def stream_image_archive(directory: Path) -> Generator[bytes, None, None]:
-    """Yield an archive of a cluster's local images. Raises VolumesError, OSError."""
+def stream_image_archive(directory: Path, only_id: str = "") -> Generator[bytes, None, None]:
+    """Yield an archive of a cluster's local images, or of one of them. Raises VolumesError, OSError."""
     records = ImageRecords(directory / "images")
     digests: dict[Path, str] = {}
     manifest: list[dict[str, object]] = []
     with records.prevent_garbage_collection():
         for image in list_local_images(directory):
+            if only_id not in ("", image.id):
+                continue
             names = local_names(image)
             document = records.content.read_document(image.id)
             if not document or not all(map(records.content.is_layer_usable, image.layers)):
-                raise VolumesError(f"the image {names[0]} is damaged: load it again, or pass --no-images")
+                remedy = "load it again" if only_id else "load it again, or pass --no-images"
+                raise VolumesError(f"the image {names[0]} is damaged: {remedy}")
             for layer in image.layers:
                 if layer not in digests:
                     digests[layer] = yield from _stream_layer(layer, directory)

@@ -174,6 +174,23 @@ def test_only_a_python_file_with_a_valid_compiled_file_keeps_its_time(tmp_path):
     assert [file_of(result, f"app/{name}.py").stat().st_mtime for name in ("compiled", "edited")] == [1e9, FIXED_TIME_S]
 
 
+@pytest.mark.parametrize("way", ["store", "archive"])
+def test_each_edit_gives_a_file_a_later_time_in_containers_even_if_it_is_undone(tmp_path, base, way):
+    def times_after_writing(text: str) -> list[int]:
+        write(tmp_path, {"www/page": text})
+        item = f"{tmp_path}/www:/www"
+        if way == "store":
+            result = built(tmp_path, item, base=base)
+        else:
+            asyncio.run(build_archive(tmp_path / "a.tar", recipe(item, base=str(tmp_path / "base.tar"))))
+            (result,) = asyncio.run(ImageStore(tmp_path / "s").load(tmp_path / "a.tar"))
+        return [file_of(result, path).stat().st_mtime_ns for path in ("www/page", "bin/sh")]
+
+    (first, shell), (edited, _), (undone, _), same = map(times_after_writing, ("one", "two", "one", "one"))
+    assert (tmp_path / "base.tar").stat().st_mtime_ns <= first < edited < undone
+    assert same == [undone, shell] and shell < first
+
+
 def test_dockerignore_is_obeyed_within_directories_but_named_paths_are_packed(tmp_path):
     names = ("app/main", "app/.env", "app/own.log", "app/cache/a", "app/cache/keep", "dist/page", "dist/.env", ".env")
     write(tmp_path, dict.fromkeys(names, "x"))

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import gzip
 import json
+import os
 import subprocess
 
 import pytest
@@ -144,7 +145,7 @@ def test_interrupted_layer_download_resumes_with_a_range_request(tmp_path):
     ],
     ids=["damaged", "too long", "forbidden", "missing", "odd"],
 )
-def test_content_with_a_wrong_digest_is_rejected_and_leaves_nothing(tmp_path, answer, reason):
+def test_content_with_a_wrong_digest_is_rejected_and_not_kept(tmp_path, answer, reason):
     async def scenario(registry: FakeRegistry) -> None:
         async def misbehave(request: web.Request, data: bytes) -> web.StreamResponse | None:
             return answer(data) if data == TOP else None
@@ -154,7 +155,34 @@ def test_content_with_a_wrong_digest_is_rejected_and_leaves_nothing(tmp_path, an
         store = ImageStore(tmp_path)
         with pytest.raises(CriCallError, match=f'failed to pull and unpack image "{registry.host}/a:1": .*{reason}'):
             await store.pull(f"{registry.host}/a:1")
+        assert not store.list() and not [*tmp_path.glob("layers/*/b"), *tmp_path.glob("work/*")]
+        await store.prune([])
         assert left_over(store) == []
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(("age_h", "downloads"), [(23, 1), (25, 2)])
+def test_failed_pull_keeps_its_finished_layers_for_a_day(tmp_path, age_h, downloads):
+    async def scenario(registry: FakeRegistry) -> None:
+        async def refuse_top_layer(request: web.Request, data: bytes) -> web.StreamResponse | None:
+            if data != TOP:
+                return None
+            await until(lambda: any(tmp_path.glob("layers/*/a")))
+            return web.Response(status=403)
+
+        registry.misbehave = refuse_top_layer
+        registry.put("1", *image([BASE, TOP]))
+        store = ImageStore(tmp_path)
+        with pytest.raises(CriCallError, match="403 Forbidden"):
+            await store.pull(f"{registry.host}/a:1")
+        for record in tmp_path.glob("pulling/*"):
+            os.utime(record, (0, record.stat().st_mtime - age_h * 3600))
+        await store.collect_garbage()
+
+        registry.misbehave = None
+        await store.remove((await store.pull(f"{registry.host}/a:1")).id)
+        assert (registry.requests[digest(BASE)], left_over(store)) == (downloads, [])
 
     run(scenario)
 
@@ -177,7 +205,7 @@ def test_signed_redirect_url_is_followed_without_re_encoding(tmp_path):
     run(scenario)
 
 
-def test_a_cancelled_pull_leaves_nothing_and_the_next_one_succeeds(tmp_path):
+def test_a_cancelled_pull_leaves_no_partial_layer_and_the_next_one_succeeds(tmp_path):
     async def scenario(registry: FakeRegistry) -> None:
         reached = asyncio.Event()
 
@@ -195,7 +223,7 @@ def test_a_cancelled_pull_leaves_nothing_and_the_next_one_succeeds(tmp_path):
         pull.cancel()
         with pytest.raises(asyncio.CancelledError):
             await pull
-        assert left_over(store) == []
+        assert not store.list() and not [*tmp_path.glob("layers/*/b"), *tmp_path.glob("work/*")]
         registry.misbehave = None
         assert await store.pull(f"{registry.host}/a:1")
 

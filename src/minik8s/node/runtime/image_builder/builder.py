@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import BinaryIO
 
 from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
-from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.image_builder.archive_writer import write_archive
 from minik8s.node.runtime.image_builder.configuration import write_configuration
 from minik8s.node.runtime.image_builder.layer_packing import LayerPacker
@@ -66,13 +65,7 @@ async def build_archive(
         blobs = scratch / "blobs"
         blobs.mkdir()
         store = ImageStore(scratch / "images", registries, blob_copies=blobs)
-        try:
-            base = await _find_or_fetch_base(store, recipe, progress)
-        except CriCallError as error:
-            if recipe.base_archive:
-                raise
-            hint = "A cluster keeps no packed layers: for --output, --from takes an archive or an image of a registry"
-            raise CriCallError(error.code, f"{error.message}. {hint}") from error
+        base = await _find_or_fetch_base(store, recipe, progress)
         packer = LayerPacker(scratch, None, progress.count_packed)
         config, layers = _describe_image(store, recipe, base, packer, scratch, output.resolve())
         progress.is_storing = True

@@ -9,6 +9,7 @@ import msgspec
 
 from minik8s.kit.linux.search_paths import IMAGE_PATH
 from minik8s.node.runtime.image_builder.recipe import HostPathInImage, ImageRecipe
+from minik8s.node.runtime.images.file_times import BUILDER
 from minik8s.node.runtime.images.manifest import image_architecture, read_config
 
 _CREATED = "1980-01-02T00:00:00Z"  # the time of the files
@@ -38,7 +39,7 @@ def write_configuration(
     history = document.get("history")
     if not isinstance(history, list) or not history:
         history = [{"created": _CREATED} for _ in base_diff_ids]
-    document["history"] = history + [{"created": _CREATED, "created_by": "minik8s image build"} for _ in diff_ids]
+    document["history"] = history + [{"created": _CREATED, "created_by": BUILDER} for _ in diff_ids]
     return msgspec.json.encode(document)
 
 

@@ -80,11 +80,13 @@ class LayerFetcher:
         scratch: Path,
         progress: PullProgress,
         below: Sequence[str] = (),
+        *,
+        announce: Callable[[Sequence[str]], None] = lambda names: None,
     ) -> list[str]:
         """Adds layers above those named `below`. Returns their names, lowest first. Raises CriCallError and OSError.
 
         A name is the layer's chain ID. If its owners are subordinate IDs, the chain begins with their mapping, so that
-        the layer is not mistaken for one that was unpacked without them.
+        the layer is not mistaken for one that was unpacked without them. `announce` gets the names before the work.
         """
         chain = chain_ids(diff_ids)
         unpack: Callable[..., None] = layer_unpacking.unpack
@@ -107,6 +109,7 @@ class LayerFetcher:
         progress.total_bytes = progress.got_bytes + sum(layer.blob.size for layer in missing)
         progress.total_layers = progress.unpacked_layers + len(missing)
 
+        announce(chain)
         pull = _Pull(source=source, scratch=scratch, progress=progress, unpack=unpack)
         lower_task: asyncio.Task[None] | None = None
         try:

@@ -5,6 +5,7 @@ Several processes can use it.
     ROOT/images/HEX.json      an image by its ID: its configuration and layers
     ROOT/names/HASH.json      an image name, and the ID of its image
     ROOT/holds/CONTAINER      the layers that a container needs, even if its image is removed
+    ROOT/pulling/HEX          the content of an image whose pull runs or has failed, which stays for the next attempt
     ROOT/built/HASH           the digest of a layer that was built last, if its files are unchanged (layer_packing.py)
     ROOT/shared               a link to the content if stores share it; otherwise the content is in ROOT, too
     ROOT/format               the format version, from 2 on; the content has its own such file
@@ -28,7 +29,8 @@ from minik8s.node.runtime.images.image import Image, ImageConfig
 log = get_logger(__name__)
 
 FORMAT = 2
-_DIRECTORIES = ("images", "names", "holds")
+_DIRECTORIES = ("images", "names", "holds", "pulling")
+_UNFINISHED_KEPT_S = 24 * 3600
 
 T = TypeVar("T")
 
@@ -83,6 +85,35 @@ class ImageRecords:
         self, image_id: str, *, size_bytes: int, layers: list[str], config: ImageConfig, documents: list[str]
     ) -> None:
         _write_record(self._image_path(image_id), _ImageRecord(size_bytes, layers, config, documents))
+
+    def begin_pull(self, image_id: str, digests: Iterable[str]) -> None:
+        """Keeps content for a day, or until `end_pull`. Call it within `prevent_garbage_collection`."""
+        names = msgspec.json.encode([digest_hex(digest) for digest in digests])
+        durable_files.replace_file(self._root / "pulling" / digest_hex(image_id), names, mode=0o600, is_synced=False)
+
+    def end_pull(self, image_id: str) -> None:
+        (self._root / "pulling" / digest_hex(image_id)).unlink(missing_ok=True)
+
+    def forget_unfinished_pulls(self) -> None:
+        """Lets the next garbage collection delete what failed pulls have left."""
+        for path in self._root.glob("pulling/[!.]*"):
+            path.unlink(missing_ok=True)
+
+    def _unfinished_content(self) -> set[str]:
+        """Returns the file names that recent pulls keep, unless the disk is almost full. Forgets the others."""
+        names: set[str] = set()
+        for path in self._root.glob("pulling/[!.]*"):
+            try:
+                durable_files.require_room(self.content.root, 0)
+                path.parent.touch()  # Its time is then that of the file system's clock.
+                is_kept = path.parent.stat().st_mtime - path.stat().st_mtime < _UNFINISHED_KEPT_S
+            except OSError:
+                is_kept = False
+            if is_kept:
+                names.update(_read_record(path, list[str]) or ())
+            else:
+                path.unlink(missing_ok=True)
+        return names
 
     def keep_if_cache(self, image_id: str) -> None:
         """Lets the content of an image outlast this store, if it is in a cache."""
@@ -139,7 +170,8 @@ class ImageRecords:
             needed: set[str] = set()
             try:
                 for store in self.content.linked_image_stores():
-                    needed.update(ImageRecords(store).needed_content())
+                    records = ImageRecords(store)
+                    needed |= records.needed_content() | records._unfinished_content()
             except format_versions.DataFormatTooNewError:
                 return
             garbage = self.content.move_garbage_to_scratch(needed | self.content.cached_content())

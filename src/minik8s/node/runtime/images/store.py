@@ -19,6 +19,7 @@ from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
 from minik8s.node.runtime.errors import CriCallError, invalid_argument, not_found, operation_failed
 from minik8s.node.runtime.id_prefixes import expand_prefix
 from minik8s.node.runtime.images.archive import open_archive
+from minik8s.node.runtime.images.file_times import built_layers, renew_file_times
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.layer_fetcher import BlobSource, LayerFetcher, LayerSource
 from minik8s.node.runtime.images.limits import LIMITS, ImageLimits
@@ -81,7 +82,7 @@ class ImageStore:
     async def pull(
         self, name: str, credentials: RegistryCredentials = ANONYMOUS, progress: PullProgress | None = None
     ) -> Image:
-        """Pulls the current image from its registry. Downloads only missing layers."""
+        """Pulls the current image from its registry. Downloads only missing layers, also after a failed pull."""
         progress = progress or PullProgress()
         reference = parse_reference(name)
         settings = self.registries
@@ -93,7 +94,7 @@ class ImageStore:
                     reference, servers, credentials, logins, scratch, progress, settings.proxies
                 ) as repository:
                     digest = await repository.resolve_digest()
-                    image_id = await self._add_image(repository, digest, scratch, progress)
+                    image_id = await self._add_image(repository, digest, scratch, progress, is_pull=True)
                 self._records.keep_if_cache(image_id)
                 # The digest comes first, because an image with only a tag counts as loaded, and needs no Secret.
                 return self._assign_names(image_id, [f"{reference.name}@{digest}", str(reference)])
@@ -116,6 +117,7 @@ class ImageStore:
                 image_id = await self._add_image(archive, digest, scratch, progress or PullProgress())
                 if not name and len(new_images) == 1 and _is_tag(saved_as, image_id):
                     references.append(str(parse_reference(saved_as)))
+                await self._renew_file_times(image_id, references)
                 images.append(self._assign_names(image_id, references))
         return images
 
@@ -159,7 +161,9 @@ class ImageStore:
         size_bytes = len(document) + sum(blob.size for blob in blobs) + (base.size_bytes if base else 0)
         self._content.save_document(document)
         self._records.save(image_id, size_bytes=size_bytes, layers=layers, config=config, documents=[image_id])
-        return self._assign_names(image_id, [str(parse_reference(name))])
+        references = [str(parse_reference(name))]
+        await self._renew_file_times(image_id, references)
+        return self._assign_names(image_id, references)
 
     def find(self, name: str) -> Image | None:
         """Finds an image by reference ("busybox:1", with Docker's defaults) or by ID ("sha256:…", or its first hex
@@ -199,10 +203,15 @@ class ImageStore:
         return self._records.replaced_images()
 
     async def prune(self, used_names: Iterable[str]) -> builtins.list[Image]:
-        """Removes and returns the replaced images, except those whose IDs are among `used_names`."""
+        """Removes and returns the replaced images, except those whose IDs are among `used_names`.
+
+        It also deletes the layers of failed pulls.
+        """
+        self._records.forget_unfinished_pulls()
         prefixes = [parse_id_prefix(name) for name in used_names]
         used_ids = tuple(prefix for prefix in prefixes if prefix)
         if not self.replaced_images():
+            await self.collect_garbage()
             return []
         for _ in range(_PRUNE_ATTEMPTS):
             # An image that is being added has no name yet.
@@ -260,6 +269,16 @@ class ImageStore:
         finally:
             await self.collect_garbage()
 
+    async def _renew_file_times(self, image_id: str, references: Sequence[str]) -> None:
+        """Gives the present time to the built layers of an image that are new under one of its future names."""
+        image = self._records.find(image_id)
+        assert image, "it was saved just now"
+        built = built_layers(self.read_configuration(image), image.layers)
+        predecessors = [self._records.find_by_name(reference) for reference in references]
+        for layer in built:
+            if not all(predecessor and layer in predecessor.layers for predecessor in predecessors):
+                await asyncio.to_thread(renew_file_times, layer)
+
     def _assign_names(self, image_id: str, references: Sequence[str]) -> Image:
         for reference in references:
             self._records.assign_name(reference, image_id)
@@ -267,7 +286,9 @@ class ImageStore:
         assert image, "it was saved just now"
         return image
 
-    async def _add_image(self, source: LayerSource, digest: str, scratch: Path, progress: PullProgress) -> str:
+    async def _add_image(
+        self, source: LayerSource, digest: str, scratch: Path, progress: PullProgress, *, is_pull: bool = False
+    ) -> str:
         """Adds the image with this manifest or index. Returns the image ID."""
         document_digests = [digest]
         manifest = await self._load_manifest(source, digest)
@@ -288,10 +309,22 @@ class ImageStore:
                 f"the image has {len(manifest.layers)} layers, but its configuration has {len(diff_ids)}"
             )
 
-        layers = await self._layers.fetch_layers(source, manifest.layers, diff_ids, scratch, progress)
-        size_bytes = manifest.config.size + sum(blob.size for blob in manifest.layers)
         document_digests.append(image_id)
+
+        def keep_if_pull(layers: Sequence[str]) -> None:
+            if is_pull:
+                self._records.begin_pull(image_id, [*layers, *document_digests])
+
+        try:
+            layers = await self._layers.fetch_layers(
+                source, manifest.layers, diff_ids, scratch, progress, announce=keep_if_pull
+            )
+        except OSError:  # The disk may be full.
+            self._records.end_pull(image_id)
+            raise
+        size_bytes = manifest.config.size + sum(blob.size for blob in manifest.layers)
         self._records.save(image_id, size_bytes=size_bytes, layers=layers, config=config, documents=document_digests)
+        self._records.end_pull(image_id)
         return image_id
 
     async def _load_manifest(self, source: LayerSource, digest: str) -> Manifest | Index:
