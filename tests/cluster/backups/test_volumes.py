@@ -33,6 +33,14 @@ def test_files_come_back_with_their_modes_links_and_times(tmp_path):
     assert str((two / "link").readlink()) == "/etc/passwd"
 
 
+def test_files_are_read_only_after_the_first_piece(tmp_path):
+    (tmp_path / "volumes/pvc-1").mkdir(parents=True)
+    pieces = volumes.stream_volume_archive(tmp_path / "volumes")
+    assert next(pieces) == b""
+    (tmp_path / "volumes/pvc-1/late").write_text("row")
+    assert (restored(tmp_path, pieces) / "pvc-1/late").read_text() == "row"
+
+
 def restored(tmp_path, pieces=None):
     pieces = pieces or volumes.stream_volume_archive(tmp_path / "volumes")
     volumes.restore_volumes(io.BytesIO(b"".join(pieces)), tmp_path / "restored")
@@ -89,7 +97,7 @@ def test_a_file_with_the_inode_number_of_a_saved_one_keeps_its_own_content(tmp_p
     (first / "b").hardlink_to(first / "a")
     (first / "large").write_bytes(b"x" * (8 << 20))
     pieces = volumes.stream_volume_archive(tmp_path / "volumes")
-    start = next(pieces)  # The process has read `a` and `b`, and waits within `large`.
+    start = next(filter(None, pieces))  # The process has read `a` and `b`, and waits within `large`.
     for old, new in (("a", "c"), ("b", "d")):  # A rename gives the number to another name on every file system.
         (first / old).rename(second / new)
     (second / "c").write_text("new")

@@ -26,13 +26,13 @@ from minik8s.cluster.backups.archive import ArchiveError, ArchiveWriter
 from minik8s.cluster.backups.bound_claims import BoundClaim, join_claim_names, read_bound_claims
 from minik8s.cluster.backups.contents import BackupMetadata
 from minik8s.cluster.backups.first_machine_nodes import with_first_machine_nodes
-from minik8s.cluster.backups.paused_containers import held_container_starts, paused_containers
+from minik8s.cluster.backups.paused_containers import PauseFiles, held_container_starts, paused_containers
 from minik8s.cluster.backups.progress import BackupProgress
 from minik8s.cluster.backups.read_ahead import Piece, read_ahead
 from minik8s.cluster.backups.remote_host_paths import RemoteHostPath, read_remote_host_paths
 from minik8s.cluster.backups.stored_objects import store_urls
 from minik8s.cluster.backups.tar_process import VolumesError
-from minik8s.cluster.backups.volume_groups import group_volumes
+from minik8s.cluster.backups.volume_groups import VolumeGroup, group_volumes
 from minik8s.cluster.backups.volume_users import find_volume_users
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
@@ -324,14 +324,7 @@ def _read_volumes(
     left_out = set(skipped)
     with held_container_starts(directory) if cluster.engine != "fake" else nullcontext({}) as pause_files:
         for number, group in enumerate(group_volumes(find_volume_users(directory, list(pause_files), skipped))):
-            with paused_containers(group.writers, pause_files):
-                for name, folder in contents.FOLDERS.items():
-                    if only := _names_in(folder, group.volumes):
-                        pieces = volumes.stream_volume_archive(
-                            directory / folder, are_disks=folder == "disks", only=only
-                        )
-                        step = f"copying the volumes of {group.writers[0].pod}, which is paused"
-                        yield from _labelled(f"{name} {number}", step, pieces, progress)
+            yield from _read_group(group, str(number), directory, pause_files, progress)
             left_out |= group.volumes
 
         for name, folder in contents.FOLDERS.items():
@@ -339,6 +332,24 @@ def _read_volumes(
                 names = _names_in(folder, left_out)
                 pieces = volumes.stream_volume_archive(directory / folder, are_disks=folder == "disks", skipped=names)
                 yield from _labelled(name, "copying volumes", pieces, progress)
+
+
+def _read_group(
+    group: VolumeGroup, label: str, directory: Path, pause_files: PauseFiles, progress: BackupProgress
+) -> Generator[Piece, None, None]:
+    """Yield the archives of a group. Their processes start first, which can take longer than the pause itself."""
+    with ExitStack() as stack:
+        archives = {}
+        for name, folder in contents.FOLDERS.items():
+            if only := _names_in(folder, group.volumes):
+                archives[name] = volumes.stream_volume_archive(
+                    directory / folder, are_disks=folder == "disks", only=only
+                )
+                next(stack.enter_context(closing(archives[name])))
+        with paused_containers(group.writers, pause_files):
+            for name, pieces in archives.items():
+                step = f"copying the volumes of {group.writers[0].pod}, which is paused"
+                yield from _labelled(f"{name} {label}", step, pieces, progress)
 
 
 def _names_in(folder: str, paths: Iterable[PurePosixPath]) -> list[str]:

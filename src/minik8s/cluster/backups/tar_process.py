@@ -22,6 +22,10 @@ from minik8s.kit.rootless import probe_user_namespaces, run_as_namespace_root
 
 _PROGRAM = f"import sys; from {__name__} import run_and_report; run_and_report(*sys.argv[1:])"
 _PATH_CHARS_IN_ERROR = 300
+_READY = b"."
+# When the process calls its function.
+_AT_ONCE = "at-once"
+_AFTER_INPUT = "after-input"
 
 Work = Callable[..., str | None]
 """A function of a module that gets a directory and texts. It can return a warning."""
@@ -51,9 +55,15 @@ class _TarProcessReport(msgspec.Struct, frozen=True):
 
 
 def stream_output(work: Work, root: Path, *arguments: str) -> Generator[bytes, None, None]:
-    """Yield what a function writes to standard output. Raises VolumesError, OSError."""
-    with _start(work, root, arguments, stdout=subprocess.PIPE) as process:
-        assert process.stdout and process.stderr
+    """Yield what a function writes to standard output. Raises VolumesError, OSError.
+
+    The first piece is empty, and tells that the process has started. The function runs when the next one is requested.
+    """
+    with _start(work, root, arguments, _AFTER_INPUT, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdin and process.stdout and process.stderr
+        process.stdout.read(len(_READY))
+        yield b""
+        process.stdin.close()
         while piece := process.stdout.read(PIECE_BYTES):
             yield piece
         _read_report(process.stderr.read(), process.wait(), root)
@@ -61,7 +71,7 @@ def stream_output(work: Work, root: Path, *arguments: str) -> Generator[bytes, N
 
 def feed_input(work: Work, root: Path, source: TarSource, *, as_root: bool = True) -> None:
     """Let a function read `source` from standard input, and print its warning. Raises VolumesError, OSError."""
-    with _start(work, root, (), as_root=as_root, stdin=subprocess.PIPE) as process:
+    with _start(work, root, (), _AT_ONCE, as_root=as_root, stdin=subprocess.PIPE) as process:
         assert process.stdin and process.stderr
         with suppress(BrokenPipeError), process.stdin:  # The process reports the reason.
             while piece := source.read(PIECE_BYTES):
@@ -70,10 +80,13 @@ def feed_input(work: Work, root: Path, source: TarSource, *, as_root: bool = Tru
             sys.stderr.write(f"warning: {warning}\n")
 
 
-def run_and_report(module: str, function: str, root: str, *arguments: str) -> None:
+def run_and_report(begin: str, module: str, function: str, root: str, *arguments: str) -> None:
     """Run a function as the program of a process, and tell its parent the result."""
     work: Work = getattr(importlib.import_module(module), function)
     try:
+        if begin == _AFTER_INPUT:
+            os.write(sys.stdout.fileno(), _READY)
+            sys.stdin.buffer.read()
         report = _TarProcessReport(warning=work(Path(root), *arguments) or "")
         sys.stdout.buffer.flush()
     except VolumesError as error:
@@ -89,9 +102,9 @@ def run_and_report(module: str, function: str, root: str, *arguments: str) -> No
 
 
 def _start(
-    work: Work, root: Path, arguments: tuple[str, ...], *, as_root: bool = True, **options: Any
+    work: Work, root: Path, arguments: tuple[str, ...], begin: str, *, as_root: bool = True, **options: Any
 ) -> "subprocess.Popen[bytes]":
-    command = [*PYTHON, "-c", _PROGRAM, work.__module__, work.__name__, str(root), *arguments]
+    command = [*PYTHON, "-c", _PROGRAM, begin, work.__module__, work.__name__, str(root), *arguments]
     if as_root and os.getuid() != 0 and not probe_user_namespaces.unavailable_reason():
         return run_as_namespace_root.start(command, stderr=subprocess.PIPE, **options)
     return subprocess.Popen(command, stderr=subprocess.PIPE, **options)

@@ -44,13 +44,13 @@ def stream_volume_archive(
 ) -> Generator[bytes, None, None]:
     """Yield a tar archive of the volumes below `root`: `only` these, or all but the `skipped` ones.
 
-    Raises VolumesError, OSError.
+    The first piece is empty, and no file is read before the second is requested. Raises VolumesError, OSError.
     """
     if root.exists():
         selection = [*(f"{_ONLY}{name}" for name in only), *(f"{_SKIPPED}{name}" for name in skipped)]
         yield from tar_process.stream_output(pack_disks if are_disks else pack_directories, root, *selection)
     else:
-        yield sparse_tar.END_OF_ARCHIVE
+        yield from (b"", sparse_tar.END_OF_ARCHIVE)
 
 
 def restore_volumes(source: TarSource, root: Path) -> None:
