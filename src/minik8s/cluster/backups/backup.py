@@ -12,7 +12,7 @@ import os
 import re
 import socket
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import UTC, datetime
 from importlib import metadata
 from itertools import groupby
@@ -322,7 +322,8 @@ def _read_volumes(
 ) -> Generator[Piece, None, None]:
     """Yield archives of each group of volumes that containers can write to, and then of all other volumes."""
     left_out = set(skipped)
-    with held_container_starts(directory) if cluster.engine != "fake" else nullcontext({}) as pause_files:
+    with ExitStack() as stack:
+        pause_files = {} if cluster.engine == "fake" else stack.enter_context(held_container_starts(directory))
         for number, group in enumerate(group_volumes(find_volume_users(directory, list(pause_files), skipped))):
             yield from _read_group(group, str(number), directory, pause_files, progress)
             left_out |= group.volumes
