@@ -30,6 +30,19 @@ print(*(day for day, in database.execute("select day from orders")), flush=True)
 signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
 signal.pause()
 """
+# At every instant, the two counters differ by at most 1. A large file lies between them in the backup.
+_COUNTERS = """
+import os, pathlib, time
+os.chdir("/mnt/data")
+if os.path.exists("z"):
+    print("difference", os.path.getsize("a") - os.path.getsize("z"), flush=True)
+    time.sleep(1000)
+pathlib.Path("large").write_bytes(os.urandom(20 << 20))
+with open("a", "wb", 0) as first, open("z", "wb", 0) as last:
+    print("counting", flush=True)
+    while first.write(b".") and last.write(b"."):
+        time.sleep(0.001)
+"""
 
 
 @pytest.fixture
@@ -44,17 +57,21 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def write_row(shop: Cluster, day: str, claim: str) -> None:
     """Runs the pod `day`, which adds its name to the database at each start, and prints all rows."""
+    start_pod(shop, day, claim, _DATABASE)
+    wait_for_log(shop, day, day)
+
+
+def start_pod(shop: Cluster, name: str, claim: str, program: str) -> None:
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
     pvc = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": claim}, "spec": spec}
-    pod = pod_document(day) | {"apiVersion": "v1", "kind": "Pod"}
+    pod = pod_document(name) | {"apiVersion": "v1", "kind": "Pod"}
     pod["spec"]["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]
     pod["spec"]["containers"][0] |= {
-        "command": ["python3", "-c", _DATABASE],
-        "env": [{"name": "DATA", "value": "/mnt/data"}, {"name": "DAY", "value": day}],
+        "command": ["python3", "-c", program],
+        "env": [{"name": "DATA", "value": "/mnt/data"}, {"name": "DAY", "value": name}],
         "volumeMounts": [{"name": "data", "mountPath": "/mnt/data"}],
     }
     shop.kubectl("apply", "-f-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": [pvc, pod]}))
-    wait_for_log(shop, day, day)
 
 
 def wait_for_log(shop: Cluster, pod: str, text: str) -> None:
@@ -87,6 +104,19 @@ def test_store_only_restore_of_an_old_backup_keeps_newer_data_in_volumes(shop: C
         assert database.execute("select day from orders").fetchall() == [("newer",)]
     assert len(list(shop.directory.glob("store-*.replaced/wal"))) == 3
     assert "deleted the volume of the PVC default/data" in shop.minik8s("down", "--delete", check=False).stdout
+
+
+def test_backup_without_flags_restores_a_volume_as_it_was_at_one_instant(shop: Cluster, tmp_path: Path) -> None:
+    file = str(tmp_path / "shop.backup")
+    shop.up("--engine=process", "--stores=1", "--apiservers=1", "--nodes=1")
+    start_pod(shop, "counter", "data", _COUNTERS)
+    wait_for_log(shop, "counter", "counting")
+    shop.minik8s("backup", file)
+    shop.down("--delete")
+    shop.minik8s("restore", file, f"--kubeconfig={shop.kubeconfig}", "--wait=240")
+    assert list(shop.directory.glob("volumes/pvc-*/z"))
+    wait_for_log(shop, "counter", "difference")
+    assert shop.kubectl("logs", "counter").split() in (["difference", "0"], ["difference", "1"])
 
 
 def test_copy_of_a_directory_writes_nothing_to_the_original(shop: Cluster) -> None:

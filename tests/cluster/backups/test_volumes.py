@@ -171,6 +171,16 @@ def test_volumes_are_restored_to_an_empty_place_that_the_user_has_prepared(tmp_p
     assert (tmp_path / "large/pvc-1").is_dir()
 
 
+def test_volumes_of_an_archive_are_listed_without_reading_their_files(tmp_path):
+    for name in ("pvc-1", "pvc-2"):
+        (tmp_path / name).mkdir()
+        for number in range(200):
+            (tmp_path / name / str(number)).write_text("row")
+    archive = io.BytesIO(b"".join(volumes.stream_volume_archive(tmp_path)))
+    assert sorted(map(str, volumes.saved_paths(archive))) == ["pvc-1", "pvc-2"]
+    assert archive.tell() < len(archive.getvalue()) / 4
+
+
 def test_lost_and_found_of_a_partition_is_no_volume(tmp_path):
     for name in ("lost+found", "pvc-1"):
         (tmp_path / name).mkdir()

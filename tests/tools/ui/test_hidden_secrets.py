@@ -9,6 +9,7 @@ import urllib.error
 from collections.abc import Iterator
 from pathlib import Path
 
+import msgspec
 import pytest
 from click.testing import CliRunner
 
@@ -99,6 +100,14 @@ def test_html_report_and_namespace_description_hide_copied_secret_values(marked:
     write_report(tmp_path / "page.html", marked.record, marked.directory, title=VALUE, summary=COPIES)
     assert_hidden((tmp_path / "page.html").read_text())
     assert_hidden(marked.describe("marked"))
+
+
+def test_page_has_the_values_of_config_maps_unless_the_cluster_is_a_copy(marked: Cluster, tmp_path: Path) -> None:
+    marked.kubectl("create", "configmap", "settings", "--from-literal=password=made-up-1234", "-n", "marked")
+    for is_copy in (False, True):
+        record = msgspec.structs.replace(marked.record, is_copy=is_copy)
+        write_report(tmp_path / "page.html", record, marked.directory, title="test")
+        assert ("made-up-1234" in (tmp_path / "page.html").read_text()) != is_copy
 
 
 def test_live_timeline_hides_copied_secret_values(url: str, marked: Cluster) -> None:
