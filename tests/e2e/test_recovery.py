@@ -32,16 +32,16 @@ signal.pause()
 """
 # At every instant, the two counters differ by at most 1. A large file lies between them in the backup.
 _COUNTERS = """
-import os, pathlib, time
+import os, pathlib, select, signal
 os.chdir("/mnt/data")
 if os.path.exists("z"):
     print("difference", os.path.getsize("a") - os.path.getsize("z"), flush=True)
-    time.sleep(1000)
+    signal.pause()
 pathlib.Path("large").write_bytes(os.urandom(20 << 20))
 with open("a", "wb", 0) as first, open("z", "wb", 0) as last:
     print("counting", flush=True)
     while first.write(b".") and last.write(b"."):
-        time.sleep(0.001)
+        select.select([], [], [], 0.001)
 """
 
 

@@ -11,10 +11,10 @@ import msgspec
 from minik8s.api.authentication_v1 import SELFSUBJECTREVIEWS
 from minik8s.api.documents import is_terminating
 from minik8s.cli.options.json_output import output_flag
+from minik8s.cli.options.local_clusters import find_local_cluster
 from minik8s.cli.options.table import format_table
 from minik8s.cli.why_faults import describe_lasting_faults, find_lasting_faults, with_lasting_faults
 from minik8s.cli.why_images import with_older_image, with_older_images
-from minik8s.cluster.processes.local_clusters import find_local_cluster
 from minik8s.kit.data.terminal_text import to_printable_line
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError

@@ -2,8 +2,8 @@
 
 import msgspec
 
+from minik8s.cli.options.local_clusters import find_local_cluster
 from minik8s.cluster.processes.lasting_faults import LastingFault, read_lasting_faults
-from minik8s.cluster.processes.local_clusters import find_local_cluster
 from minik8s.tools.why.diagnosis import DetailsTable, Diagnosis
 
 

@@ -4,11 +4,11 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
-from minik8s.cluster.backups.volume_groups import VolumeUser, group_volumes
+from minik8s.cluster.backups.volume_groups import MountingContainer, group_volumes
 
 
-def user(name: str, volumes: str, *, owner: str = "", can_write: bool = True) -> VolumeUser:
-    return VolumeUser(name, Path(name), owner or name, frozenset(map(PurePosixPath, volumes)), can_write)
+def user(name: str, volumes: str, *, owner: str = "", can_write: bool = True) -> MountingContainer:
+    return MountingContainer(name, Path(name), owner or name, frozenset(map(PurePosixPath, volumes)), can_write)
 
 
 @pytest.mark.parametrize(

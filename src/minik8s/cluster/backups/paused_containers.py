@@ -15,7 +15,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from minik8s.cluster.backups.volume_groups import VolumeUser
+from minik8s.cluster.backups.volume_groups import MountingContainer
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.linux.proc_files import ProcessStat, read_namespace_pids, read_process_stat
 from minik8s.kit.time.clock import SystemClock
@@ -44,7 +44,7 @@ def held_container_starts(directory: Path) -> Iterator[PauseFiles]:
 
 
 @contextmanager
-def paused_containers(containers: Sequence[VolumeUser], pause_files: PauseFiles) -> Iterator[None]:
+def paused_containers(containers: Sequence[MountingContainer], pause_files: PauseFiles) -> Iterator[None]:
     """Pause containers within the context. Raises ClusterError, OSError."""
     with ExitStack() as stack:
         for root, pause_file in pause_files.items():
@@ -55,7 +55,7 @@ def paused_containers(containers: Sequence[VolumeUser], pause_files: PauseFiles)
         yield
 
 
-def _stop_all(containers: Sequence[VolumeUser], pause_files: PauseFiles) -> None:
+def _stop_all(containers: Sequence[MountingContainer], pause_files: PauseFiles) -> None:
     clock = SystemClock()
     running: list[str] = []
     for timeout_s in _ATTEMPTS_S:
@@ -78,7 +78,7 @@ def _stop_all(containers: Sequence[VolumeUser], pause_files: PauseFiles) -> None
 
 
 def _signal_running(
-    containers: Sequence[VolumeUser], pause_files: PauseFiles, stopped: set[ProcessIdentity]
+    containers: Sequence[MountingContainer], pause_files: PauseFiles, stopped: set[ProcessIdentity]
 ) -> list[str]:
     """Send SIGSTOP to the processes that still run, and return their pods. What others have stopped stays theirs."""
     table = _ProcessTable()

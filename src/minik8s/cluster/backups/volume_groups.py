@@ -9,7 +9,7 @@ from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 
-class VolumeUser(NamedTuple):
+class MountingContainer(NamedTuple):
     """A container that has not ended."""
 
     pod: str  # NAMESPACE/NAME
@@ -28,12 +28,12 @@ class VolumeGroup(NamedTuple):
     """Volumes that are copied during one pause of `writers`."""
 
     volumes: frozenset[PurePosixPath]
-    writers: tuple[VolumeUser, ...]
+    writers: tuple[MountingContainer, ...]
 
 
-def group_volumes(users: Iterable[VolumeUser]) -> list[VolumeGroup]:
+def group_volumes(users: Iterable[MountingContainer]) -> list[VolumeGroup]:
     """Return the groups that have a writer. No volume is in two of them."""
-    groups: list[list[VolumeUser]] = []
+    groups: list[list[MountingContainer]] = []
     for user in users:
         if user.volumes:
             joined = [group for group in groups if any(_belong_together(user, other) for other in group)]
@@ -47,5 +47,5 @@ def group_volumes(users: Iterable[VolumeUser]) -> list[VolumeGroup]:
     return volume_groups
 
 
-def _belong_together(user: VolumeUser, other: VolumeUser) -> bool:
+def _belong_together(user: MountingContainer, other: MountingContainer) -> bool:
     return user.owner == other.owner or not user.volumes.isdisjoint(other.volumes)

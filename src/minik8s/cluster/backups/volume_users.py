@@ -11,7 +11,7 @@ from functools import cache
 from pathlib import Path, PurePosixPath
 
 from minik8s.api.volumes.volume_matching import LOCAL_DISKS
-from minik8s.cluster.backups.volume_groups import VolumeUser
+from minik8s.cluster.backups.volume_groups import MountingContainer
 from minik8s.node.kubelet.volumes import csi_paths, sub_paths
 from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri.api_pb2 import ContainerConfig, PodSandboxConfig
@@ -21,7 +21,9 @@ _STATEFUL_POD = "statefulset.kubernetes.io/pod-name"
 _DISKS = PurePosixPath("disks/volumes")
 
 
-def find_volume_users(directory: Path, roots: Sequence[Path], skipped: Collection[PurePosixPath]) -> list[VolumeUser]:
+def find_volume_users(
+    directory: Path, roots: Sequence[Path], skipped: Collection[PurePosixPath]
+) -> list[MountingContainer]:
     """Return the containers of the runtimes in `roots`. Their volumes lack the `skipped` ones. Raises OSError."""
     tracer = _MountTracer(directory, skipped)
     return [user for root in roots for user in _users_of_runtime(RuntimeStateStore(root), tracer)]
@@ -73,7 +75,7 @@ class _MountTracer:
         return {_DISKS / use.handle for use in uses if use.driver == LOCAL_DISKS} & self._places.keys()
 
 
-def _users_of_runtime(state: RuntimeStateStore, tracer: _MountTracer) -> Iterator[VolumeUser]:
+def _users_of_runtime(state: RuntimeStateStore, tracer: _MountTracer) -> Iterator[MountingContainer]:
     for home in sorted(state.root.glob("containers/*")):
         record = state.read_container(home.name)
         if record is None or record.state == "exited":
@@ -84,7 +86,7 @@ def _users_of_runtime(state: RuntimeStateStore, tracer: _MountTracer) -> Iterato
         is_stateful = sandbox and _STATEFUL_POD in PodSandboxConfig.FromString(sandbox.config).labels
         owner = f"StatefulSet {pod.rpartition('-')[0]}" if is_stateful else pod
         volumes, written = tracer.volumes_of(config)
-        yield VolumeUser(pod, home, owner, frozenset(volumes), can_write=bool(written))
+        yield MountingContainer(pod, home, owner, frozenset(volumes), can_write=bool(written))
 
 
 def _pod_directory(config: ContainerConfig) -> Path | None:

@@ -22,7 +22,7 @@ class LocalCluster(NamedTuple):
 
 
 def find_local_cluster(api_address: str) -> LocalCluster | None:
-    """Return the cluster whose API has this HOST:PORT: a running one of the user, or one in the default directory."""
+    """Returns the cluster whose API has this HOST:PORT: a running one of the user, or one in the default directory."""
     for directory in _candidate_directories():
         with suppress(ClusterError, OSError):  # It need not be the cluster in question.
             cluster = load_cluster(directory)
@@ -38,7 +38,7 @@ def _candidate_directories() -> Iterator[Path]:
 
 
 def _working_directories() -> set[Path]:
-    """Return those of the user's minik8s processes. Those of other programs may be on a file system that hangs."""
+    """Returns those of the user's minik8s processes. Those of other programs may be on a file system that hangs."""
     directories = set()
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
