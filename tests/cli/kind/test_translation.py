@@ -174,6 +174,8 @@ def test_names_that_only_kind_allows_become_distinct_valid_names() -> None:
     [
         ("containerdConfigPatches: [x]", "containerdConfigPatches"),
         ("networking: {podSubnet: 'fd00::/56'}", "podSubnet"),
+        ("networking: {podSubnet: 192.168.0.0/16}", "podSubnet cannot be '192.168.0.0/16'"),
+        ("networking: {serviceSubnet: 10.244.0.0/16}", "serviceSubnet cannot be"),
         ("networking: {kubeProxyMode: none}", "kubeProxyMode"),
         ("featureGates: {DynamicResourceAllocation: false}", "DynamicResourceAllocation is always on"),
         ("featureGates: {DynamicResourceAllocation: maybe}", "maybe"),

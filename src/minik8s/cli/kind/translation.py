@@ -5,7 +5,6 @@ A setting either has its effect, or gets a warning, or is refused.
 
 import re
 from collections.abc import Iterator
-from ipaddress import IPv4Network
 from pathlib import Path
 
 import msgspec
@@ -24,6 +23,9 @@ from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 
 DEFAULT_NAME = "kind"
+_USUAL_SUBNETS = {"podSubnet": ("10.244.0.0/16",), "serviceSubnet": ("10.96.0.0/16", "10.96.0.0/12")}
+"""The defaults of kind and kubeadm. A configuration that repeats them asks for nothing."""
+_OWN_ADDRESSES = "each cluster of a machine gets free addresses in 10.0.0.0/8"
 
 
 class KindClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -116,10 +118,8 @@ def _check_networking(networking: KindNetworking) -> None:
     if parse_boolean(networking.disable_default_cni, field="disableDefaultCNI"):
         raise ClusterError("--config: `disableDefaultCNI` must be false: this kind is minik8s, which has no other CNI")
     for field, subnet in _subnets(networking).items():
-        try:
-            IPv4Network(subnet, strict=False)
-        except ValueError:
-            raise ClusterError(f"--config: {field}: {subnet!r} is not a range of IPv4 addresses") from None
+        if subnet not in _USUAL_SUBNETS[field]:
+            raise ClusterError(f"--config: {field} cannot be {subnet!r}, as {_OWN_ADDRESSES}. Remove the setting")
 
 
 def _subnets(networking: KindNetworking) -> dict[str, str]:
@@ -143,7 +143,7 @@ def _warnings(config: KindConfig) -> Iterator[str]:
     """Yields a sentence for each setting that is accepted without its effect."""
     networking = config.networking
     for field, subnet in _subnets(networking).items():
-        yield f"{field} {subnet} has no effect: each cluster of a machine gets free addresses in 10.0.0.0/8"
+        yield f"{field} {subnet} has no effect: {_OWN_ADDRESSES}"
     if networking.api_server_address != "127.0.0.1":
         yield f"apiServerAddress {networking.api_server_address} has no effect: the API listens on 127.0.0.1"
     if networking.kube_proxy_mode != "nftables":
