@@ -1,7 +1,7 @@
 """Finds out who has a port at the address of a pod or Service on this machine's loopback.
 
-A program that listens on all addresses also gets the connections to those of pods and Services. So the relay of pods,
-the service proxy and probes ask here before they connect. Ports are those of the machine (`reachable_port`).
+A program that listens on all addresses also gets the connections to those of pods and Services. So each component
+asks here before it connects to one. Ports are those of the machine (`reachable_port`).
 """
 
 import errno
@@ -60,6 +60,18 @@ def foreign_port_owner(ip: str, port: int) -> str:
     """Returns a description of a program outside of pods that would get a connection to a pod or Service, or ""."""
     listener = _find_listener(ip, port) if is_pod_or_service_address(ip) else None
     return _owner_of(listener).text if listener and _is_foreign(listener) else ""
+
+
+def refuse_foreign_port(ip: str, port: int) -> None:
+    """Raises ConnectionRefusedError if a program outside of pods would get a TCP connection to a pod or Service."""
+    if owner := foreign_port_owner(ip, port):
+        raise ConnectionRefusedError(f"the connection would lead to {owner}")
+
+
+def refuse_foreign_udp_port(ip: str, port: int) -> None:
+    """Raises ConnectionRefusedError if a program outside of pods would get the datagrams for a pod or Service."""
+    if has_foreign_udp_owner(ip, port):
+        raise ConnectionRefusedError("another program than the pod would get the datagrams")
 
 
 def is_pod_port_closed(ip: str, port: int) -> bool:

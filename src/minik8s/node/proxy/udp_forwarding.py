@@ -11,7 +11,7 @@ import socket
 from asyncio import sleep
 from collections import OrderedDict
 
-from minik8s.kit.rootless.port_owners import has_foreign_udp_owner, is_pod_or_service_address
+from minik8s.kit.rootless.port_owners import is_pod_or_service_address, refuse_foreign_udp_port
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.time.clock import Clock
 from minik8s.node.endpoints.slices import ServiceEndpoint
@@ -40,8 +40,7 @@ class UdpFlow:
             port = endpoint.port
             if server.network is OWN_NETWORK and is_pod_or_service_address(endpoint.ip):
                 port = reachable_port(endpoint.ip, port)
-                if has_foreign_udp_owner(endpoint.ip, port):
-                    raise ConnectionRefusedError("another program than the pod would get the datagrams")
+                refuse_foreign_udp_port(endpoint.ip, port)
                 if is_pod_or_service_address(client[0]):  # The server sees its client, as in tcp_forwarding.py.
                     self.socket.bind((client[0], 0))
             self.socket.connect((endpoint.ip, port))

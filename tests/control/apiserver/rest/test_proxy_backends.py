@@ -3,6 +3,7 @@
 import asyncio
 import json
 import random
+import socket
 from types import SimpleNamespace
 
 import pytest
@@ -73,11 +74,11 @@ class Objects:
         return SimpleNamespace(body=json.dumps(self._documents[request.resource, request.name]))
 
 
-def backend_url(objects: Objects, target: str, *, allows_pods: bool = True) -> str:
+def backend_url(objects: Objects, target: str, *, allows_pods: bool = True, allows_loopback: bool = False) -> str:
     """Returns where a request for `RESOURCE/NAME/PATH` would go. Nothing is sent."""
     resource, name, path = target.split("/", 2)
     kubelets = SimpleNamespace(tls_context=lambda: None)
-    proxies = ProxyBackends(kubelets, allows_loopback=False, rng=random.Random(1), allows_pods=allows_pods)
+    proxies = ProxyBackends(kubelets, allows_loopback=allows_loopback, rng=random.Random(1), allows_pods=allows_pods)
     request = Request("get", "", "v1", resource, "shop", name)
     return str(asyncio.run(proxies.find_backend(objects, request, f"/{path}", "")).url)
 
@@ -94,6 +95,14 @@ def backend_url(objects: Objects, target: str, *, allows_pods: bool = True) -> s
 )
 def test_proxy_leads_to_the_pod_or_kubelet_that_is_named(target, url):
     assert backend_url(Objects(), target) == url
+
+
+def test_request_for_a_pod_is_not_sent_to_a_server_of_the_machine_on_all_addresses():
+    with socket.create_server(("0.0.0.0", 0)) as server:
+        target = f"pods/web:{server.getsockname()[1]}/"
+        with pytest.raises(StatusError, match="of this machine"):
+            backend_url(Objects(pod_ip="127.78.1.9"), target, allows_loopback=True)
+    assert backend_url(Objects(pod_ip="127.78.1.9"), target, allows_loopback=True).startswith("http://127.78.1.9:")
 
 
 @pytest.mark.parametrize(

@@ -34,6 +34,7 @@ from minik8s.kit.crypto.tls import unverified_context
 from minik8s.kit.net import upgrade
 from minik8s.kit.net.bytestream import SocketStream
 from minik8s.kit.net.http_client import no_write_retry_middleware, open_session
+from minik8s.kit.rootless.port_owners import refuse_foreign_port
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 
 _SERVICE_LABEL = "kubernetes.io/service-name"
@@ -107,7 +108,12 @@ class ProxyBackends:
                 host, port = await self._kubelet_address(handler, target)
                 scheme = "https"
                 context = self._kubelets.tls_context()
-        url = URL.build(scheme=scheme, host=host, port=reachable_port(host, port), path=path)
+        port = reachable_port(host, port)
+        try:
+            refuse_foreign_port(host, port)
+        except OSError as error:
+            raise _unreachable_error(error) from error
+        url = URL.build(scheme=scheme, host=host, port=port, path=path)
         return Backend(URL(f"{url}?{query}", encoded=True) if query else url, context)
 
     async def send_request(

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from minik8s.kit.rootless.port_owners import refuse_foreign_udp_port
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.node.endpoints.rotation import EndpointRotations
 from minik8s.node.endpoints.slices import ServiceEndpoint
@@ -97,9 +98,11 @@ class DatagramRelay:
         if not backend or not endpoints:
             raise ConnectionRefusedError("no backend")
         endpoint = self._rotations.of(backend.target.name).next_order(endpoints)[0]
+        port = reachable_port(endpoint.ip, endpoint.port)
+        refuse_foreign_udp_port(endpoint.ip, port)
         connection = socket_for(endpoint.ip, endpoint.source_ip, socket.SOCK_DGRAM)
         try:
-            connection.connect((endpoint.ip, reachable_port(endpoint.ip, endpoint.port)))
+            connection.connect((endpoint.ip, port))
         except OSError:
             connection.close()
             raise

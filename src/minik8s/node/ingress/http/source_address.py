@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from ipaddress import IPv4Network, IPv6Network, ip_address
 
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.rootless.port_owners import refuse_foreign_port
 
 log = get_logger(__name__)
 
@@ -50,6 +51,7 @@ def socket_for(ip: str, source_ip: str, kind: socket.SocketKind) -> socket.socke
 
 async def connect_from(source_ip: str, ip: str, port: int) -> socket.socket:
     """Returns a TCP connection. Raises OSError."""
+    refuse_foreign_port(ip, port)
     connection = socket_for(ip, source_ip, socket.SOCK_STREAM)
     try:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

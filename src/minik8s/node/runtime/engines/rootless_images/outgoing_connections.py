@@ -12,7 +12,7 @@ from minik8s.kit.process.listener import ConnectionTasks
 from minik8s.kit.rootless import held_handshakes
 from minik8s.kit.rootless.held_handshakes import Address, HeldSyn
 from minik8s.kit.rootless.pod import RelaySockets
-from minik8s.kit.rootless.port_owners import foreign_port_owner
+from minik8s.kit.rootless.port_owners import refuse_foreign_port
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.node.runtime.engines.rootless_images.pod_policy import PodPolicy
 
@@ -100,7 +100,6 @@ class OutgoingConnections:
         if not self._policy.allows_outgoing(self._ip, (ip, port), "TCP"):
             raise TimeoutError("NetworkPolicies forbid the connection")
         port = reachable_port(ip, port)
-        if owner := foreign_port_owner(ip, port):
-            raise ConnectionRefusedError(f"the connection would lead to {owner}")
+        refuse_foreign_port(ip, port)
         source_ip = self._ip if ip.startswith("127.") else ""
         return await connect_socket(socket.socket(), (ip, port), CONNECT_TIMEOUT_S, source_ip=source_ip)
