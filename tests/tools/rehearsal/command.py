@@ -8,6 +8,7 @@ from typing import Any
 
 import yaml
 
+from minik8s.cli.verdict_command import INCOMPLETE
 from tests.helpers.factories import deployment_document
 
 
@@ -16,11 +17,12 @@ def rehearse(directory: Path, *arguments: str | Path) -> "subprocess.CompletedPr
     return subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
 
 
-def findings(done: "subprocess.CompletedProcess[str]") -> dict[str, dict[str, Any]]:
+def findings(done: "subprocess.CompletedProcess[str]", *unchecked: str) -> dict[str, dict[str, Any]]:
     assert done.stdout, done.stderr
     result = json.loads(done.stdout)
     assert result["not_tried"] == []
-    assert done.returncode == bool(result["findings"])
+    assert [part["name"] for part in result["not_checked"]] == [*unchecked]
+    assert done.returncode == (INCOMPLETE if unchecked else bool(result["findings"]))
     return {name: each for each in result["findings"] for name in (each["id"], *each["alike"])}
 
 

@@ -33,7 +33,7 @@ def dump(tmp_path: Path) -> Path:
 @pytest.mark.long
 def test_a_node_upgrade_on_a_dump_finds_the_blocking_budget_and_hides_the_environment(dump: Path) -> None:
     done = rehearse(dump.parent, dump, "upgrade-nodes", "with-spare", "--json", "--report=page.html")
-    assert findings(done).keys() == {"upgrade-nodes:blocked:deployment/default/strict"}
+    assert findings(done, "unchecked:resourcequotas").keys() == {"upgrade-nodes:blocked:deployment/default/strict"}
     assert [each["name"] for each in json.loads(done.stdout)["copy"]["already_broken"]] == ["crashing"]
     page = (dump.parent / "page.html").read_text()
     assert "SETTING_3" in page

@@ -75,7 +75,7 @@ def test_a_restart_finds_a_surge_that_fits_no_node_and_a_volume_that_cannot_foll
         manifest("v1", "PersistentVolumeClaim", "volume", spec=claim),
         web_deployment("volume", 1, containers=[mounting], volumes=volumes),
     )
-    found = findings(rehearse(tmp_path, source, "restart", "--json"))
+    found = findings(rehearse(tmp_path, source, "restart", "--json"), "unchecked:servicemonitor")
     assert {name: each["ends_with_more_nodes"] for name, each in found.items()} == {
         "restart:stuck:deployment/surge/web": True,
         "restart:stuck:deployment/volume/web": False,
@@ -121,7 +121,8 @@ def test_all_flag_reports_refused_values_and_a_refused_upgrade_to_the_next_versi
     (chart / "ci").mkdir()
     write(chart / "ci/a-values.yaml", {"stats": {"enabled": True}, "a": 1, "b": 2, "c": 3})
     done = rehearse(tmp_path, chart, "--all", "--nodes=1", "--set-string=colour=1", "--json", "--report=page.html")
-    assert {name: (found["template"], found["events"]) for name, found in findings(done).items()} == {
+    by_id = findings(done, "unchecked:servicemonitor")
+    assert {name: (found["template"], found["events"]) for name, found in by_id.items()} == {
         "upgrade-self:refused:configmap/shop/web": ("web/templates/all.yaml", ["upgrade-self next-version"]),
         "values:refused:value/stats.enabled": ("web/templates/all.yaml", ["values switches", "values ci"]),
         "values:refused:value/podLabels": ("web/templates/all.yaml", ["values examples"]),

@@ -86,3 +86,11 @@ def test_summary_and_requests_repeat_no_private_value() -> None:
     request = ApiRequest(at_ms=0, user="me", verb="create", path="/api/v1/pods/web/exec?command=made-up-2")
     timeline = timeline_of({"data": {"url": "made-up-1"}}, summary="assert 'made-up-1' == ''", requests=[request])
     assert "made-up" not in repr(hide_private_values(timeline, b"salt"))
+
+
+def test_message_does_not_quote_a_value_that_is_short_or_only_letters() -> None:
+    container = {"args": ["swordfish", "4711", "memory"], "resources": {"requests": {"memory": "1Gi"}}}
+    pod = {"spec": {"containers": [container]}, "status": {"message": 'swordfish and "4711": Insufficient memory'}}
+    message = shown(pod)["status"]["message"]
+    assert message.startswith("[hidden")
+    assert message.endswith('and "(hidden)": Insufficient memory')

@@ -45,6 +45,7 @@ class CopyPlan:
     operator_pods: Mapping[tuple[str, str], str]  # namespace and name of a pod → the custom kind that controls it
     missing_kinds: tuple[SourceKind, ...]  # kinds that decide verdicts, of which the source does not tell
     invalid: tuple[CopyNote, ...] = ()  # those of `left_out` that the source has, but that cannot be stored
+    unenforced: tuple[CopyNote, ...] = ()  # objects by which the source may refuse a request that the copy admits
 
     def of_kind(self, kind: str) -> list[Document]:
         """Return the objects of a built-in kind."""

@@ -24,6 +24,7 @@ class CopyDraft:
         self.invented: list[CopyNote] = []
         self.changed: list[CopyNote] = []
         self.left_out: list[CopyNote] = []
+        self.unenforced: list[CopyNote] = []
         self.source_time = rfc3339(source.taken_at.timestamp() if source.taken_at else 0)
         self._names_by_uid: dict[tuple[SourceKind, str], _NamespacedName] = {}  # only of workloads
         self._forms = StoredForms()
@@ -85,6 +86,10 @@ class CopyDraft:
     def note_change(self, document: Document, reason: str) -> None:
         """Note that an object differs from its source."""
         self.changed.append(note_on(document, reason))
+
+    def note_unenforced(self, document: Document, reason: str) -> None:
+        """Note that the copy admits requests which the source may refuse because of this object."""
+        self.unenforced.append(note_on(document, reason))
 
     def leave_out(self, document: Document, reason: str) -> None:
         """Remove an object."""

@@ -29,4 +29,5 @@ def plan_copy(contents: SourceContents) -> CopyPlan:
         operator_pods=source_facts.operator_pods(draft),
         missing_kinds=missing_kinds,
         invalid=invalid,
+        unenforced=tuple(draft.unenforced),
     )

@@ -56,6 +56,7 @@ from minik8s.tools.rehearsal.verdict.findings import CopiedSource, EventName, Ev
 from minik8s.tools.rehearsal.verdict.judgement import judge
 from minik8s.tools.rehearsal.verdict.not_modelled import describe_not_modelled
 from minik8s.tools.rehearsal.verdict.problems import Problem, Remark, RemarkKind
+from minik8s.tools.rehearsal.verdict.unchecked_parts import unchecked_in_copy, unchecked_in_source
 
 T = TypeVar("T")
 CLUSTER_FAILURES = (StoreCallError, ClusterError, FaultError, StartupError, *API_FAILURES)
@@ -175,6 +176,7 @@ class _RehearsalRuns:
 
         self._events = plan_events(installed, settings.only, has_all=settings.has_all)
         result.planned = list(self._events)
+        result.unchecked_parts += unchecked_in_source(installed.versions.current)
         if chart := installed.versions.current.chart:
             result.helm = f"{chart.helm.text} ({find_helm(chart.path)})"
         settings.report(result.installed)
@@ -214,6 +216,7 @@ class _RehearsalRuns:
         unread = unread_parts(plan)
         self._result.installed = summary[0]
         self._result.copy = CopiedSource(plan.node_autoscaler, plan.already_broken, summary, lacks_budgets, unread)
+        self._result.unchecked_parts += unchecked_in_copy(plan)
         self._result.not_modelled += describe_copy_limits(plan, self._base.versions.current)
         return installed
 

@@ -5,7 +5,7 @@ can mean anything, so only its metadata and the state in its status stay.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from functools import partial
 from typing import Any
 
@@ -16,8 +16,6 @@ from minik8s.api.redaction import Redactor
 from minik8s.tools.timeline.document import Timeline, TimelineObjectChange
 
 HIDDEN = "(hidden)"
-ORDINARY_WORD = re.compile(r".{0,5}|[A-Za-z][a-z]*")
-"""Values such as `true` and `memory` are also words of explanations. They are only hidden where they are quoted."""
 
 _HARMLESS_ANNOTATIONS = frozenset(
     {
@@ -57,6 +55,7 @@ _CUSTOM_STATE = re.compile(
 _SENTENCES = ("message", "note")  # They stay, without the hidden values that they quote.
 _FLAG = re.compile(r"(--[A-Za-z][\w.-]*=?|-[A-Za-z])?(.*)", re.DOTALL)  # its name, and its value
 _QUOTED_CHARACTERS_MAX = 500
+_QUOTED_WORD = re.compile(r"""(?<=["'=])[^\s"'`,;=]{2,}[^\s"'`,;=.)]""")  # admin in "admin" and in USER=admin
 
 FieldPath = tuple[str, ...]
 """The keys that lead to a value in an object. The items of a list have the path of the list."""
@@ -74,6 +73,8 @@ def hide_private_values(timeline: Timeline, salt: bytes) -> Timeline:
 
     def hide(path: FieldPath, value: Any, *, is_built_in: bool) -> Any:
         shown = _shown_value(path, value, is_built_in=is_built_in)
+        if not _HARMLESS_PARTS.isdisjoint(path[:-1]):
+            public.add(path[-1])  # such as `memory`, which explains why a pod fits no node
         if isinstance(value, str) and shown != value:
             private.add(value.removeprefix(shown.removesuffix(HIDDEN)))
         elif isinstance(value, str) and path[-1] not in _SENTENCES:
@@ -86,19 +87,28 @@ def hide_private_values(timeline: Timeline, salt: bytes) -> Timeline:
         is_built_in = (identity.api_version, identity.kind) in ALL
         changes.append(_map_change(change, partial(hide, is_built_in=is_built_in)))
 
-    redactor = _redactor_of(private - public, salt)
+    private -= public
+    redactor = _redactor_of(private, salt)
+
+    def hide_in_text(text: str) -> str:
+        return hide_quoted_words(redactor.redact_text(text), private)  # A Redactor does not find short values.
 
     def hide_quotations(path: FieldPath, value: Any) -> Any:
-        return redactor.redact_text(value) if isinstance(value, str) and path[-1] in _SENTENCES else value
+        return hide_in_text(value) if isinstance(value, str) and path[-1] in _SENTENCES else value
 
     return replace(
         timeline,
-        summary=redactor.redact_text(timeline.summary),
+        summary=hide_in_text(timeline.summary),
         changes=[_map_change(change, hide_quotations) for change in changes],
-        marks=[replace(mark, text=redactor.redact_text(mark.text)) for mark in timeline.marks],
+        marks=[replace(mark, text=hide_in_text(mark.text)) for mark in timeline.marks],
         # The query of an `exec` has its command.
         requests=[replace(request, path=request.path.partition("?")[0]) for request in timeline.requests],
     )
+
+
+def hide_quoted_words(text: str, values: Container[str]) -> str:
+    """Return a text without these values where they follow a quotation mark or an equals sign."""
+    return _QUOTED_WORD.sub(lambda match: HIDDEN if match[0] in values else match[0], text)
 
 
 def argument_value(argument: str) -> str:
@@ -136,9 +146,7 @@ def _is_harmless_text(path: FieldPath) -> bool:
 
 
 def _redactor_of(values: set[str], salt: bytes) -> Redactor:
-    quotable = [
-        value for value in values if len(value) <= _QUOTED_CHARACTERS_MAX and not ORDINARY_WORD.fullmatch(value)
-    ]
+    quotable = [value for value in values if len(value) <= _QUOTED_CHARACTERS_MAX]
     redactor = Redactor(salt)
     redactor.remember_secret_values([{"kind": "Secret", "stringData": dict(enumerate(quotable))}])
     return redactor

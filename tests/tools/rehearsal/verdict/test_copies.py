@@ -122,18 +122,6 @@ def test_no_findings_in_a_source_that_was_cut_off_is_no_pass() -> None:
     )
 
 
-@pytest.mark.parametrize(
-    ("event", "accepted", "code"),
-    [("drain", {}, INCOMPLETE), ("drain", {"unchecked:poddisruptionbudgets": "We have none."}, 0), ("lose", {}, 0)],
-)
-def test_a_drain_does_not_pass_if_the_source_does_not_tell_its_budgets(event: str, accepted: dict, code: int) -> None:
-    outcome = EventOutcome(EventName(event, "node-0"), "", 0)
-    result = RehearsalResult(outcomes=[outcome], copy=CopiedSource(lacks_budgets=True))
-    result.conclude(accepted, has_all_events=True)
-    assert (exit_code(result), result.obsolete) == (code, [])
-    assert ("not checked: whether a PodDisruptionBudget" in format_report(result, command)) == bool(code)
-
-
 def test_a_preempted_workload_is_told_so_and_gets_no_remark_about_its_single_replica() -> None:
     event = document("v1", "Event", "web-0.1", reason="Preempted", involvedObject={"kind": "Pod", "name": "web-0"})
     drained = copy_of(web("Deployment", 1, ["node-1"]))
@@ -213,3 +201,23 @@ def test_a_cause_does_not_quote_the_variables_of_a_refused_template() -> None:
     problem = Problem(ProblemKind.REFUSED, ObjectName("Job", "shop", "migrate"), "", Explanation(cause))
     hidden = hide_environment_in_problem(problem, {}).explanation.cause
     assert hidden.endswith('{"name":"TOKEN","value":"(hidden)"}]}: field is immutable.')
+
+
+@pytest.mark.parametrize("value", ["swordfish", "Swordfish", "4711", "crash"])
+@pytest.mark.parametrize(("printed", "cause"), [("wrong key {}", "wrong key {}"), ("", 'Invalid value: "{}"')])
+def test_a_cause_does_not_quote_a_value_that_is_short_or_only_letters(value: str, printed: str, cause: str) -> None:
+    crashing = pod("crashing", "node-0 starting")
+    crashing["spec"]["containers"][0] |= {"env": [{"name": "KEY", "value": value}], "args": ["server"]}
+    ended = {"terminated": {"exitCode": 1, "message": printed.format(value)}}
+    crashing["status"]["containerStatuses"] = [{"name": "main", "lastState": ended}]
+    explanation = Explanation(f"The API server responds: {cause.format(value)}.")
+    problem = Problem(ProblemKind.BLOCKED, ObjectName("Pod", "shop", "crashing"), "", explanation)
+    hidden = hide_environment_in_problem(problem, workloads_of(state([*nodes(), crashing])))
+    assert hidden.explanation.cause == f"The API server responds: {cause.format('(hidden)')}."
+
+
+def test_a_cause_does_not_quote_the_arguments_of_a_refused_template() -> None:
+    cause = 'Invalid value: {"command":["a","marked"],"args":["--key=]marked"],"image":"web"}: field is immutable.'
+    problem = Problem(ProblemKind.REFUSED, ObjectName("Job", "shop", "migrate"), "", Explanation(cause))
+    hidden = hide_environment_in_problem(problem, {}).explanation.cause
+    assert '{"command":[(hidden)],"args":[(hidden)],"image":"web"}' in hidden

@@ -29,7 +29,10 @@ def convert_without_webhooks(draft: CopyDraft) -> None:
 
 
 def leave_out_policies_without_parameters(draft: CopyDraft) -> None:
-    """Remove the admission policies whose parameters the source does not have. They would refuse every request."""
+    """Remove the admission policies whose parameters were not read. They would refuse every request.
+
+    A policy stays if its parameters are known to be missing in the source, too.
+    """
     definitions = draft.definitions()
     for kind in ("MutatingAdmissionPolicy", "ValidatingAdmissionPolicy"):
         for policy in draft.of_kind(kind):
@@ -38,8 +41,11 @@ def leave_out_policies_without_parameters(draft: CopyDraft) -> None:
                 continue
             parameter_kind = kind_of(parameters)
             is_served = parameter_kind in definitions or parameter_kind in BUILT_IN_KINDS.values()
-            if not is_served or not draft.of_kind(parameter_kind):
-                draft.leave_out(policy, "the source does not have its parameters")
+            are_known = draft.of_kind(parameter_kind) or parameter_kind in draft.source.complete_kinds
+            if not (is_served and are_known):
+                reason = "the source does not have its parameters"
+                draft.leave_out(policy, reason)
+                draft.note_unenforced(policy, reason)
 
 
 def _why_left_out(draft: CopyDraft, client_config: Document) -> str:

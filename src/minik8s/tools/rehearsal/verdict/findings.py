@@ -10,12 +10,7 @@ from minik8s.tools.harness.finding_ids import id_matches
 from minik8s.tools.harness.skipped_checks import SkippedCheck
 from minik8s.tools.rehearsal.verdict.problems import Problem, ProblemKind, Remark
 from minik8s.tools.rehearsal.verdict.shares import TriedShare
-
-_EVICTING_EVENTS = ("drain", "upgrade-nodes")
-_UNKNOWN_BUDGETS = SkippedCheck(
-    "unchecked:poddisruptionbudgets",
-    "whether a PodDisruptionBudget blocks a drain, as the source does not tell which ones exist",
-)
+from minik8s.tools.rehearsal.verdict.unchecked_parts import EVICTING_EVENTS, UncheckedPart
 
 
 class EventName(NamedTuple):
@@ -118,8 +113,9 @@ class RehearsalResult:
     lasted_s: float = 0.0
     copy: CopiedSource | None = None
     planned: list[EventName] = field(default_factory=list)
+    unchecked_parts: list[UncheckedPart] = field(default_factory=list)
     unchecked: list[SkippedCheck] = field(default_factory=list)
-    """What decides the outcome of the events, and is not known. The user may accept each of these names."""
+    """Those of `unchecked_parts` that can decide an event that was tried, and that the user has not accepted."""
     helm: str = ""
     """The version and the path of the helm that has run."""
     production: ProductionResult = field(default_factory=ProductionResult)
@@ -166,7 +162,7 @@ class RehearsalResult:
         used_patterns = set()
         for finding in findings:
             finding.node_autoscaler = copy.node_autoscaler if finding.problem.lacks_node else ""
-            finding.lacks_budgets = copy.lacks_budgets and finding.outcome.event.kind in _EVICTING_EVENTS
+            finding.lacks_budgets = copy.lacks_budgets and finding.outcome.event.kind in EVICTING_EVENTS
             for pattern, reason in accepted.items():
                 if id_matches(pattern, finding.id):
                     reasons[finding.id] = reason
@@ -175,10 +171,12 @@ class RehearsalResult:
         self.findings = _grouped_by_change(finding for finding in findings if finding.id not in reasons)
         if self.copy:
             self.findings = _by_namespace_and_workload(self.findings)
-        if copy.lacks_budgets and any(event.kind in _EVICTING_EVENTS for event in self.events):
-            accepting = {pattern for pattern in accepted if id_matches(pattern, _UNKNOWN_BUDGETS.name)}
+        self.unchecked = []
+        for part in self.unchecked_parts:
+            accepting = {pattern for pattern in accepted if id_matches(pattern, part.id)}
             used_patterns |= accepting
-            self.unchecked = [] if accepting else [_UNKNOWN_BUDGETS]
+            if not accepting and any(part.can_decide(event.kind) for event in self.events):
+                self.unchecked.append(SkippedCheck(part.id, part.reason))
         if has_all_events and self.is_complete:
             self.obsolete = [pattern for pattern in accepted if pattern not in used_patterns]
 
