@@ -50,6 +50,7 @@ class Bench:
         self._environment |= {"XDG_DATA_HOME": str(directory), "KUBECONFIG": str(cluster.kubeconfig)}
         self._environment |= {"PYTHONPATH": str(ROOT), "KUBECTL_EXTERNAL_DIFF": "true"}
         self._environment.pop("GOGC", None)
+        self._kubeconfig = cluster.kubeconfig.read_bytes()
 
     def measure(self, apps: int, only: Sequence[str]) -> dict[str, Row]:
         """Grows the cluster to this many applications, and runs the cases whose names contain a word of `only`."""
@@ -75,6 +76,8 @@ class Bench:
 
     def _cost(self, line: str, files: Path, own: str) -> Row:
         names = {"files": files, "own": f"{own}-{files.name}", "cluster": self._cluster.directory}
+        # Deleting a fork leaves no current context, and kubectl would then turn to its default address.
+        self._cluster.kubeconfig.write_bytes(self._kubeconfig)
         program, *arguments = (word.format_map(names) for word in shlex.split(line))
         launch = [sys.executable, "-IS", "-c", _LAUNCHER, _PROGRAMS.get(program) or program, *arguments]
         output = run(launch, environment=self._environment, timeout_s=3600).stdout
