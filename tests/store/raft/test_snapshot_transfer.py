@@ -2,21 +2,21 @@
 
 import asyncio
 import contextlib
+from functools import partial
 from types import SimpleNamespace
 
 import msgspec
 import pytest
 
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.frames import HEAD_BYTES
-from minik8s.store.raft.life import CATCH_UP, MemberLife
-from minik8s.store.raft.messages import SnapshotChunk, SnapshotChunkAck
-from minik8s.store.raft.snapshot_transfer import SnapshotReceiver, SnapshotSender
-from minik8s.store.raft.snapshots import SnapshotHeader, read_header, read_payloads
+from minik8s.store.raft.life import MemberLife
+from minik8s.store.raft.messages import SnapshotChunkAck
+from minik8s.store.raft.snapshot_transfer import SnapshotSender
+from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader, read_header, read_payloads
+from minik8s.store.raft.streamed_snapshot import BytesNotKept, StreamedSnapshot
+from minik8s.store.step_runner import StepRunner
 from tests.helpers.clocks import LoopClock
-from tests.helpers.factories import scenario
-from tests.helpers.waiting import until
 from tests.sim.control.steered import in_virtual_time
 from tests.sim.store import virtual_loop
 from tests.store.raft.bytes import PATH, SNAPSHOT
@@ -25,16 +25,6 @@ from tests.store.raft.storages import MemoryStorage, running
 
 CONFIG = RaftConfig("a", PATH, {"a": ("h", 1), "b": ("h", 2)}, ("h", 1))
 HEADER = read_header(PATH, next(read_payloads(PATH, iter([SNAPSHOT]))))
-
-
-@scenario
-async def test_follower_that_missed_the_start_of_a_snapshot_asks_for_it_from_the_beginning():
-    sent = []
-    receiver = SnapshotReceiver(CONFIG, None, lambda *message: sent.append(message), None, MemberLife("a"))
-    receiving = asyncio.ensure_future(receiver.run())
-    receiver.on_chunk("b", SnapshotChunk(3, 7, 2, 500, b"middle"))
-    assert await until(lambda: sent) == [("b", SnapshotChunkAck(3, 7, 0))]
-    receiving.cancel()
 
 
 def disk_with_snapshot(header):
@@ -65,49 +55,49 @@ def test_leader_replaces_a_snapshot_file_that_holds_another_snapshot_instead_of_
     assert steps == ["replace"]
 
 
-def test_leader_refreshes_its_snapshot_before_it_sends_it():
+def streamed(chunks=(b"state",), kept_bytes=1000):
+    runner = StepRunner(LoopClock(), duty=1, activity=lambda: 0)
+    return StreamedSnapshot(SnapshotHeader(20, 3, None), iter(chunks), runner, kept_bytes=kept_bytes)
+
+
+def test_leader_streams_its_state_and_sends_the_file_after_an_interrupted_transfer():
     steps = []
-
-    async def refresh():
-        steps.append("refresh")
-
-    def send(peer, message):
-        steps.append("send")
-
-    sender = SnapshotSender(CONFIG, disk_with_snapshot(HEADER), LoopClock(), send, MemberLife("a"), None, refresh)
-    virtual_loop.run(send_while(sender, lambda: "send" not in steps))
-    assert steps == ["refresh", "send"]
-
-
-def test_leader_keeps_the_snapshot_of_an_interrupted_transfer():
-    steps = []
-
-    async def refresh():
-        steps.append("refresh")
 
     def send(peer, chunk):
-        steps.append("data" if chunk.data else "end")
+        steps.append(chunk.index if chunk.data else "end")
 
-    sender = SnapshotSender(CONFIG, disk_with_snapshot(HEADER), LoopClock(), send, MemberLife("a"), None, refresh)
-    virtual_loop.run(send_while(sender, lambda: "data" not in steps))
+    sender = SnapshotSender(CONFIG, disk_with_snapshot(HEADER), LoopClock(), send, MemberLife("a"), None, streamed)
+    virtual_loop.run(send_while(sender, lambda: not steps))
     virtual_loop.run(send_while(sender, lambda: "end" not in steps))
-    virtual_loop.run(send_while(sender, lambda: steps[-1] != "data"))
-    assert steps == ["refresh", "data", "data", "end", "refresh", "data"]
+    virtual_loop.run(send_while(sender, lambda: steps[-1] == "end"))
+    assert steps == [20, HEADER.index, "end", 20]
 
 
-def test_leader_whose_term_has_ended_during_the_refresh_sends_at_once_in_its_next_term():
-    steps = []
-
-    async def refresh():
-        steps.append("refresh")
+def test_leader_sends_the_file_to_a_follower_that_has_lost_the_start_of_a_streamed_snapshot():
+    sent = []
 
     def send(peer, chunk):
-        steps.append(f"send in term {chunk.term}")
+        sent.append((chunk.index, chunk.offset))
+        sender.on_ack(peer, SnapshotChunkAck(chunk.term, chunk.index, 0 if len(sent) == 3 else chunk.offset + 50))
 
-    sender = SnapshotSender(CONFIG, disk_with_snapshot(HEADER), LoopClock(), send, MemberLife("a"), None, refresh)
-    virtual_loop.run(send_while(sender, lambda: not steps, term=3))
-    virtual_loop.run(send_while(sender, lambda: steps[-1] == "refresh", term=4))
-    assert steps == ["refresh", "send in term 4"]
+    config = msgspec.structs.replace(CONFIG, install_chunk_bytes=50, install_chunks_ahead=1)
+    stream = partial(streamed, [b"x" * 20] * 10, kept_bytes=50)
+    sender = SnapshotSender(config, disk_with_snapshot(HEADER), LoopClock(), send, MemberLife("a"), None, stream)
+    virtual_loop.run(send_while(sender, lambda: len(sent) < 4))
+    assert sent == [(20, 0), (20, 50), (20, 100), (HEADER.index, 0)]
+
+
+@pytest.mark.parametrize("count", [1, 7, 36, 100])
+@in_virtual_time
+async def test_streamed_snapshot_has_the_bytes_of_a_file_and_can_repeat_recent_ones(count):
+    chunks = [b"%d" % number * 20 for number in range(10)]
+    reader = streamed(chunks, kept_bytes=2 * count)
+    file = b"".join(SnapshotFrameEncoder().encode_file(reader.header, iter(chunks)))
+    for offset in range(0, len(file) + count, count):
+        for start in (offset, max(offset - 2 * count, 0)):
+            assert await reader.read(start, count) == file[start : start + count]
+    with pytest.raises(BytesNotKept):
+        await reader.read(0, count)
 
 
 def test_leader_begins_again_at_once_for_a_follower_that_was_restarted_during_the_transfer():
@@ -124,33 +114,6 @@ def test_leader_begins_again_at_once_for_a_follower_that_was_restarted_during_th
     virtual_loop.run(send_while(sender, lambda: len(offsets) < 4))
     assert offsets == [0, 10, 0, 10]
     assert not any(problems)
-
-
-@scenario
-async def test_follower_installs_a_whole_snapshot_once_and_does_not_ask_for_it_again(tmp_path):
-    disk = FileRaftStorage(msgspec.structs.replace(CONFIG, data_dir=tmp_path))
-    await disk.open()
-    acks, installed = [], []
-
-    async def install(peer, header):
-        installed.append(header)
-
-    receiver = SnapshotReceiver(
-        CONFIG,
-        disk,
-        send=lambda peer, ack: acks.append((ack.index, ack.next_offset)),
-        install=install,
-        life=MemberLife("a"),
-    )
-    receiving = asyncio.ensure_future(receiver.run())
-    for offset, data in ((0, SNAPSHOT), (len(SNAPSHOT), b""), (len(SNAPSHOT), b"")):
-        receiver.on_chunk("b", SnapshotChunk(3, HEADER.index, HEADER.term, offset, data))
-    receiver.on_chunk("b", SnapshotChunk(3, 20, 3, 500, b"The response to this chunk comes last."))
-    await until(lambda: (20, 0) in acks)
-    receiving.cancel()
-    disk.close()
-    assert installed == [HEADER]
-    assert acks == [(HEADER.index, len(SNAPSHOT)), (20, 0)]
 
 
 END = len(SNAPSHOT)
@@ -231,36 +194,3 @@ async def test_damaged_snapshot_is_replaced_at_growing_intervals_while_it_is_wan
         leader.is_wanted = False
         await asyncio.sleep(2)
         assert (leader.replaced_s, leader.task.done()) == ([0, 10, 30, 60], True)
-
-
-def chunk(first, end, term=3):
-    return SnapshotChunk(term, HEADER.index, HEADER.term, first, SNAPSHOT[first:end])
-
-
-@pytest.mark.parametrize(
-    ("chunks", "responses", "problems"),
-    [
-        pytest.param(
-            [chunk(0, 50), chunk(0, 50), chunk(90, END), chunk(50, END), chunk(END, END)],
-            [50, 50, 50, END, SNAPSHOT],
-            [],
-            id="repeated and lost chunks",
-        ),
-        pytest.param([chunk(0, 50), chunk(50, 90, term=4), chunk(0, 20, term=4)], [50, 0, 20], [], id="new term"),
-        pytest.param([chunk(0, 50), chunk(50, 50), chunk(50, 90)], [50, 0, 0], [CATCH_UP], id="incomplete"),
-        pytest.param([chunk(0, 0)], [0], [], id="empty"),
-    ],
-)
-@in_virtual_time
-async def test_follower_asks_for_its_next_byte_and_installs_only_a_whole_stored_snapshot(chunks, responses, problems):
-    disk, life, steps = MemoryStorage(), MemberLife("a"), []
-
-    async def install(peer, header):
-        steps.append(disk.snapshot)
-
-    receiver = SnapshotReceiver(CONFIG, disk, lambda peer, ack: steps.append(ack.next_offset), install, life)
-    async with running(receiver.run()):
-        for message in chunks:
-            receiver.on_chunk("b", message)
-        await asyncio.sleep(1)
-    assert (steps, list(life.problems), disk.open_snapshots) == (responses, problems, set())

@@ -212,32 +212,30 @@ def test_member_that_replays_a_large_log_takes_one_snapshot():
     assert run(main()) == 1
 
 
-@pytest.mark.parametrize(("entries", "snapshots"), [(9, 0), (10, 1)])
-def test_transfers_wait_for_one_new_snapshot_if_the_current_one_is_outdated(entries, snapshots):
+@pytest.mark.parametrize(("entries", "is_streamed"), [(9, False), (10, True)])
+def test_present_state_is_streamed_if_the_snapshot_file_is_outdated(entries, is_streamed):
     async def main():
-        disk = Disk()
-        keeper, task = await apply_committed_entries(disk, entries, early_snapshot_bytes=100)
-        await asyncio.gather(keeper.refresh(), keeper.refresh())
+        keeper, task = await apply_committed_entries(Disk(), entries, early_snapshot_bytes=100)
         task.cancel()
-        return disk.snapshots
+        return keeper.stream_snapshot(entries)
 
-    assert run(main()) == snapshots
+    streamed = run(main())
+    assert (streamed.header.index == entries) if is_streamed else streamed is None
 
 
-def test_transfers_do_not_wait_for_room_on_a_full_disk():
-    class FullDisk(Disk):
+@pytest.mark.parametrize("is_full", [False, True])
+def test_snapshot_file_stays_outdated_until_a_new_one_is_written(is_full):
+    class SmallDisk(Disk):
         async def write(self, data):
-            raise LogWriteFailed("no space left on device")
+            if is_full:
+                raise LogWriteFailed("no space left on device")
 
     async def main():
-        keeper, task = await apply_committed_entries(FullDisk(), 10, early_snapshot_bytes=100)
-        async with asyncio.timeout(1):
-            await keeper.refresh()
-            keeper.on_entry_applied(11, 1000)
-            await keeper.refresh()
+        keeper, task = await apply_committed_entries(SmallDisk(), 10, early_snapshot_bytes=100, snapshot_entries=10)
         task.cancel()
+        return keeper.stream_snapshot(10)
 
-    run(main())
+    assert (run(main()) is not None) is is_full
 
 
 def test_members_take_early_snapshots_in_turns():
@@ -304,13 +302,11 @@ async def test_log_is_cut_to_its_limits_but_not_beyond_a_snapshot_that_is_being_
 
 @in_virtual_time
 async def test_same_snapshot_is_written_again_only_to_replace_a_damaged_file():
-    async with snapshotting(Disk(), snapshot_entries=20, early_snapshot_bytes=0) as (keeper, _, apply):
-        await keeper.refresh()
+    async with snapshotting(Disk(), snapshot_entries=20) as (keeper, _, apply):
         assert await apply(10) == 1
         for snapshots in (2, 3):
             keeper.replace_snapshot()
             assert await apply(0) == snapshots
-            await keeper.refresh()
             assert await apply(0) == snapshots
 
 

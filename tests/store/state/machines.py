@@ -5,6 +5,7 @@ import msgspec
 from minik8s.store.errors import EtcdError
 from minik8s.store.state import commands
 from minik8s.store.state.mvcc import Mvcc
+from minik8s.store.state.mvcc_loader import MvccLoader
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.store.steps import finish
 from minik8s.wire.etcd import rpc_pb2
@@ -118,4 +119,7 @@ def restored(stream):
 
 
 def mvcc_from(pin, older_versions):
-    return finish(Mvcc.load_steps(pin, older_versions))
+    loader = MvccLoader(revision=pin.revision, compact_revision=pin.compact_revision, first_batch=pin.first_batch)
+    finish(loader.add_old_steps(older_versions))
+    finish(loader.add_batches_steps(pin.batches))
+    return finish(Mvcc.load_steps(loader))

@@ -20,10 +20,11 @@ from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft import missed_removal
+from minik8s.store.raft.arriving_state import ArrivingState
 from minik8s.store.raft.catch_up import CatchUpTracker
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.core import RaftCore, make_core
-from minik8s.store.raft.disk import FileRaftStorage, RaftStorage
+from minik8s.store.raft.disk import FileRaftStorage, RaftStorage, SnapshotReader
 from minik8s.store.raft.durability_gate import DurabilityGate
 from minik8s.store.raft.election import ElectionState
 from minik8s.store.raft.entry_applier import EntryApplier
@@ -57,7 +58,8 @@ from minik8s.store.raft.network import MessageNetwork
 from minik8s.store.raft.proposer import Proposer
 from minik8s.store.raft.read_index import ReadIndex, read_core_state
 from minik8s.store.raft.snapshot_installer import SnapshotInstaller
-from minik8s.store.raft.snapshot_transfer import SnapshotReceiver, SnapshotSender
+from minik8s.store.raft.snapshot_receiver import SnapshotReceiver
+from minik8s.store.raft.snapshot_transfer import SnapshotSender
 from minik8s.store.raft.snapshots import SnapshotHeader
 from minik8s.store.raft.snapshotter import RaftSnapshotter
 from minik8s.store.raft.state_machine import InOneStep, ReplicatedStateMachine, SteppedStateMachine
@@ -185,10 +187,16 @@ class RaftNode:
             send=self._network.send,
             life=self.life,
             replace_snapshot=self._replace_snapshot,
-            refresh_snapshot=self._refresh_snapshot,
+            stream_snapshot=self._stream_snapshot,
         )
         self._snapshot_receiver = SnapshotReceiver(
-            config, self._disk, send=self._network.send, install=self._install_snapshot, life=self.life
+            config,
+            self._disk,
+            self._stepped_machine,
+            clock,
+            send=self._network.send,
+            install=self._install_snapshot,
+            life=self.life,
         )
 
     # Called by the store.
@@ -633,16 +641,16 @@ class RaftNode:
     def _replace_snapshot(self) -> None:
         self._snapshotter.replace_snapshot()
 
-    async def _refresh_snapshot(self) -> None:
-        await self._snapshotter.refresh()
+    def _stream_snapshot(self) -> SnapshotReader | None:
+        return None if self._core.is_within_entry() else self._snapshotter.stream_snapshot(self.applied_index)
 
     def _on_snapshot_chunk(self, peer: str, chunk: SnapshotChunk) -> None:
         if self._snapshot_installer.accept_chunk(peer, chunk):
             self._catch_up.fall_behind()
             self._snapshot_receiver.on_chunk(peer, chunk)
 
-    async def _install_snapshot(self, peer: str, header: SnapshotHeader) -> None:
-        await self._snapshot_installer.install(peer, header)
+    async def _install_snapshot(self, peer: str, header: SnapshotHeader, state: ArrivingState | None) -> None:
+        await self._snapshot_installer.install(peer, header, state)
         self._driver.schedule_soon()
 
     def _on_snapshot_installed(self, index: int) -> None:

@@ -1,22 +1,27 @@
 """Replaces the log and state of a follower by its leader's snapshot, unless the log has those entries after all.
 
-`snapshot_transfer` brings the file. The state is loaded beside the old one, with pauses, and replaces it in one step.
+`snapshot_receiver` brings the file. The state is loaded beside the old one, with pauses, and replaces it in one step.
 """
 
 import asyncio
 from collections.abc import Callable
-from typing import cast
+from typing import TypeVar, cast
 
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
+from minik8s.store.raft.arriving_state import ArrivingState
+from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.core import RaftCore
 from minik8s.store.raft.disk import RaftStorage
 from minik8s.store.raft.messages import SnapshotChunk
 from minik8s.store.raft.snapshots import SnapshotHeader
 from minik8s.store.raft.state_machine import SteppedStateMachine
+from minik8s.store.steps import Steps
 
 log = get_logger(__name__)
+
+_T = TypeVar("_T")
 
 
 class SnapshotInstaller:
@@ -48,11 +53,11 @@ class SnapshotInstaller:
             return False
         return True
 
-    async def install(self, peer: str, header: SnapshotHeader) -> None:
+    async def install(self, peer: str, header: SnapshotHeader, state: ArrivingState | None = None) -> None:
         """Replace log and state by a leader's snapshot, which is complete and on disk. Raises StartError."""
         core = self._core
         if self._lacks_entries_of(header):
-            replace_state = await self._load_snapshot()
+            replace_state = await self._load_snapshot(state)
             if self._lacks_entries_of(header):  # Another leader may have sent them meanwhile.
                 self._replace_log_and_state(header, replace_state)
         if peer == core.leader():
@@ -68,17 +73,24 @@ class SnapshotInstaller:
     def _lacks_entries_of(self, header: SnapshotHeader) -> bool:
         return header.index > self._core.commit_index() and not self._journal.contains_entry(header.index, header.term)
 
-    async def _load_snapshot(self) -> Callable[[], None]:
+    async def _load_snapshot(self, state: ArrivingState | None) -> Callable[[], None]:
         """Load the state beside the old one, and return the function that puts it in place. Raises StartError."""
-        steps = self._machine.load_steps(self._disk.snapshot_chunks())
-        deadline_s = self._clock.monotonic_s() + self._config.apply_slice_s
-        while True:
-            try:
-                next(steps)
-            except StopIteration as end:
-                return cast(Callable[[], None], end.value)
-            except ValueError as error:
-                raise StartError(f"{self._config.data_dir}: {error}") from error
-            if self._clock.monotonic_s() >= deadline_s:
-                await asyncio.sleep(self._config.apply_pause_s)
-                deadline_s = self._clock.monotonic_s() + self._config.apply_slice_s
+        remaining_steps = state.remaining_steps() if state else None
+        steps = remaining_steps or self._machine.load_steps(self._disk.snapshot_chunks())
+        try:
+            return await run_in_slices(steps, self._config, self._clock)
+        except ValueError as error:
+            raise StartError(f"{self._config.data_dir}: {error}") from error
+
+
+async def run_in_slices(steps: Steps[_T], config: RaftConfig, clock: Clock) -> _T:
+    """Run all steps, with the pauses of a member that applies its log, and return their result."""
+    deadline_s = clock.monotonic_s() + config.apply_slice_s
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            return cast(_T, end.value)
+        if clock.monotonic_s() >= deadline_s:
+            await asyncio.sleep(config.apply_pause_s)
+            deadline_s = clock.monotonic_s() + config.apply_slice_s

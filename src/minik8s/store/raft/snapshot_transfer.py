@@ -1,10 +1,8 @@
-"""Transfers the leader's snapshot to a follower that is too far behind for the log: the sender and the receiver.
+"""Sends a leader's snapshot to a follower that is too far behind for the log. `snapshot_receiver` is the other side.
 
-The leader sends its snapshot file in chunks: a few at a time, at a limited rate, between Raft's other messages, so that
-heartbeats and writes continue. The follower writes the chunks to a file, checks it, and makes it durable. Only then
-does it load the state, beside its old one, and replace its log and its state in one step. It acknowledges the snapshot
-when its log on disk refers to it. After a crash, the member continues from the snapshot if its file was durable, and
-otherwise from its old state.
+The leader sends the snapshot in chunks: a few at a time, at a limited rate, between Raft's other messages, so that
+heartbeats and writes continue. If its file is outdated, it encodes its present state instead. Only the transfer of a
+file can be resumed, so each further attempt sends the file.
 
 The leader checks its file before each transfer, and replaces a damaged one from its state in memory. A transfer that
 fails is reported as a problem on both sides, and is repeated at growing intervals.
@@ -14,22 +12,20 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
 
 from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.disk import RaftStorage, SnapshotReader, SnapshotWriter
+from minik8s.store.raft.disk import RaftStorage, SnapshotReader
 from minik8s.store.raft.errors import LogCorrupt, LogWriteFailed
 from minik8s.store.raft.frames import HEAD_BYTES, read_frame_header, read_payload
-from minik8s.store.raft.life import CATCH_UP, MemberLife
+from minik8s.store.raft.life import MemberLife
 from minik8s.store.raft.messages import Message, SnapshotChunk, SnapshotChunkAck
 from minik8s.store.raft.snapshots import SnapshotHeader, read_header
+from minik8s.store.raft.streamed_snapshot import BytesNotKept
 
 log = get_logger(__name__)
-
-_QUEUED_WINDOWS_MAX = 4  # A follower queues at most this many times the chunks that a leader sends ahead.
 
 
 @dataclass(slots=True)
@@ -45,26 +41,11 @@ class _SendWindow:
         self.is_at_end = False
 
 
-class _SnapshotSource(NamedTuple):
-    """Identifies a transfer: the sender and its term, and the last entry that the snapshot covers."""
-
-    peer: str
-    term: int
-    snapshot_index: int
-    snapshot_term: int
-
-
-@dataclass(slots=True)
-class _IncomingSnapshot:
-    """A snapshot that a follower is writing to a file."""
-
-    source: _SnapshotSource
-    draft: SnapshotWriter
-    written_bytes: int = 0
-
-
 class SnapshotSender:
-    """Sends snapshots to followers as leader, with one task for each follower."""
+    """Sends snapshots to followers as leader, with one task for each follower.
+
+    `stream_snapshot` returns a snapshot of the present state, unless the file is to be sent.
+    """
 
     def __init__(
         self,
@@ -74,9 +55,9 @@ class SnapshotSender:
         send: Callable[[str, Message], None],
         life: MemberLife,
         replace_snapshot: Callable[[], None],
-        refresh_snapshot: Callable[[], Awaitable[None]] | None = None,
+        stream_snapshot: Callable[[], SnapshotReader | None] = lambda: None,
     ) -> None:
-        self._refresh_snapshot = refresh_snapshot
+        self._stream_snapshot = stream_snapshot
         self._life = life
         self._replace_snapshot = replace_snapshot
         self._config = config
@@ -86,7 +67,7 @@ class SnapshotSender:
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._acks: dict[str, asyncio.Queue[SnapshotChunkAck]] = {}
         self._sent_indexes: dict[str, int] = {}  # by peer: the index of the snapshot that it is being sent
-        # These peers have not got the whole of their last snapshot. No newer one is taken for their next attempt.
+        # These peers have not got the whole of their last snapshot. Their next attempt uses the file.
         self._unfinished_peers: set[str] = set()
 
     def oldest_sent_index(self) -> int | None:
@@ -106,10 +87,6 @@ class SnapshotSender:
         subject = f"snapshot for {peer}"
         pause_s = self._config.install_retry_s
         try:
-            # With a new snapshot after each lost connection or election, a follower might never get a whole one.
-            if self._refresh_snapshot and peer not in self._unfinished_peers:
-                self._unfinished_peers.add(peer)
-                await self._refresh_snapshot()
             while is_wanted() and (why := await self._send_once(peer, term, is_wanted)):
                 self._life.set_problem(subject, f"{peer} cannot catch up: {why}")
                 retry_at_s = self._clock.monotonic_s() + pause_s
@@ -121,18 +98,24 @@ class SnapshotSender:
             del self._tasks[peer]
 
     async def _send_once(self, peer: str, term: int, is_wanted: Callable[[], bool]) -> str | None:
-        """Check and send the current snapshot. Returns why that failed, if it did."""
+        """Send the present state, or check and send the current file. Returns why that failed, if it did."""
         reader = None
         try:
-            reader = self._disk.open_snapshot()
+            # With a new snapshot after each lost connection or election, a follower might never get a whole one.
+            streamed = None if peer in self._unfinished_peers else self._stream_snapshot()
+            reader = streamed or self._disk.open_snapshot()
             if not reader:
                 return None
             self._sent_indexes[peer] = reader.header.index
-            await _check_snapshot(reader)
+            if not streamed:
+                await _check_snapshot(reader)
             self._acks[peer] = asyncio.Queue()
             log.info("sending a snapshot", member=self._config.name, to=peer, index=reader.header.index)
             is_accepted = await self._send_chunks(peer, term, reader.header, reader.read, is_wanted)
             return None if is_accepted else "it rejects the leader's snapshot; its log says why"
+        except BytesNotKept:
+            self._unfinished_peers.add(peer)
+            return "it has lost a part of the leader's snapshot"
         except (LogCorrupt, LogWriteFailed, DataFormatTooNewError, OSError):
             self._replace_snapshot()
             return "the leader's snapshot file is unreadable, and is being written again; check the leader's disk"
@@ -221,86 +204,3 @@ async def _check_snapshot(reader: SnapshotReader) -> None:
         offset += frame_bytes
         frame_number += 1
     raise LogCorrupt(path, offset, "this is not the whole current snapshot")
-
-
-class SnapshotReceiver:
-    """Receives a snapshot as follower. Calls `install` to replace log and state when the file is durable."""
-
-    def __init__(
-        self,
-        config: RaftConfig,
-        disk: RaftStorage,
-        send: Callable[[str, Message], None],
-        install: Callable[[str, SnapshotHeader], Awaitable[None]],
-        life: MemberLife,
-    ) -> None:
-        self._life = life
-        self._config = config
-        self._disk = disk
-        self._send = send
-        self._install = install
-        self._chunks: asyncio.Queue[tuple[str, SnapshotChunk]] = asyncio.Queue()
-        self._incoming: _IncomingSnapshot | None = None
-        self._installed: tuple[int, int] | None = None  # the index and term of the last snapshot that was received
-
-    def on_chunk(self, peer: str, chunk: SnapshotChunk) -> None:
-        """Queue a chunk. The leader waits for acknowledgements, so the queue is short; further chunks are dropped."""
-        if self._chunks.qsize() < _QUEUED_WINDOWS_MAX * self._config.install_chunks_ahead:
-            self._chunks.put_nowait((peer, chunk))
-
-    async def run(self) -> None:
-        """Process chunks until cancelled. Raises LogWriteFailed."""
-        try:
-            while True:
-                peer, chunk = await self._chunks.get()
-                await self._process_chunk(peer, chunk)
-        finally:
-            self._close_draft()
-
-    async def _process_chunk(self, peer: str, chunk: SnapshotChunk) -> None:
-        if self._installed == (chunk.index, chunk.snapshot_term):
-            return  # The end arrived twice. The leader stops when it receives Raft's own acknowledgement.
-
-        source = _SnapshotSource(peer, chunk.term, chunk.index, chunk.snapshot_term)
-        incoming = self._incoming
-        if incoming is None or incoming.source != source:
-            if chunk.offset:
-                # This member was restarted, or there is a new leader: start from the beginning.
-                self._acknowledge(peer, chunk, next_offset=0)
-                return
-            self._close_draft()
-            incoming = _IncomingSnapshot(source, self._disk.new_snapshot_draft("received"))
-            self._incoming = incoming
-
-        if chunk.offset != incoming.written_bytes:
-            self._acknowledge(peer, chunk, incoming.written_bytes)
-        elif chunk.data:
-            await incoming.draft.write(chunk.data)
-            incoming.written_bytes += len(chunk.data)
-            self._acknowledge(peer, chunk, incoming.written_bytes)
-        else:  # An empty chunk ends the snapshot.
-            if incoming.written_bytes and await self._finish_transfer(peer, incoming.draft):
-                self._installed = (chunk.index, chunk.snapshot_term)
-            else:
-                self._acknowledge(peer, chunk, next_offset=0)
-            self._close_draft()
-
-    def _acknowledge(self, peer: str, chunk: SnapshotChunk, next_offset: int) -> None:
-        self._send(peer, SnapshotChunkAck(chunk.term, chunk.index, next_offset))
-
-    def _close_draft(self) -> None:
-        if self._incoming:
-            self._incoming.draft.close()
-            self._incoming = None
-
-    async def _finish_transfer(self, peer: str, draft: SnapshotWriter) -> bool:
-        """Check a complete file, make it durable, and install it. Returns False if it is unreadable."""
-        try:
-            header = await draft.verify()
-        except (LogCorrupt, DataFormatTooNewError) as error:
-            why = error.why if isinstance(error, LogCorrupt) else error
-            self._life.set_problem(CATCH_UP, f"received an unreadable snapshot from {peer}: {why}")
-            return False
-        await draft.make_current(header)
-        await self._install(peer, header)
-        return True

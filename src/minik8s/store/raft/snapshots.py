@@ -100,6 +100,12 @@ class SnapshotFrameEncoder:
             self._number += 1
             yield from frame_in_pieces(chunk, partial(encode_frame_header, self._number, len(chunk)))
 
+    def encode_file(self, header: SnapshotHeader, chunks: Iterator[bytes]) -> Iterator[bytes]:
+        """Yield all frames, in the pieces of `encode_chunks`."""
+        yield self.encode_header(header)
+        yield from self.encode_chunks(chunks)
+        yield self.encode_end()
+
     def encode_end(self) -> bytes:
         return self._next_frame(b"")
 
@@ -108,35 +114,52 @@ class SnapshotFrameEncoder:
         return encode_frame(self._number, payload)
 
 
+class SnapshotFrameDecoder:
+    """Finds the frames in the bytes of a snapshot file, which may come in pieces of any size."""
+
+    def __init__(self, path: Path) -> None:
+        self.has_ended = False
+        self._path = path  # for error messages
+        self._pieces: list[bytes] = []  # from the start of the next frame on
+        self._missing_bytes = HEAD_BYTES  # until its head is complete, and then until all of it is
+        self._offset = 0
+        self._number = 1
+
+    def decode(self, piece: bytes) -> Iterator[bytes]:
+        """Yield the payloads that a piece completes, the header first. Raises LogCorrupt."""
+        self._pieces.append(piece)
+        self._missing_bytes -= len(piece)
+        while self._missing_bytes <= 0 and not self.has_ended:
+            buffer = b"".join(self._pieces)
+            frame_bytes = HEAD_BYTES + read_frame_header(self._path, self._offset, buffer, self._number)
+            if len(buffer) < frame_bytes:
+                self._pieces = [buffer]
+                self._missing_bytes = frame_bytes - len(buffer)
+                return
+            payload = read_payload(self._path, self._offset, buffer)
+            self._pieces = [buffer[frame_bytes:]]
+            self._missing_bytes = HEAD_BYTES + frame_bytes - len(buffer)
+            self._offset += frame_bytes
+            self._number += 1
+            self.has_ended = not payload
+            del buffer  # A frame can be very large.
+            if payload:
+                yield payload
+        if self.has_ended and any(self._pieces):
+            raise LogCorrupt(self._path, self._offset, "there is data after the snapshot's end")
+
+    def check_end(self) -> None:
+        """Raises LogCorrupt unless the last frame was decoded."""
+        if not self.has_ended:
+            raise LogCorrupt(self._path, self._offset, "the snapshot is incomplete")
+
+
 def read_payloads(path: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
     """Yield the payloads of a file's frames, the header first. Raises LogCorrupt if it is damaged or incomplete."""
-    buffer = b""
-    offset = 0
-    number = 1
-
-    def read_at_least(size_bytes: int) -> bytes:
-        parts = [buffer]
-        missing_bytes = size_bytes - len(buffer)
-        while missing_bytes > 0:
-            if not (piece := next(pieces, b"")):
-                raise LogCorrupt(path, offset, "the snapshot is incomplete")
-            parts.append(piece)
-            missing_bytes -= len(piece)
-        return b"".join(parts)
-
-    while True:
-        buffer = read_at_least(HEAD_BYTES)
-        length = read_frame_header(path, offset, buffer, number)
-        buffer = read_at_least(HEAD_BYTES + length)
-        payload = read_payload(path, offset, buffer)
-        buffer = buffer[HEAD_BYTES + length :]
-        offset += HEAD_BYTES + length
-        number += 1
-        if not payload:
-            break
-        yield payload
-    if buffer or next(pieces, b""):
-        raise LogCorrupt(path, offset, "there is data after the snapshot's end")
+    decoder = SnapshotFrameDecoder(path)
+    for piece in pieces:
+        yield from decoder.decode(piece)
+    decoder.check_end()
 
 
 def read_header(path: Path, payload: bytes) -> SnapshotHeader:

@@ -16,13 +16,14 @@ from minik8s.store.raft.disk import RaftStorage
 from minik8s.store.raft.errors import LogWriteFailed
 from minik8s.store.raft.journal import Journal
 from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader, make_header
+from minik8s.store.raft.streamed_snapshot import StreamedSnapshot
 from minik8s.store.step_runner import StepRunner
 
 log = get_logger(__name__)
 
 # An early snapshot must free this share of the state's size. That limits the bytes written for each byte that is freed.
 _EARLY_SHARE = 0.25
-_OUTDATED_SHARE = 1 / 16  # Applying a log of this share of the state takes about as long as writing the whole state.
+_OUTDATED_SHARE = 1 / 16  # Applying a log of this share of the state takes about as long as encoding the whole state.
 _LOG_STAGGER = 0.25  # The members' limits for a large log differ by up to this share.
 
 
@@ -69,13 +70,10 @@ class RaftSnapshotter:
         self._due_index = 0
         self._due_bytes = 0.0
 
+        self._bytes_before_draft = 0  # of the entries between the file and a snapshot that is not written yet
         self._is_file_damaged = False
         self._is_postponed = False  # until the end of an entry that is half applied
-        self._has_failed = False
         self._due = asyncio.Event()
-        self._finished = asyncio.Event()
-        """Cleared while a snapshot is being written, or `refresh` waits for one."""
-        self._finished.set()
 
     def on_entry_applied(self, index: int, size_bytes: int) -> None:
         """Record an applied entry. Starts a snapshot if the log has grown enough, or the state has shrunk enough."""
@@ -92,6 +90,7 @@ class RaftSnapshotter:
     def on_snapshot_installed(self, index: int) -> None:
         """Record that a leader's snapshot has become the current one."""
         self._snapshot_index = index
+        self._bytes_before_draft = 0
         self._reset_growth()
 
     def replace_snapshot(self) -> None:
@@ -99,17 +98,17 @@ class RaftSnapshotter:
         self._is_file_damaged = True
         self._due.set()
 
-    async def refresh(self) -> None:
-        """Before a transfer, take a new snapshot if the follower would need longer for the log after the current one.
+    def stream_snapshot(self, index: int) -> StreamedSnapshot | None:
+        """Pin the state, which is that after `index`, for a follower that would need long for the log after the file.
 
-        If none can be written, the current one stays.
+        Returns None if the file is recent enough.
         """
-        await self._finished.wait()
-        outdated_bytes = max(self._config.early_snapshot_bytes, _OUTDATED_SHARE * self._state_bytes())
-        if self._applied_bytes >= outdated_bytes and not self._has_failed:
-            self._finished.clear()
-            self._due.set()
-            await self._finished.wait()
+        config = self._config
+        outdated_bytes = max(config.early_snapshot_bytes, _OUTDATED_SHARE * self._state_bytes())
+        if self._applied_bytes + self._bytes_before_draft < outdated_bytes:
+            return None
+        kept_bytes = config.install_chunk_bytes * config.install_chunks_ahead
+        return StreamedSnapshot(self._header(index), self._machine.snapshot(), self._step_runner, kept_bytes=kept_bytes)
 
     def shorten_recovered_log(self) -> None:
         """Drop from a log that was just read what the member had dropped from memory before it restarted."""
@@ -127,10 +126,7 @@ class RaftSnapshotter:
                 continue
             index = applied_index()
             is_needed = index > self._snapshot_index or self._is_file_damaged
-            self._finished.clear()
-            self._has_failed = is_needed and not await self._take_snapshot(index)
-            self._finished.set()
-            if self._has_failed:
+            if is_needed and not await self._take_snapshot(index):
                 await asyncio.sleep(self._config.snapshot_retry_s)
                 continue
             # It is cleared last, because each entry that was applied meanwhile has set it for this same snapshot.
@@ -180,9 +176,9 @@ class RaftSnapshotter:
     async def _take_snapshot(self, index: int) -> bool:
         """Take a snapshot, and drop the log before it. Returns False if it cannot be written."""
         begun_s = self._clock.monotonic_s()
+        self._bytes_before_draft += self._applied_bytes
         self._reset_growth()
-        journal = self._journal
-        header = make_header(index, journal.term_at(index), journal.configuration_at(index), journal.origin)
+        header = self._header(index)
         chunks = self._machine.snapshot()
         # The disk is about to hold two snapshots. Log files that neither of them needs make room first.
         await self._disk.drop_entries_before(min(self._snapshot_index, self._first_kept_index(index)))
@@ -200,6 +196,7 @@ class RaftSnapshotter:
             return False
         self._set_problem("own snapshot", None)
         self._is_file_damaged = False
+        self._bytes_before_draft = 0
 
         if self._snapshot_index >= index:
             return True
@@ -219,6 +216,10 @@ class RaftSnapshotter:
         # After a restart, the files begin earlier than the journal.
         await self._disk.drop_entries_before(keep_from)
         return True
+
+    def _header(self, index: int) -> SnapshotHeader:
+        journal = self._journal
+        return make_header(index, journal.term_at(index), journal.configuration_at(index), journal.origin)
 
     def _first_kept_index(self, snapshot_index: int) -> int:
         """The index of the oldest entry that stays in the log for followers that are behind."""

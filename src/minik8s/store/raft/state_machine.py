@@ -29,7 +29,10 @@ class SteppedStateMachine(Protocol):
         """Do `apply` in steps. Unless the command `is_awaited` on this member, its result is dropped."""
 
     def load_steps(self, stream: Iterable[bytes]) -> Steps[Callable[[], None]]:
-        """Prepare `restore` in steps, which change nothing. Returns the function that completes it."""
+        """Prepare `restore` in steps, which change nothing. Returns the function that completes it.
+
+        A step that takes a chunk from the stream does not ask for another one, which may not have arrived yet.
+        """
 
 
 class InOneStep:
@@ -43,5 +46,8 @@ class InOneStep:
         return self._machine.apply(command)
 
     def load_steps(self, stream: Iterable[bytes]) -> Steps[Callable[[], None]]:
-        yield from ()
-        return partial(self._machine.restore, stream)
+        chunks = []
+        for chunk in stream:
+            chunks.append(chunk)
+            yield
+        return partial(self._machine.restore, chunks)

@@ -25,7 +25,7 @@ and `mvcc_loader` rebuilds the indexes from a snapshot.
 import math
 import zlib
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import islice
 
@@ -368,19 +368,15 @@ class Mvcc:
         )
 
     @classmethod
-    def load_steps(cls, pin: MvccSnapshot, old: Iterable[KeyVersion]) -> Steps["Mvcc"]:
-        """Create the state from a snapshot, and from the `old` versions, which precede its first batch.
-
-        Raises ValueError if they do not match.
-        """
-        loader = MvccLoader(pin)
-        yield from loader.load_steps(old)
+    def load_steps(cls, loader: MvccLoader) -> Steps["Mvcc"]:
+        """Create the state from all versions of a snapshot. Raises ValueError if some are missing."""
+        yield from loader.finish_steps()
 
         mvcc = cls()
-        mvcc.revision = pin.revision
-        mvcc.compact_revision = pin.compact_revision
-        mvcc._first_batch = pin.first_batch
-        mvcc._batches = pin.batches
+        mvcc.revision = loader.revision
+        mvcc.compact_revision = loader.compact_revision
+        mvcc._first_batch = loader.first_batch
+        mvcc._batches = loader.batches
         mvcc._versions = loader.versions
         mvcc._keys = loader.keys
         mvcc._live_keys = loader.live_keys

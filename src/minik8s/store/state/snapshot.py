@@ -29,6 +29,7 @@ from minik8s.kit.process import format_versions
 from minik8s.store.state.auth_store import AuthRecords, AuthStore
 from minik8s.store.state.key_versions import KeyVersion, MvccSnapshot
 from minik8s.store.state.mvcc import Mvcc
+from minik8s.store.state.mvcc_loader import MvccLoader
 from minik8s.store.state.sessions import SessionTable, SessionTableHead, WriteSession
 from minik8s.store.state.txn import Keyspace
 from minik8s.store.steps import Steps, collect_steps, finish, in_parts, is_large
@@ -42,6 +43,7 @@ _MANY_KEYS = 100_000
 _ARRAY_HEADER = struct.Struct(">BI")
 _ARRAY_32 = 0xDD
 FORMAT = 3
+_Result = TypeVar("_Result")
 
 
 class SnapshotUnreadable(ValueError):
@@ -329,22 +331,22 @@ def _decode_chunks(stream: Iterator[bytes]) -> Steps[LoadedSnapshot]:
         raise SnapshotUnreadable("the snapshot is empty")
     format_versions.check_format_version("the store's state", _decode_format_marker(first_chunk).format, FORMAT)
     head = _decode_head(first_chunk)
+    yield
 
     state = LoadedSnapshot()
-    old_versions: list[KeyVersion] = []
-    batches: list[tuple[KeyVersion, ...]] = []
+    loader = MvccLoader(revision=head.revision, compact_revision=head.compact_revision, first_batch=head.first_batch)
     checkpoints = _LeaseCheckpointsChunk(0, {})
     for chunk in stream:
         decode = _decode_large_chunk if is_large(len(chunk)) else _decode_chunk
         match decode(chunk):
             case _OldVersionsChunk(records):
-                old_versions += records
+                yield from _check_consistency(loader.add_old_steps(records))
             case _RevisionsChunk(chunk_batches):
-                batches += chunk_batches
+                yield from _check_consistency(loader.add_batches_steps(chunk_batches))
             case _UndecodedRevisionsChunk(undecoded_batches):
                 for undecoded in undecoded_batches:
                     batch = yield from collect_steps(map(_decode_version, undecoded))
-                    batches.append(tuple(batch))
+                    yield from _check_consistency(loader.add_batches_steps([tuple(batch)]))
             case _AuthChunk(auth_records):
                 state.auth.restore(auth_records)
             case _LeaseCheckpointsChunk() as checkpoints_chunk:
@@ -355,11 +357,7 @@ def _decode_chunks(stream: Iterator[bytes]) -> Steps[LoadedSnapshot]:
                 state.sessions.restore(sessions)
         yield
 
-    history = MvccSnapshot(head.revision, head.compact_revision, head.first_batch, versions=[], batches=batches)
-    try:
-        state.space.mvcc = yield from Mvcc.load_steps(history, old_versions)
-    except ValueError as error:
-        raise SnapshotUnreadable(f"the snapshot is inconsistent: {error}") from error
+    state.space.mvcc = yield from _check_consistency(Mvcc.load_steps(loader))
     yield from _restore_leases(state.space, head, checkpoints)
 
     for data in head.members:
@@ -368,6 +366,13 @@ def _decode_chunks(stream: Iterator[bytes]) -> Steps[LoadedSnapshot]:
     state.raised_alarms = set(head.alarms)
     state.cluster_id = head.cluster_id
     return state
+
+
+def _check_consistency(steps: Steps[_Result]) -> Steps[_Result]:
+    try:
+        return (yield from steps)
+    except ValueError as error:
+        raise SnapshotUnreadable(f"the snapshot is inconsistent: {error}") from error
 
 
 def _restore_leases(space: Keyspace, head: _HeadChunk, checkpoints: _LeaseCheckpointsChunk) -> Steps[None]:
