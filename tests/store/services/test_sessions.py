@@ -1,5 +1,6 @@
 """A write with an id is applied once, and each repeat gets its first outcome or an error that says why not."""
 
+import asyncio
 import io
 import tracemalloc
 from collections.abc import AsyncIterator
@@ -192,6 +193,25 @@ async def test_further_session_ends_the_one_that_was_used_longest_ago():
         await store.open()
         assert await store.send(PUT, f"{idle}-1") == errors.SESSION_NOT_FOUND
         assert await store.send(PUT, f"{busy}-1") == first
+
+
+@scenario
+async def test_newcomers_are_refused_at_the_limit_until_a_session_is_idle():
+    async with served(sessions_max=3, active_sessions_max=3) as store:
+        busy, idle = await store.open(), await store.open()
+        first = await store.send(PUT, f"{busy}-1")
+        outcomes = await asyncio.gather(*(store.open() for _ in range(5)))
+        assert outcomes.count(errors.TOO_MANY_REQUESTS) == 4
+
+        store.machine.sessions.tick(0)
+        assert await store.open() == errors.TOO_MANY_REQUESTS
+        assert await store.send(PUT, f"{busy}-1") == first
+
+        second = await store.send(PUT, f"{busy}-2")
+        store.machine.sessions.tick(1)
+        assert [type(await store.open()) for _ in range(2)] == [int, int]
+        assert await store.send(PUT, f"{idle}-1") == errors.SESSION_NOT_FOUND
+        assert await store.send(PUT, f"{busy}-2") == second
 
 
 @scenario

@@ -32,6 +32,7 @@ class ServiceConfig(msgspec.Struct, frozen=True):
     watchers_max: int = 1_000_000  # on one member
     leases_max: int = 1_000_000  # Grants that are in flight can exceed it.
     sessions_max: int = 50_000  # A further one ends the session that was used longest ago.
+    active_sessions_max: int = 40_000  # A further one is refused. The rest is room for openings at other members.
     large_responses_bytes_max: int = 32 << 20  # that all sessions keep for repeated writes
     backup_confirmation_s: float = 2.0  # for a quorum to confirm a backup, which is otherwise marked as unconfirmed
     step_duty: float = 0.8  # the share of time that long reads, hashes and backups get while there are other requests

@@ -30,17 +30,27 @@ class SessionService:
 
     def __init__(self, service: KvWatchLeaseService) -> None:
         self._service = service
+        self._opening_count = 0  # in flight
 
     async def open(self, request: sessions_pb2.OpenSessionRequest, caller: Caller) -> sessions_pb2.OpenSessionResponse:
+        """Open a session. At the limit, it replaces an idle one, and is refused if that could be an active one."""
         service = self._service
         config = service.config
+        await service.admit(CallKind.CURRENT)
+        if service.machine.sessions.has_active(config.active_sessions_max - self._opening_count):
+            raise EtcdError(TOO_MANY_REQUESTS)
+
         opening = commands.SessionOpening(
             session_id=self._new_id(),
             incarnation=self._new_id(),
             sessions_max=config.sessions_max,
             large_responses_bytes_max=config.large_responses_bytes_max,
         )
-        result = await service.propose(commands.open_session_command(opening), caller)
+        self._opening_count += 1
+        try:
+            result = await service.propose(commands.open_session_command(opening), caller)
+        finally:
+            self._opening_count -= 1
         return sessions_pb2.OpenSessionResponse(
             header=service.response_header(result.revision),
             ID=opening.session_id,

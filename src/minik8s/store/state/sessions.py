@@ -8,6 +8,7 @@ a write twice. Time is counted in ticks, which the leader logs. The limits come 
 import sys
 from collections import OrderedDict
 from collections.abc import Iterable
+from itertools import islice
 
 import msgspec
 
@@ -17,6 +18,7 @@ from minik8s.store.state.response_body import Body
 
 TICK_INTERVAL_S = 60.0
 IDLE_TICKS_MAX = 10
+_ACTIVE_TICKS_MAX = 1  # A client may still repeat a write that has been applied this many ticks ago.
 SMALL_RESPONSE_BYTES = 256
 """A response up to this size stays as long as its session. Larger ones share `large_responses_bytes_max`."""
 # One response may take at most 1/8 of `large_responses_bytes_max`, so that it does not displace all others.
@@ -64,6 +66,13 @@ class SessionTable:
     def pin(self) -> list[WriteSession]:
         """Return the sessions in their order. Later commands do not change them."""
         return list(self._sessions.values())
+
+    def has_active(self, count: int) -> bool:
+        """Whether at least so many sessions are active. One is for a whole tick after its opening or last write."""
+        if not 0 < count <= len(self._sessions):
+            return count <= 0
+        session = next(islice(self._sessions.values(), len(self._sessions) - count, None))
+        return self.head.ticks - session.used_at_tick <= _ACTIVE_TICKS_MAX
 
     def restore(self, sessions: Iterable[WriteSession]) -> None:
         """Add the next sessions of a snapshot."""
