@@ -1,33 +1,41 @@
-"""Sends a member legal requests whose cost is far above their size, many at a time, and some without reading.
+"""Sends a store legal requests whose cost is far above their size, many at a time, and some without reading.
 
-    python -m tests.store.costly_requests [--requests N] [--seed N]
+    python -m tests.store.costly_requests [--requests N] [--seed N] [--members N]
 
-The member has 1 GiB of address space and 1,024 descriptors. It must live, and keep each write that it has acknowledged.
+Each member has 1 GiB of address space and 1,024 descriptors. All must live, and keep each acknowledged write. Before
+each burst, some of its calls are sent alone, to measure the CPU time that their member needs until it answers.
 """
 
 import argparse
 import asyncio
 import random
-import sys
+import resource
 import tempfile
-from collections import Counter
+from collections import Counter, defaultdict
 from contextlib import suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from google.protobuf.message import Message
 
 from minik8s.kit.rpc import frames
-from minik8s.store.client import AsyncStoreClient, StoreError
+from minik8s.store import write_ids
+from minik8s.store.client import AsyncStoreClient
 from minik8s.wire.etcd import election_pb2, lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.helpers.ports import free_port
-from tests.kit.rpc.peer import Peer
+from tests.bench.api import cpu_s
+from tests.bench.large import peak_memory_bytes
+from tests.chaos.cluster import Cluster
+from tests.kit.rpc.peer import PING, Peer
 
 _LEASE = 7
 _LARGE_COUNT = 12
 _SMALL_COUNT = 5000
 _BURST = 500  # calls of one kind on one connection
+_ALONE_MAX = 20  # of the calls of a burst
 _READ_S = 0.3
+_ANSWER_S = 120
+_QUOTA = f"--quota-backend-bytes={128 << 20}"  # The default is more than a member's memory.
 _RANGES = ((b"large/", b"large0"), (b"small/", b"small0"), (b"\0", b"\0"), (b"large/0", b""))
 _Call = tuple[str, list[Message]]
 
@@ -36,20 +44,32 @@ class CostlyRequests:
     """Generates calls. None of them changes the keys that `fill` has written."""
 
     def __init__(self, rng: random.Random) -> None:
-        self._rng = rng
-        self.kinds = [self.range, self.txn, self.watch, self.backup, self.lease, self.maintenance, self.concurrency]
+        self.rng = rng
+        self.first_revision = 1  # of the history of the large values
+        self.kinds = [
+            self.range,
+            self.txn,
+            self.watch,
+            self.backup,
+            self.lease,
+            self.maintenance,
+            self.concurrency,
+            self.write,
+            self.administration,
+        ]
 
     def _keys(self) -> dict[str, bytes]:
-        key, end = self._rng.choice(_RANGES)
+        key, end = self.rng.choice(_RANGES)
         return {"key": key, "range_end": end}
 
     def _read(self) -> rpc.RangeRequest:
-        choice = self._rng.choice
+        choice = self.rng.choice
         order = choice([{}, {}, {"sort_order": "DESCEND", "sort_target": choice(["VALUE", "MOD"])}])
         return rpc.RangeRequest(**self._keys(), **order, limit=choice([0, 0, 1]), keys_only=choice([False, True]))
 
     def _txn(self, count: int) -> rpc.TxnRequest:
-        compares = [rpc.Compare(**self._keys(), result="GREATER")] * self._rng.choice([0, 1, count])
+        target = self.rng.choice([{"result": "GREATER"}, {"result": "NOT_EQUAL", "target": "VALUE", "value": b"x"}])
+        compares = [rpc.Compare(**self._keys(), **target)] * self.rng.choice([0, 1, count])
         return rpc.TxnRequest(compare=compares, success=[{"request_range": self._read()}] * count)
 
     def range(self) -> _Call:
@@ -57,42 +77,87 @@ class CostlyRequests:
 
     def txn(self) -> _Call:
         nested = rpc.TxnRequest(success=[{"request_txn": self._txn(64)}] * 60)
-        request = self._rng.choice([self._txn(2), self._txn(127), nested])
-        if self._rng.random() < 0.5:
+        request = self.rng.choice([self._txn(2), self._txn(127), nested])
+        if self.rng.random() < 0.5:
             request.success.add(request_put={"key": b"scratch", "prev_kv": True})
         return "etcdserverpb.KV/Txn", [request]
 
     def watch(self) -> _Call:
-        start = self._rng.randint(1, 2 * _LARGE_COUNT)
+        start = self.first_revision + self.rng.randrange(2 * _LARGE_COUNT)
         create = rpc.WatchCreateRequest(**self._keys(), start_revision=start, prev_kv=True, fragment=bool(start % 2))
-        return "etcdserverpb.Watch/Watch", [rpc.WatchRequest(create_request=create)] * self._rng.choice([1, 5])
+        return "etcdserverpb.Watch/Watch", [rpc.WatchRequest(create_request=create)] * self.rng.choice([1, 5])
 
     def backup(self) -> _Call:
         return "etcdserverpb.Maintenance/Snapshot", [rpc.SnapshotRequest()]
 
     def lease(self) -> _Call:
-        return self._rng.choice([
+        return self.rng.choice([
             ("etcdserverpb.Lease/LeaseTimeToLive", [rpc.LeaseTimeToLiveRequest(ID=_LEASE, keys=True)]),
             ("etcdserverpb.Lease/LeaseKeepAlive", [rpc.LeaseKeepAliveRequest(ID=_LEASE)] * 100),
             ("etcdserverpb.Lease/LeaseLeases", [rpc.LeaseLeasesRequest()]),
         ])  # fmt: skip
 
     def maintenance(self) -> _Call:
-        method = self._rng.choice(["Hash", "HashKV", "Status", "Defragment"])
+        method = self.rng.choice(["Hash", "HashKV", "Status", "Defragment"])
         return f"etcdserverpb.Maintenance/{method}", [getattr(rpc, f"{method}Request")()]
 
     def concurrency(self) -> _Call:
-        name = self._rng.choice([b"large", b"small"])
-        return self._rng.choice([
+        name = self.rng.choice([b"large", b"small"])
+        return self.rng.choice([
             ("v3electionpb.Election/Leader", [election_pb2.LeaderRequest(name=name)]),
             ("v3electionpb.Election/Observe", [election_pb2.LeaderRequest(name=name)]),
             ("v3lockpb.Lock/Lock", [lock_pb2.LockRequest(name=name, lease=_LEASE + 1)]),
         ])  # fmt: skip
 
+    def write(self) -> _Call:
+        copy = {"key": b"copied/1", "ignore_value": True, "prev_kv": True, "lease": _LEASE}
+        leader = election_pb2.LeaderKey(key=b"copied/1", rev=1)
+        return self.rng.choice([
+            ("etcdserverpb.KV/Put", [rpc.PutRequest(**copy)]),
+            ("etcdserverpb.KV/Txn", [rpc.TxnRequest(success=[{"request_put": copy}, {"request_range": self._read()}])]),
+            ("etcdserverpb.KV/DeleteRange", [rpc.DeleteRangeRequest(key=b"sc", range_end=b"sd", prev_kv=True)]),
+            ("etcdserverpb.KV/Compact", [rpc.CompactionRequest(revision=1, physical=True)]),
+            ("etcdserverpb.Lease/LeaseGrant", [rpc.LeaseGrantRequest(TTL=2)]),
+            ("etcdserverpb.Lease/LeaseRevoke", [rpc.LeaseRevokeRequest(ID=_LEASE + 2)]),
+            ("v3electionpb.Election/Proclaim", [election_pb2.ProclaimRequest(leader=leader)]),
+            ("v3electionpb.Election/Resign", [election_pb2.ResignRequest(leader=leader)]),
+            ("v3lockpb.Lock/Unlock", [lock_pb2.UnlockRequest(key=b"scratch")]),
+        ])  # fmt: skip
+
+    def administration(self) -> _Call:
+        name = f"user{self.rng.randrange(10)}"
+        return self.rng.choice([
+            ("etcdserverpb.Auth/UserAdd", [rpc.AuthUserAddRequest(name=name, password="x")]),
+            ("etcdserverpb.Auth/Authenticate", [rpc.AuthenticateRequest(name=name, password="y")]),
+            ("etcdserverpb.Auth/UserList", [rpc.AuthUserListRequest()]),
+            ("etcdserverpb.Auth/RoleAdd", [rpc.AuthRoleAddRequest(name=name)]),
+            ("etcdserverpb.Cluster/MemberList", [rpc.MemberListRequest(linearizable=True)]),
+            ("etcdserverpb.Maintenance/Alarm", [rpc.AlarmRequest()]),
+            (write_ids.OPEN_PATH[1:], [rpc.StatusRequest()]),
+        ])  # fmt: skip
+
+
+@dataclass
+class Costs:
+    """What the calls of one kind have cost."""
+
+    count: int = 0
+    cpu_s: float = 0.0  # of all members
+    statuses_alone: Counter[str] = field(default_factory=Counter)
+    refusal_cpu_s_max: float = 0.0
+    answer_cpu_s_max: float = 0.0
+    peak_mib: int = 0  # of any member, up to the last burst of this kind
+
+
+async def _write_large_values(client: AsyncStoreClient) -> int:
+    """Write each large key twice, and return the first revision."""
+    keys = [f"large/{number}" for number in range(_LARGE_COUNT)]
+    return min([await client.put(key, bytes(1_400_000)) for key in 2 * keys])
+
 
 async def fill(client: AsyncStoreClient) -> None:
-    for number in range(2 * _LARGE_COUNT):
-        await client.put(f"large/{number % _LARGE_COUNT}", bytes(1_400_000))
+    await _write_large_values(client)
+    await client.put("copied/1", bytes(1_400_000))
     for lease_id in (_LEASE, _LEASE + 1):
         grant = rpc.LeaseGrantRequest(ID=lease_id, TTL=100_000)
         await client._connection.call("Lease/LeaseGrant", grant, rpc.LeaseGrantResponse)
@@ -116,43 +181,107 @@ async def send_burst(port: int, calls: list[_Call]) -> Peer:
     return peer
 
 
-async def run(directory: Path, *, request_count: int, seed: int, burst: int = _BURST) -> Counter[str]:
-    """Return by how many MiB each kind of call has raised the member's peak memory. Raises AssertionError."""
-    port = free_port()
-    flags = [f"--listen-client-urls=http://127.0.0.1:{port}", f"--listen-peer-urls=http://127.0.0.1:{free_port()}"]
-    program = ["prlimit", f"--as={1 << 30}", "--nofile=1024", Path(sys.executable).with_name("minik8s"), "store"]
-    with (directory / "log").open("wb") as log:
-        member = await asyncio.create_subprocess_exec(*program, *flags, cwd=directory, stdout=log, stderr=log)
+async def _next_payload(peer: Peer, kind: int) -> bytes:
+    async with asyncio.timeout(_ANSWER_S):
+        while True:
+            with suppress(TimeoutError):
+                return (await peer.read(kind)).payload
+
+
+async def _measure_alone(port: int, pid: int, calls: list[_Call], costs: Costs) -> None:
+    """Send each call alone, and record the CPU time until its response begins, or until it is refused."""
+    for call in calls:
+        before_s = cpu_s(pid)
+        peer = await send_burst(port, [call])
+        status = dict(peer.decoder.decode(await _next_payload(peer, frames.HEADERS))).get("grpc-status", "0")
+        used_s = round(cpu_s(pid) - before_s, 2)
+        peer.writer.transport.abort()
+        costs.statuses_alone[status] += 1
+        if status == "0":
+            costs.answer_cpu_s_max = max(costs.answer_cpu_s_max, used_s)
+        else:
+            costs.refusal_cpu_s_max = max(costs.refusal_cpu_s_max, used_s)
+
+
+async def _make_room(cluster: Cluster, client: AsyncStoreClient) -> int:
+    """Recover from the writes in flight, which may reach the quota. Returns the first revision of the new history."""
+    name = await cluster.leader()
+    await cluster.call(name, "KV/DeleteRange", rpc.DeleteRangeRequest(key=b"none"), rpc.DeleteRangeResponse, _ANSWER_S)
+    await client.compact((await cluster.status(name, _ANSWER_S)).header.revision)
+    for alarm in (await cluster.call(name, "Maintenance/Alarm", rpc.AlarmRequest(), rpc.AlarmResponse)).alarms:
+        disarm = rpc.AlarmRequest(action="DEACTIVATE", memberID=alarm.memberID, alarm=alarm.alarm)
+        await cluster.call(name, "Maintenance/Alarm", disarm, rpc.AlarmResponse)
+    return await _write_large_values(client)
+
+
+async def run(
+    directory: Path, *, request_count: int, seed: int, burst: int = _BURST, member_count: int = 1
+) -> dict[str, Costs]:
+    """Return the costs of each kind of call. Raises AssertionError."""
     generator = CostlyRequests(random.Random(seed))
-    peaks = Counter[str]()
+    costs_by_kind = defaultdict[str, Costs](Costs)
     written = {}
-    try:
-        async with AsyncStoreClient(f"127.0.0.1:{port}", timeout_s=120, attempt_timeout_s=30) as client:
+    async with Cluster(directory, size=member_count, flags=(_QUOTA,)) as cluster:
+        pids = {name: process.pid for name, process in cluster.processes.items()}
+        for pid in pids.values():
+            resource.prlimit(pid, resource.RLIMIT_AS, (1 << 30, 1 << 30))
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, (1024, 1024))
+        await cluster.settled()
+        addresses = list(cluster.address.values())
+        async with AsyncStoreClient(addresses, timeout_s=_ANSWER_S, attempt_timeout_s=30) as client:
             await fill(client)
             for number in range(request_count // burst):
                 kind = generator.kinds[number % len(generator.kinds)]
-                peer = await send_burst(port, [kind() for _ in range(burst)])
+                name = generator.rng.choice(cluster.names)
+                port = int(cluster.address[name].rpartition(":")[2])
+                costs = costs_by_kind[kind.__name__]
+                before_s = sum(map(cpu_s, pids.values()))
+                calls = [kind() for _ in range(burst)]
+                alone = [call for call in calls[: min(_ALONE_MAX, burst // 20)] if not call[0].endswith("/Lock")]
+                await _measure_alone(port, pids[name], alone, costs)
+
+                peer = await send_burst(port, calls)
+                peer.send(PING)
+                await _next_payload(peer, frames.PING)  # The member has read all calls.
                 await asyncio.sleep(_READ_S)
-                with suppress(StoreError):
-                    written[b"written/%d" % number] = await client.put(f"written/{number}", "")
+                if kind == generator.write:
+                    generator.first_revision = await _make_room(cluster, client)
+                written[b"written/%d" % number] = await client.put(f"written/{number}", "")
                 peer.writer.transport.abort()
-                text = (directory / "log").read_text()
-                assert member.returncode is None and "MemoryError" not in text, f"{kind.__name__}: {text[-2000:]}"
-                status = Path(f"/proc/{member.pid}/status").read_text()
-                peaks[kind.__name__] += (int(status.split("VmHWM:")[1].split()[0]) >> 10) - peaks.total()
-            assert {kv.key: kv.mod_revision for kv in await client.range(prefix="written/")} == written
-            assert len(written) == request_count // burst
-    finally:
-        with suppress(ProcessLookupError):
-            member.kill()
-        await member.wait()
-    return peaks
+
+                _check_members(cluster)
+                costs.count += burst
+                costs.cpu_s += sum(map(cpu_s, pids.values())) - before_s
+                costs.peak_mib = max(map(peak_memory_bytes, pids.values())) >> 20
+
+        request = rpc.RangeRequest(key=b"written/", range_end=b"written0")
+        for name in cluster.names:
+            response = await cluster.call(name, "KV/Range", request, rpc.RangeResponse, _ANSWER_S)
+            assert {kv.key: kv.mod_revision for kv in response.kvs} == written
+        _check_members(cluster)
+    return costs_by_kind
 
 
-if __name__ == "__main__":
+def _check_members(cluster: Cluster) -> None:
+    for name in cluster.names:
+        log = (cluster.directory / f"{name}.log").read_text()
+        assert cluster.is_running(name) and "MemoryError" not in log, f"{name}: {log[-2000:]}"
+
+
+def main() -> int:
+    """Exit code 0 if each refusal took less than a second of CPU time."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--requests", type=int, default=100_000)
     parser.add_argument("--seed", type=int, default=1)
-    arguments = parser.parse_args()
+    parser.add_argument("--members", type=int, default=1)
+    options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
-        print("MiB:", dict(asyncio.run(run(Path(folder), request_count=arguments.requests, seed=arguments.seed))))
+        work = run(Path(folder), request_count=options.requests, seed=options.seed, member_count=options.members)
+        costs_by_kind = asyncio.run(work)
+    for kind, costs in costs_by_kind.items():
+        print(kind, costs)
+    return int(any(costs.refusal_cpu_s_max >= 1 for costs in costs_by_kind.values()))
+
+
+if __name__ == "__main__":
+    raise SystemExit(main())

@@ -6,6 +6,7 @@ import resource
 import socket
 import tracemalloc
 from contextlib import ExitStack, contextmanager, suppress
+from operator import eq, gt, lt, ne
 from pathlib import Path
 
 import aiohttp
@@ -19,12 +20,15 @@ from minik8s.store.client import AsyncStoreClient, OutcomeUnknown, StoreError
 from minik8s.store.client.operations import Get, Put
 from minik8s.store.errors import EtcdError
 from minik8s.store.services import read_budget
+from minik8s.store.services.concurrency import ElectionService
+from minik8s.wire.etcd import election_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.conformance.etcd.processes import open_channel
 from tests.helpers.factories import scenario
 from tests.helpers.waiting import until
 from tests.kit.rpc.peer import Peer
 from tests.store import costly_requests, sessions
+from tests.store.services.watched_history import WatchedHistory, events
 from tests.store.serving import serving
 from tests.store.state import operations
 
@@ -65,6 +69,38 @@ async def test_transaction_that_scans_the_same_keys_too_often_is_refused_before_
         with pytest.raises(EtcdError, match="too many keys") if is_refused else ExitStack():
             await service.txn(rpc.TxnRequest(success=[nested]).SerializeToString())
         assert (service.consensus.last_index == index) is is_refused
+
+
+@scenario
+async def test_transaction_that_sorts_large_values_too_often_is_refused_before_the_log():
+    service = sessions.service()
+    for key in (b"k1", b"k2"):
+        await service.put(rpc.PutRequest(key=key, value=bytes(1_000_000)).SerializeToString())
+    read = operations.get("k", range_end=b"l", keys_only=True, sort_order="ASCEND", sort_target="VALUE")
+    await service.txn(rpc.TxnRequest(success=[operations.put("a"), *[read] * 60]).SerializeToString())
+    index = service.consensus.last_index
+    with pytest.raises(EtcdError, match="too many bytes to sort"):
+        await service.txn(rpc.TxnRequest(success=[operations.put("a"), *[read] * 100]).SerializeToString())
+    assert service.consensus.last_index == index
+
+
+@pytest.mark.parametrize(("result", "operator"), [("EQUAL", eq), ("NOT_EQUAL", ne), ("GREATER", gt), ("LESS", lt)])
+@scenario
+async def test_comparison_of_a_large_value_copies_only_as_much_as_the_request_has(result, operator):
+    service = sessions.service()
+    await service.lease_grant(rpc.LeaseGrantRequest(ID=7, TTL=100))
+    for key, value in ((b"k", b"b" * 1_000_000), (b"k" * 5000, b""), (b"k" * 5000, b"b")):
+        await service.put(rpc.PutRequest(key=key, value=value, lease=7).SerializeToString())
+        for expected in (b"", b"a", b"b", b"c", value[:-1], value, value + b"b"):
+            compare = rpc.Compare(key=key, target="VALUE", result=result, value=expected)
+            request = rpc.TxnRequest(compare=[compare]).SerializeToString()
+            tracemalloc.start()
+            try:
+                response = await service.txn(request)
+                assert tracemalloc.get_traced_memory()[1] < 100_000 + 4 * len(request)
+            finally:
+                tracemalloc.stop()
+            assert rpc.TxnResponse.FromString(response).succeeded is operator(value, expected)
 
 
 @scenario
@@ -156,6 +192,41 @@ async def test_streams_that_wait_to_send_a_large_event_share_it():
     assert (event.prev_kv.value, event.kv.value) == (b"y" * 1_400_000, b"z" * 1_400_000)
 
 
+@pytest.mark.parametrize(("key_count", "value_bytes", "fragment"), [(10_500, 400, False), (300, 20_000, True)])
+def test_streams_that_wait_to_send_a_revision_with_many_small_events_share_them(key_count, value_bytes, fragment):
+    history = WatchedHistory()
+    keys = [f"{number:05}" for number in range(key_count)]
+    history.put(*keys, value="x" * value_bytes)
+    taken = []
+    tracemalloc.start()
+    try:
+        for number in range(5):
+            stream = history.open()
+            history.watch(keys[number], "a", stream, start_revision=2, fragment=fragment)
+            stream.take_responses()
+            taken.append(next(responses for _ in range(100) if (responses := stream.take_responses())))
+        assert tracemalloc.get_traced_memory()[0] < 2.5 * key_count * value_bytes
+    finally:
+        tracemalloc.stop()
+    for number, responses in enumerate(taken):
+        decoded = [rpc.WatchResponse.FromString(bytes(response)) for response in responses]
+        assert events(decoded) == [("put", key, 2) for key in keys[number:]]
+
+
+@scenario
+async def test_observers_that_wait_to_send_a_large_value_share_it():
+    service = sessions.service()
+    request = election_pb2.LeaderRequest(name=b"e")
+    observers = [ElectionService(service).observe(request) for _ in range(20)]
+    for value in (b"x" * 1_400_000, b"y" * 1_400_000):
+        await service.put(rpc.PutRequest(key=b"e/1", value=value).SerializeToString())
+        responses = [await anext(observer) for observer in observers]
+        assert all(response.pieces[-1] is service.mvcc.get(b"e/1").framed for response in responses)
+        assert election_pb2.LeaderResponse.FromString(bytes(responses[0])).kv.value == value
+    for observer in observers:
+        await observer.aclose()
+
+
 @scenario
 async def test_long_read_is_refused_while_unsent_responses_hold_too_many_keys(monkeypatch):
     monkeypatch.setattr(read_budget, "_WAIT_S", 0)
@@ -182,4 +253,4 @@ def test_copied_response_is_refused_until_an_unsent_one_is_freed():
 
 @pytest.mark.long
 def test_member_with_little_memory_survives_bursts_of_costly_requests(tmp_path):
-    asyncio.run(costly_requests.run(tmp_path, request_count=7 * 60, seed=1, burst=60))
+    asyncio.run(costly_requests.run(tmp_path, request_count=9 * 60, seed=1, burst=60))

@@ -50,6 +50,11 @@ def pause_after(part: list[_T]) -> tuple[None, ...]:
     return (None,) if len(part) >= _ITEMS_PER_STEP else ()
 
 
+def is_step_full(item_count: int) -> bool:
+    """Whether so many items are enough for one step."""
+    return item_count >= _ITEMS_PER_STEP
+
+
 def sort_steps(items: Iterable[_Sortable]) -> Steps[list[_Sortable]]:
     """Return the items sorted. They must not change meanwhile. Each step sorts one run; then the runs are merged."""
     iterator = iter(items)

@@ -129,5 +129,5 @@ async def test_observer_of_an_election_continues_after_a_compaction():
         await settle()
         await election.campaign(election_pb2.CampaignRequest(name=b"e", lease=2))
         await settle()
-        assert following.result().kv.key == b"e/2"
+        assert election_pb2.LeaderResponse.FromString(following.result()).kv.key == b"e/2"
         await leaders.aclose()

@@ -6,11 +6,12 @@ from collections.abc import Iterable
 class PiecedBytes:
     """A byte string that refers to its pieces. `bytes` joins them all, and a `PieceReader` only those that it needs."""
 
-    __slots__ = ("__weakref__", "pieces", "size_bytes")
+    __slots__ = ("__weakref__", "owner", "pieces", "size_bytes")
 
     def __init__(self, pieces: list[bytes], size_bytes: int) -> None:
         self.pieces = pieces
         self.size_bytes = size_bytes
+        self.owner: object = None  # It stays in memory for as long as this string, so that others can share its pieces.
 
     def __len__(self) -> int:
         return self.size_bytes

@@ -9,9 +9,10 @@ from google.protobuf.message import Message
 from minik8s.store.raft.life import CallKind, LifeState
 from minik8s.store.services.callers import Caller
 from minik8s.store.services.service import KvWatchLeaseService
+from minik8s.store.state.response_body import Body
 
 Handler = Callable[[Any, Caller], Awaitable[Message]]
-StreamHandler = Callable[[Any, Caller], AsyncGenerator[Message, None]]
+StreamHandler = Callable[[Any, Caller], AsyncGenerator[Message | Body, None]]
 _UncheckedHandler = Callable[[Any], Awaitable[Message]]
 
 

@@ -256,14 +256,14 @@ def _streaming_method(method: Callable[[ServerCall], Awaitable[None]]) -> Stream
 
 
 def _server_streaming_method(request_type: type[Message], method: StreamHandler) -> StreamingMethod:
-    """Serve calls with one request and a stream of responses."""
+    """Serve calls with one request and a stream of responses, which are messages or encoded."""
 
     async def stream(call: ServerCall) -> None:
         async for data in call.requests:
             request = protobuf_encoding.decode(request_type, data)
             async with aclosing(method(request, call)) as responses:
                 async for response in responses:
-                    await call.write(response.SerializeToString())
+                    await call.write(response.SerializeToString() if isinstance(response, Message) else response)
             return
 
     return _streaming_method(stream)

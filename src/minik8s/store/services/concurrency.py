@@ -21,7 +21,11 @@ from minik8s.store.errors import (
 from minik8s.store.services.callers import ANONYMOUS, Caller
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.watch_stream import WatchStream
-from minik8s.wire.etcd import election_pb2, kv_pb2, lock_pb2, rpc_pb2
+from minik8s.store.state import long_reads
+from minik8s.store.state.key_versions import KeyVersion
+from minik8s.store.state.response_body import Body
+from minik8s.store.state.state_machine import ApplyResult
+from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
 
 _SESSION_TTL_S = 60  # the TTL of the lease for clients without one, as in etcd
 
@@ -89,11 +93,9 @@ class LockQueues:
         response = await self._run_txn(request, caller)
         return response.header.revision if response.succeeded else None
 
-    async def read_leader(self, name: bytes, revision: int = 0) -> election_pb2.LeaderResponse | None:
-        """Return the key that is first in a queue at a revision (0: this member's newest); None if it is empty."""
-        header = self._service.response_header(revision or self._service.mvcc.revision)
-        first = await self._read_one(name, rpc_pb2.RangeRequest(sort_order="ASCEND", revision=revision))
-        return election_pb2.LeaderResponse(header=header, kv=first) if first else None
+    async def read_leader(self, name: bytes, revision: int) -> KeyVersion | None:
+        """Return the key that is first in a queue at a revision; None if it is empty."""
+        return await self._read_one(name, rpc_pb2.RangeRequest(sort_order="ASCEND", revision=revision))
 
     async def _join_queue(self, key: bytes, lease: int, value: bytes, caller: Caller) -> QueuePosition:
         request = rpc_pb2.TxnRequest(
@@ -124,7 +126,7 @@ class LockQueues:
                 await self._wait_for_deletion(predecessor.key, position.key)
         raise EtcdError(SESSION_EXPIRED)
 
-    def _is_queued(self, position: QueuePosition | kv_pb2.KeyValue) -> bool:
+    def _is_queued(self, position: QueuePosition | KeyVersion) -> bool:
         record = self._service.mvcc.get(position.key)
         return record is not None and record.create_revision == position.create_revision
 
@@ -141,14 +143,13 @@ class LockQueues:
         finally:
             self._service.close_watch_stream(stream)
 
-    async def _read_one(self, name: bytes, selection: rpc_pb2.RangeRequest) -> kv_pb2.KeyValue | None:
+    async def _read_one(self, name: bytes, selection: rpc_pb2.RangeRequest) -> KeyVersion | None:
         """Return the first key of a queue by create revision, with the order and the filter of `selection`."""
         key, range_end = _queue_range(name)
         request = rpc_pb2.RangeRequest(key=key, range_end=range_end, sort_target="CREATE", limit=1)
         request.MergeFrom(selection)
-        encoded = bytes(await self._service.read_range(request))
-        kvs = rpc_pb2.RangeResponse.FromString(encoded).kvs
-        return kvs[0] if kvs else None
+        records = await self._service.run_steps(long_reads.select_steps(self._service.mvcc, request))
+        return records[0] if records else None
 
     async def _run_txn(self, request: rpc_pb2.TxnRequest, caller: Caller) -> rpc_pb2.TxnResponse:
         return rpc_pb2.TxnResponse.FromString(await self._service.txn(request.SerializeToString(), caller))
@@ -214,25 +215,31 @@ class ElectionService:
     ) -> election_pb2.LeaderResponse:
         await self._service.read_index()
         await self._queues.check_queue_readable(request.name, caller)
-        leader = await self._queues.read_leader(request.name)
+        revision = self._service.mvcc.revision
+        leader = await self._queues.read_leader(request.name, revision)
         if leader is None:
             raise EtcdError(ELECTION_NO_LEADER)
-        return leader
+        return election_pb2.LeaderResponse(header=self._service.response_header(revision), kv=leader.key_value())
 
     async def observe(
         self, request: election_pb2.LeaderRequest, caller: Caller = ANONYMOUS
-    ) -> AsyncGenerator[election_pb2.LeaderResponse, None]:
-        """Yield each new leader, and each value that it proclaims. Only a compaction can make it skip some."""
+    ) -> AsyncGenerator[Body, None]:
+        """Yield each new leader, and each value that it proclaims. Only a compaction can make it skip some.
+
+        The encoded responses refer to the stored version, as thousands of streams may wait to send a large one.
+        """
         await self._service.read_index()
         await self._queues.check_queue_readable(request.name, caller)
         self._service.check_room_for_watcher()
         stream = self._service.open_watch_stream()
         try:
-            last_leader: kv_pb2.KeyValue | None = None
-            async for leader in self._follow_leaders(request.name, stream):
-                if leader.kv != last_leader:
-                    last_leader = leader.kv
-                    yield leader
+            leader: KeyVersion | None = None
+            async for changed_revision in self._revisions_with_changes(request.name, stream):
+                revision = max(changed_revision, self._service.mvcc.compact_revision)
+                last_leader = leader
+                leader = await self._leader_at(request.name, revision, last_leader)
+                if leader and leader != last_leader:
+                    yield self._service.encode_response(ApplyResult(revision, leader.framed))
         finally:
             self._service.close_watch_stream(stream)
 
@@ -242,35 +249,29 @@ class ElectionService:
         revision = await self._queues.leave_queue(_leader_position(request.leader), caller)
         return election_pb2.ResignResponse(header=self._service.response_header(revision))
 
-    async def _follow_leaders(self, name: bytes, stream: WatchStream) -> AsyncIterator[election_pb2.LeaderResponse]:
-        """Yield the leader after each change of its key. After a compaction, continue with the present one."""
-        mvcc = self._service.mvcc
+    async def _revisions_with_changes(self, name: bytes, stream: WatchStream) -> AsyncIterator[int]:
+        """Yield the present revision, and each later one that changes a queue. Begins again after a compaction."""
         key, range_end = _queue_range(name)
         watch_request = rpc_pb2.WatchCreateRequest(key=key, range_end=range_end)
         stream.create_watcher(watch_request)
-        leader = None
-        read_revision = 0  # The leader was last read at this revision, so events up to it tell nothing new.
+        first_revision = 0
         async for encoded in stream:
-            response = rpc_pb2.WatchResponse.FromString(bytes(encoded))
-            if response.canceled:
+            is_created, is_cancelled, revisions = _read_watch_response(encoded)
+            if is_cancelled:
                 stream.create_watcher(watch_request)
-            elif response.created:
-                read_revision = mvcc.revision
-                if leader := await self._queues.read_leader(name):
-                    yield leader
+            elif is_created:
+                first_revision = self._service.mvcc.revision
+                yield first_revision
+            for revision in revisions:
+                if revision > first_revision:
+                    yield revision
 
-            for event in response.events:
-                revision = event.kv.mod_revision
-                is_about_waiter = leader is not None and leader.kv.key != event.kv.key
-                if revision <= read_revision or is_about_waiter:
-                    continue
-                if leader and event.type == event.PUT:  # The leader has proclaimed a value.
-                    leader = election_pb2.LeaderResponse(header=self._service.response_header(revision), kv=event.kv)
-                else:  # The leader has left, or there was none.
-                    read_revision = max(revision, mvcc.compact_revision)
-                    leader = await self._queues.read_leader(name, read_revision)
-                if leader:
-                    yield leader
+    async def _leader_at(self, name: bytes, revision: int, last_leader: KeyVersion | None) -> KeyVersion | None:
+        """Return the leader at an available revision. The queue is read only if `last_leader` has left it."""
+        record = self._service.mvcc.get(last_leader.key, revision) if last_leader else None
+        if record and last_leader and record.create_revision == last_leader.create_revision:
+            return record
+        return await self._queues.read_leader(name, revision)
 
     def _response_header(self) -> rpc_pb2.ResponseHeader:
         return self._service.response_header(self._service.mvcc.revision)
@@ -279,6 +280,12 @@ class ElectionService:
 def _queue_range(name: bytes) -> tuple[bytes, bytes]:
     """Return the key and the range end that cover all keys under NAME/. The byte after "/" is "0"."""
     return name + b"/", name + b"0"
+
+
+def _read_watch_response(encoded: Body) -> tuple[bool, bool, list[int]]:
+    """Return whether the watcher was created, whether it was cancelled, and the revisions of the events."""
+    response = rpc_pb2.WatchResponse.FromString(bytes(encoded))
+    return response.created, response.canceled, sorted({event.kv.mod_revision for event in response.events})
 
 
 def _leader_position(leader: election_pb2.LeaderKey) -> QueuePosition:

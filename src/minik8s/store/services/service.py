@@ -137,10 +137,10 @@ class KvWatchLeaseService(LocalMember):
         self.machine.alarms.check_read()
 
         header = self._encode_header(self.mvcc.revision)
-        body = await self.read_range(decoded) if decoded.range_end else ranges.read_one_key(self.mvcc, decoded)
+        body = await self._read_range(decoded) if decoded.range_end else ranges.read_one_key(self.mvcc, decoded)
         return response_body.with_header(header, body)
 
-    async def read_range(self, request: rpc_pb2.RangeRequest) -> Body:
+    async def _read_range(self, request: rpc_pb2.RangeRequest) -> Body:
         """Read this member's keys without any check, and return the fields of RangeResponse after the header."""
         body = ResponseBody(response_body.bytes_max_for(self.mvcc))
         await self.run_steps(long_reads.range_steps(self.mvcc, request, body))
@@ -213,22 +213,27 @@ class KvWatchLeaseService(LocalMember):
             execute = partial(self._writing_txn, decoded, request, caller)
         if key_count <= FREE_KEYS:
             return await execute()
-        await self._check_visits(decoded, key_count, caller)
+        await self._check_cost(decoded, key_count, caller)
         return await self._read_within_budget(execute, key_count)
 
     async def _writing_txn(self, decoded: rpc_pb2.TxnRequest, request: bytes, caller: Caller) -> Body:
         result = await self._propose_puts(commands.TXN + request, caller, txn.kept_value_keys(decoded))
         return self.encode_response(result)
 
-    async def _check_visits(self, request: rpc_pb2.TxnRequest, key_count: int, caller: Caller) -> None:
+    async def _check_cost(self, request: rpc_pb2.TxnRequest, key_count: int, caller: Caller) -> None:
         """Raise EtcdError for a transaction that scans the same keys very often, which all writes would wait for."""
         visits_max = self.mvcc.key_count + self.config.repeated_visits_max
-        if key_count <= visits_max:
+        sorted_bytes_max = 2 * response_body.bytes_max_for(self.mvcc)  # Each branch may sort all values.
+        if key_count > visits_max:
+            error = limit_reached("keys to compare and read in one transaction", visits_max)
+        elif await self.run_steps(txn.count_sorted_bytes_steps(self.mvcc, request)) > sorted_bytes_max:
+            error = limit_reached("bytes to sort in one transaction", sorted_bytes_max)
+        else:
             return
         await self.read_index()
-        if self.auth.is_enabled:  # The error tells how many keys there are.
+        if self.auth.is_enabled:  # The error tells how much data there is.
             key_permissions.check_txn(self.auth, await self.callers.user_of(caller), request)
-        raise limit_reached("keys to compare and read in one transaction", visits_max)
+        raise error
 
     async def compact(self, request: rpc_pb2.CompactionRequest) -> rpc_pb2.CompactionResponse:
         result = await self.propose(commands.COMPACT + request.SerializeToString())

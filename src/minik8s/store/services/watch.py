@@ -39,6 +39,7 @@ class Watcher:
     fragment: bool = False
     is_behind: bool = False
     is_idle: bool = False  # nothing was sent since the last progress interval
+    large_revision: int = 0  # the last one whose events have turned out to be too large for one step
     encoded_id: bytes = field(init=False)
 
     def __post_init__(self) -> None:

@@ -6,17 +6,19 @@ of its keys, in which each watcher finds its range by bisection.
 
 from array import array
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from contextlib import nullcontext
+from itertools import groupby
 from typing import Protocol, cast
+from weakref import WeakValueDictionary
 
 from minik8s.kit.data.bounded_cache import BoundedCache, SizeLimitedCache
 from minik8s.kit.data.pieced_bytes import concatenate
 from minik8s.store import protobuf_encoding
-from minik8s.store.state.key_versions import FROM_KEY, KeyVersion
+from minik8s.store.state.key_versions import FROM_KEY, KeyVersion, PinnedRange
 from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.response_body import Body
-from minik8s.store.steps import Steps, in_parts
+from minik8s.store.steps import Steps, is_step_full
 
 COPIED_BYTES_MAX = 32 << 10
 """A larger event or response refers to its parts, as thousands of streams may wait to send it."""
@@ -24,6 +26,7 @@ _CACHED_EVENTS_BYTES = 4 << 20
 _CACHE_ENTRY_BYTES = 1024  # for the entry itself, and the version that it keeps in memory
 _SCANNED_CHANGES_MAX = 32  # of one revision; more are searched in the order of their keys
 _SORTED_REVISIONS_MAX = 16
+_BLOCK_CHANGES = 32  # Watchers of different ranges share all blocks but those at their ends.
 
 # Field numbers in etcd's protobuf messages.
 _EVENT_TYPE_FIELD = 1  # Event.type: 0 for PUT, 1 for DELETE
@@ -43,6 +46,10 @@ class EventFilter(Protocol):
     def matches(self, record: KeyVersion) -> bool: ...
 
 
+class EventBlock(list[Body]):
+    """Encoded events of a large revision. They may be joined into one item. Unlike a list, it has weak references."""
+
+
 class WatchEventReader:
     """Reads events from the history of the keys, for all watchers of a member."""
 
@@ -50,6 +57,7 @@ class WatchEventReader:
         self._mvcc = mvcc
         self._encoded_events = _new_event_cache()
         self._key_orders: BoundedCache[int, Sequence[int]] = BoundedCache(_SORTED_REVISIONS_MAX)  # by revision
+        self._blocks = WeakValueDictionary[Hashable, EventBlock]()
         self.changes_read = 0
         """How many changes of large revisions all streams have read since the last commit, or since a stream paused."""
 
@@ -80,34 +88,46 @@ class WatchEventReader:
         self.changes_read += last - first
         return order[first:last]
 
-    def encode_steps(self, watcher: EventFilter) -> Steps[list[Body]]:
+    def encode_steps(self, watcher: EventFilter) -> Steps[list[EventBlock]]:
         """Encode the events of the watcher's next revision in steps. A compaction between the steps changes nothing.
 
-        This is for revisions with too many events for the cache. Unless the watcher wants fragments, the events of one
-        step are joined into one item.
+        This is for revisions with too many events for the cache. Watchers share a block for as long as one keeps it.
         """
         revision = watcher.next_revision
         changes = self._mvcc.changes_at(revision)
         has_previous = watcher.prev_kv and revision > self._mvcc.compact_revision
         positions = self.candidate_positions(watcher, revision)
-        encoded: list[Body] = []
+        blocks = []
         # Any pin keeps the versions that all keys have now. Only previous values need them.
         pinning = self._mvcc.pin_range(b"", b"") if has_previous else nullcontext()
         with pinning as pin:
             yield
-            for part in in_parts(sorted(positions)):
-                events = []
-                for position in part:
-                    record = changes[position]
-                    if watcher.matches(record):
-                        previous = pin.version_at(record.key, revision - 1) if pin else None
-                        events.append(_event_field(record, previous))
-                if watcher.fragment:
-                    encoded += events
-                elif events:
-                    encoded.append(_join_small(events))
-                yield
-        return encoded
+            ordered = positions if isinstance(positions, range) else array("I", sorted(positions))
+            groups = (array("I", group) for _, group in groupby(ordered, lambda position: position // _BLOCK_CHANGES))
+            visited_count = 0
+            for group in groups:
+                if matching := array("I", [position for position in group if watcher.matches(changes[position])]):
+                    blocks.append(self._shared_block(changes, matching, pin, is_joined=not watcher.fragment))
+                visited_count += len(group)
+                if is_step_full(visited_count):
+                    visited_count = 0
+                    yield
+        return blocks
+
+    def _shared_block(
+        self, changes: Sequence[KeyVersion], positions: "array[int]", pin: PinnedRange | None, *, is_joined: bool
+    ) -> EventBlock:
+        """Return the events of some changes of a revision, with the previous values if there is a `pin`."""
+        revision = changes[0].mod_revision
+        key = (revision, positions.tobytes(), pin is not None, is_joined)
+        block = self._blocks.get(key)
+        if block is None:
+            events = []
+            for position in positions:
+                record = changes[position]
+                events.append(_event_field(record, pin.version_at(record.key, revision - 1) if pin else None))
+            block = self._blocks[key] = EventBlock([_join_small(events)] if is_joined else events)
+        return block
 
     def check_key_order(self, keys: list[bytes], revision: int) -> bool:
         """Return whether some keys of a revision are many and sorted. If they are all its keys, remember that."""
@@ -120,6 +140,7 @@ class WatchEventReader:
         """Forget what was read from a state that a snapshot has replaced."""
         self._encoded_events = _new_event_cache()
         self._key_orders.clear()
+        self._blocks.clear()
 
 
 def _positions_by_key(changes: Sequence[KeyVersion]) -> Sequence[int]:

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Hashable, Iterator
 from functools import partial
 from typing import cast
 
-from minik8s.kit.data.pieced_bytes import concatenate
+from minik8s.kit.data.pieced_bytes import PiecedBytes, concatenate
 from minik8s.store import protobuf_encoding
 from minik8s.store.errors import COMPACTED, EtcdError
 from minik8s.store.services.watch import Watcher, WatchHub
@@ -28,6 +28,7 @@ _REPLIES_MAX = 128
 _REVISIONS_PER_RESPONSE = 1000
 _VISITS_PER_TURN = 10_000  # revisions or changes that are read before others get their turn; milliseconds
 _EVENTS_AT_ONCE_MAX = 10_000  # of one revision; more are encoded in steps
+_CACHED_EVENTS_MAX = 32  # So are more than these if they fill a response, as the cache may not hold them.
 _RESPONSE_BYTES = 1 << 20  # No further revision is added to a response beyond this size.
 _TAKE_BYTES = 4 << 20  # `take_responses` serves no further watcher beyond this size.
 _HistoryRead = tuple[list[Body], int, int]  # the events for one response, their size, and the revision after them
@@ -319,7 +320,8 @@ class WatchStream:
         ):
             changes = mvcc.changes_at(revision)
             positions = self._hub.events.candidate_positions(watcher, revision)
-            if len(positions) > _EVENTS_AT_ONCE_MAX or visited_changes > _VISITS_PER_TURN:
+            is_large = len(positions) > _EVENTS_AT_ONCE_MAX or revision == watcher.large_revision
+            if is_large or visited_changes > _VISITS_PER_TURN:
                 break
             visited_changes += len(positions)
             encoded = [
@@ -329,6 +331,9 @@ class WatchStream:
             ]
             if encoded:
                 encoded_bytes = sum(map(len, encoded))
+                if encoded_bytes > _RESPONSE_BYTES and len(encoded) > _CACHED_EVENTS_MAX:
+                    watcher.large_revision = revision
+                    break
                 # A client that can receive each revision alone must not fail because they come together.
                 if events and size_bytes + encoded_bytes > _RESPONSE_BYTES:
                     break
@@ -340,7 +345,8 @@ class WatchStream:
 
     def _read_large_revision(self, watchers: list[Watcher]) -> Iterator[list[Body] | None]:
         """Yield the responses of each watcher for its next revision, and None between the steps that make them."""
-        events = yield from self._hub.events.encode_steps(watchers[0])
+        blocks = yield from self._hub.events.encode_steps(watchers[0])
+        events = [event for block in blocks for event in block]
         for watcher in watchers:
             responses = []
             if events and watcher.fragment:
@@ -348,6 +354,9 @@ class WatchStream:
             elif events:
                 parts = [self._encode_response(watcher.encoded_id), *events]
                 responses = [_join(parts, sum(map(len, events)))]
+            for response in responses:
+                if isinstance(response, PiecedBytes):
+                    response.owner = blocks
             if watcher in self._long_readers:  # Otherwise it was cancelled meanwhile.
                 if events:
                     watcher.is_idle = False

@@ -8,13 +8,16 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
-from minik8s.store.protobuf_encoding import integer_field, message_field
+from minik8s.store.protobuf_encoding import decode_varint, integer_field, message_field
 from minik8s.wire.etcd import kv_pb2
 
 FROM_KEY = b"\0"
 """As a range_end: all keys from `key` on."""
 VERSION_OVERHEAD_BYTES = 400
 """The memory for the objects of a version that has a key and a revision to itself."""
+# The two fields of KeyValue that have a length. The others are integers.
+_KEY_TAG = 1 << 3 | 2
+_VALUE_TAG = 5 << 3 | 2
 
 
 class KeyVersion(msgspec.Struct, frozen=True, order=True, array_like=True, forbid_unknown_fields=True, gc=False):
@@ -46,6 +49,19 @@ class KeyVersion(msgspec.Struct, frozen=True, order=True, array_like=True, forbi
     def value(self) -> bytes:
         """The value, decoded at each access: most readers need only the encoded record."""
         return self.key_value().value
+
+    def value_prefix(self, size_bytes: int) -> bytes:
+        """Return the start of the value, without a copy of the rest."""
+        data = memoryview(self.framed)
+        _, offset = decode_varint(data, 1)  # Skip the tag and the length of the whole KeyValue.
+        while offset < len(data):
+            tag = data[offset]
+            number, offset = decode_varint(data, offset + 1)
+            if tag == _VALUE_TAG:
+                return bytes(data[offset : offset + min(number, size_bytes)])
+            if tag == _KEY_TAG:
+                offset += number
+        return b""
 
     def key_value(self) -> kv_pb2.KeyValue:
         """Decode the record to a message."""

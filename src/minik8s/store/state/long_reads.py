@@ -14,7 +14,7 @@ from minik8s.store.state import range as ranges
 from minik8s.store.state.key_versions import FROM_KEY, KeyVersion, PinnedRange
 from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.response_body import ResponseBody
-from minik8s.store.steps import Steps, in_parts, is_large, pause_after
+from minik8s.store.steps import Steps, collect_steps, in_parts, is_large, pause_after
 from minik8s.wire.etcd import rpc_pb2
 
 Keys = Mvcc | PinnedRange
@@ -62,6 +62,15 @@ def range_steps(keys: Keys, request: rpc_pb2.RangeRequest, body: ResponseBody) -
     runs, count = yield from _read_sorted_runs(keys, request)
     yield from body.add_steps(ranges.encode_each(_merge_runs(runs, request), request))
     body.add(ranges.encode_ending(more=0 < request.limit < sum(map(len, runs)), count=count))
+
+
+def select_steps(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> Steps[list[KeyVersion]]:
+    """Return the records that `range_steps` would encode. Raises the same errors."""
+    if not is_long(mvcc, request):
+        selected, _ = ranges.select_records(mvcc, request)
+        return selected
+    runs, _ = yield from _read_sorted_runs(mvcc, request)
+    return (yield from collect_steps(_merge_runs(runs, request)))
 
 
 def count_visits(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> int:

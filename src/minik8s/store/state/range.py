@@ -76,7 +76,9 @@ def filter_and_sort(records: list[KeyVersion], request: rpc_pb2.RangeRequest) ->
     """Apply the filters and the order of a request to records that are in the order of their keys."""
     if not can_limit_during_scan(request):
         records = _filter_by_revisions(records, request)
-    return _sort_records(records, request) if request.sort_order or request.sort_target else records
+    return (
+        _sort_records(records, request) if len(records) > 1 and (request.sort_order or request.sort_target) else records
+    )
 
 
 def encode_each(records: Iterable[KeyVersion], request: rpc_pb2.RangeRequest) -> Iterator[bytes]:

@@ -5,13 +5,15 @@ chosen, and everything that can fail is checked. The fields of the response afte
 whose limit never affects a write. The caller commits. Requests that can touch many keys run in `steps`.
 """
 
+from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from minik8s.store import protobuf_encoding
 from minik8s.store.errors import KEY_NOT_FOUND, EtcdError
 from minik8s.store.state import long_reads
-from minik8s.store.state.key_versions import FROM_KEY, KeyVersion
+from minik8s.store.state.key_versions import FROM_KEY, KeyVersion, encoded_size_bytes
 from minik8s.store.state.lease import LeaseTable
 from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.response_body import ResponseBody
@@ -19,6 +21,8 @@ from minik8s.store.steps import Steps, in_parts, pause_after, sort_steps
 from minik8s.wire.etcd import rpc_pb2
 
 _Request = rpc_pb2.RangeRequest | rpc_pb2.PutRequest | rpc_pb2.DeleteRangeRequest
+
+_SHORT_BYTES = 4 << 10
 
 # The fields of ResponseOp.
 _RANGE_RESPONSE = 1
@@ -112,6 +116,24 @@ def _count_branch_visits(mvcc: Mvcc, operations: list[rpc_pb2.RequestOp]) -> int
         elif operation.request_range.range_end:
             visits += long_reads.count_visits(mvcc, operation.request_range)
     return visits
+
+
+def count_sorted_bytes_steps(mvcc: Mvcc, request: rpc_pb2.TxnRequest) -> Steps[int]:
+    """Return the size of the records that the reads of all branches sort by their values, which copies each one."""
+    reads = [operation.request_range for operation in _all_operations(request)]
+    counts = Counter(
+        (read.key, read.range_end, read.revision)
+        for read in reads
+        if read.range_end and read.sort_target == read.VALUE and not read.count_only
+    )
+    size_bytes = 0
+    for (key, end, revision), count in counts.items():
+        plain_read = rpc_pb2.RangeRequest(key=key, range_end=end, revision=revision)
+        with suppress(EtcdError):  # The transaction fails if it gets to this read.
+            for records in in_parts((yield from long_reads.select_steps(mvcc, plain_read))):
+                size_bytes += count * encoded_size_bytes(records)
+                yield
+    return size_bytes
 
 
 def kept_value_keys(request: rpc_pb2.TxnRequest) -> list[bytes]:
@@ -276,8 +298,9 @@ def _record_matches(record: KeyVersion | None, compare: rpc_pb2.Compare) -> bool
         case rpc_pb2.Compare.VALUE:
             if record is None:
                 return False
-            actual = record.value
             expected = compare.value
+            # One more byte decides each comparison. Decoding the whole value is faster only if it is short.
+            actual = record.value if len(record.framed) <= _SHORT_BYTES else record.value_prefix(len(expected) + 1)
         case _:
             return True
     match compare.result:
