@@ -6,8 +6,6 @@ import grpc from "@grpc/grpc-js";
 import protoLoader from "@grpc/proto-loader";
 
 const TRANSIENT = [grpc.status.UNAVAILABLE, grpc.status.DEADLINE_EXCEEDED, grpc.status.CANCELLED];
-// One write can change several of these objects. A resumed watch would miss the rest of that write.
-const NOT_RESUMABLE = ["resourcequotas", "ipaddresses"];
 
 const definition = protoLoader.loadSync("api.proto", { keepCase: true, longs: String });
 const { Kubernetes } = grpc.loadPackageDefinition(definition).minik8s.v1;
@@ -48,10 +46,12 @@ async function call(method, request) {
 
 async function* watch(request) {
   let revision = null;
+  let seen; // the uids of the last write's objects, by its revision
   while (true) {
-    if (revision === null || NOT_RESUMABLE.includes(request.resource)) {
+    if (revision === null) {
       const listing = await call("List", request);
       revision = listing.metadata.resourceVersion;
+      seen = {};
       yield ["LIST", listing.items];
     }
     const query = { ...request.query, resourceVersion: revision, allowWatchBookmarks: "true" };
@@ -59,8 +59,17 @@ async function* watch(request) {
     stream.end({ open: { ...request, query } });
     try {
       for await (const event of stream) {
-        revision = event.type === "ERROR" ? null : event.revision;
-        if (!["BOOKMARK", "ERROR"].includes(event.type)) yield [event.type, JSON.parse(event.object)];
+        if (["BOOKMARK", "ERROR"].includes(event.type)) {
+          revision = event.type === "ERROR" ? null : event.revision;
+          continue;
+        }
+        revision = String(BigInt(event.revision) - 1n); // One write can change several objects, so more may follow.
+        const item = JSON.parse(event.object);
+        const uids = seen[event.revision] ?? [];
+        if (!uids.includes(item.metadata.uid)) {
+          seen = { [event.revision]: [...uids, item.metadata.uid] };
+          yield [event.type, item];
+        }
       }
     } catch (error) {
       if ([410, 504].includes(statusOf(error).code)) revision = null; // The store does not have this revision.

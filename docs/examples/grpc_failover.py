@@ -11,8 +11,6 @@ from minik8s.wire.minik8s.api_pb2 import Request, Response, WatchEvent, WatchReq
 
 SERVICE = "/minik8s.v1.Kubernetes"
 TRANSIENT = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED")
-# One write can change several of these objects. A resumed watch would miss the rest of that write.
-NOT_RESUMABLE = ("resourcequotas", "ipaddresses")
 
 files = [Path(os.environ[f"MINIK8S_{name}"]).read_bytes() for name in ("CACERT", "KEY", "CERT")]
 options = [
@@ -61,16 +59,23 @@ def watch(query=(), **fields):
     open_stream = channel.stream_stream(f"{SERVICE}/Watch", WatchRequest.SerializeToString, WatchEvent.FromString)
     revision = None
     while True:
-        if revision is None or fields["resource"] in NOT_RESUMABLE:
+        if revision is None:
             listing = call("List", query=dict(query), **fields)
             revision = listing["metadata"]["resourceVersion"]
+            seen = {}  # the uids of the last write's objects, by its revision
             yield "LIST", listing["items"]
         request = Request(query=dict(query, resourceVersion=revision, allowWatchBookmarks="true"), **fields)
         try:
             for event in open_stream(iter([WatchRequest(open=request)]), wait_for_ready=True):
-                revision = None if event.type == "ERROR" else str(event.revision)
-                if event.type not in ("BOOKMARK", "ERROR"):
-                    yield event.type, json.loads(event.object)
+                if event.type in ("BOOKMARK", "ERROR"):
+                    revision = None if event.type == "ERROR" else str(event.revision)
+                    continue
+                revision = str(event.revision - 1)  # One write can change several objects, so more may follow.
+                item = json.loads(event.object)
+                uids = seen.get(event.revision, set())
+                if item["metadata"]["uid"] not in uids:
+                    seen = {event.revision: uids | {item["metadata"]["uid"]}}
+                    yield event.type, item
         except grpc.RpcError as error:
             if status_of(error).get("code") in (410, 504):  # The store does not have this revision.
                 revision = None

@@ -1,4 +1,4 @@
-"""The loops of docs/grpc.md retry a write only if it had no effect, and resume a watch only if that misses nothing."""
+"""The loops of docs/grpc.md retry a write only if it had no effect, and resume a watch without a gap."""
 
 import itertools
 import json
@@ -51,40 +51,63 @@ def test_a_request_that_has_written_is_not_taken_as_not_executed(judge):
     assert judge(statuses) == [True, True, False, False]
 
 
-def watch_in_python(resource):
-    """Returns the types of the first three events, from a server whose streams end after one event."""
-    event = api_pb2.WatchEvent(type="MODIFIED", revision=2, object=b"{}")
+CHANGES = [(2, "a"), (2, "b"), (2, "c"), (3, "a"), (4, "b"), (4, "a")]  # revision and uid
+
+
+def watch_in_python():
+    """Returns the uids of the changes, from a server whose streams break after one more event each time."""
+    lengths = itertools.count(1)
+
+    def open_stream(requests, **_):
+        after = int(next(requests).open.query["resourceVersion"])
+        events = [
+            api_pb2.WatchEvent(
+                type="MODIFIED", revision=revision, object=json.dumps({"metadata": {"uid": uid}}).encode()
+            )
+            for revision, uid in CHANGES
+            if revision > after
+        ]
+        length = next(lengths)
+        assert length < 10
+        return events[:length]
+
     names = vars(api_pb2) | {
         "grpc": grpc,
         "json": json,
-        "channel": SimpleNamespace(stream_stream=lambda *_: lambda *_, **__: [event]),
+        "channel": SimpleNamespace(stream_stream=lambda *_: open_stream),
         "call": lambda *_, **__: {"metadata": {"resourceVersion": "1"}, "items": []},
     }
     exec(SOURCE[SOURCE.index("SERVICE =") : SOURCE.index("files =")], names)
     exec(LOOPS["python"][SOURCE.index("def watch") :], names)
-    return [event_type for event_type, _ in itertools.islice(names["watch"](resource=resource), 3)]
+    events = itertools.islice(names["watch"](resource="resourcequotas"), 1, len(CHANGES) + 1)
+    return [item["metadata"]["uid"] for _, item in events]
 
 
-def watch_in_javascript(resource):
-    program = """
+def watch_in_javascript():
+    program = f"const changes = {json.dumps(CHANGES)};"
+    program += """
         const grpc = { status: {} };
         const whenReady = () => null;
         const call = async () => ({ metadata: { resourceVersion: "1" }, items: [] });
-        const event = { type: "MODIFIED", revision: "2", object: "{}" };
-        const client = { Watch: () => Object.assign([event], { end() {}, cancel() {} }) };
+        const toEvent = ([revision, uid]) => (
+          { type: "MODIFIED", revision: String(revision), object: JSON.stringify({ metadata: { uid } }) });
+        let length = 0;
+        function end({ open }) {
+          if (++length >= 10) process.exit(1);
+          const later = changes.filter(([revision]) => revision > Number(open.query.resourceVersion));
+          this.push(...later.slice(0, length).map(toEvent));
+        }
+        const client = { Watch: () => Object.assign([], { end, cancel() {} }) };
     """
     program += SOURCE[SOURCE.index("const TRANSIENT") : SOURCE.index("const definition")]
     program += SOURCE[SOURCE.index("async function* watch") :]
-    program += f"const events = watch({json.dumps({'resource': resource})});"
-    program += "for (let i = 0; i < 3; i++) console.log((await events.next()).value[0]);"
+    program += 'const events = watch({ resource: "resourcequotas" }); await events.next();'
+    program += "for (const _ of changes) console.log((await events.next()).value[1].metadata.uid);"
     return subprocess.check_output(["node", "--input-type=module", "-e", program], text=True).split()
 
 
 @pytest.mark.parametrize(
     "watch", [watch_in_python, pytest.param(watch_in_javascript, marks=[pytest.mark.long, needs_node])]
 )
-@pytest.mark.parametrize(
-    ("resource", "after_the_break"), [("configmaps", "MODIFIED"), ("resourcequotas", "LIST"), ("ipaddresses", "LIST")]
-)
-def test_a_watch_lists_again_if_several_events_can_share_a_revision(watch, resource, after_the_break):
-    assert watch(resource) == ["LIST", "MODIFIED", after_the_break]
+def test_a_watch_that_breaks_within_a_revision_neither_misses_nor_repeats_an_event(watch):
+    assert watch() == [uid for _, uid in CHANGES]
