@@ -59,8 +59,8 @@ class Cluster:
         self.faults_directory: Path | None = None  # with it, members of our store apply the faults there
         self.client_identity: Identity | None = None
         self.environment: dict[str, str] | None = None  # of the members; None is that of this process
+        self.command = (etcd_program,) if kind == "etcd" else _MINIK8S
         self._flags = flags
-        self._etcd_program = etcd_program
         self._scheme = "https" if with_tls else "http"
         self._channels: dict[str, grpc.aio.Channel] = {}
         if with_tls:
@@ -102,11 +102,10 @@ class Cluster:
                 flags[f"{prefix}key-file"] = identity.key_file
                 flags[f"{prefix}trusted-ca-file"] = identity.ca_file
             flags["client-cert-auth"] = "true"
-        command = (self._etcd_program,) if self.kind == "etcd" else _MINIK8S
         args = [f"--{flag}={value}" for flag, value in flags.items()]
         with (self.directory / f"{name}.log").open("ab") as log:
             self.processes[name] = await asyncio.create_subprocess_exec(
-                *command, *args, *self._flags, stdout=log, stderr=log, env=self.environment
+                *self.command, *args, *self._flags, stdout=log, stderr=log, env=self.environment
             )
 
     async def end(self, name: str) -> None:

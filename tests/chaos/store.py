@@ -8,6 +8,7 @@ clients wait for an outcome as long as the harness waits for the store to recove
 
     scripts/chaos store --seconds 600
     scripts/chaos store --seconds 3600 --faults all    # also delays, slow disks, and members that lose only the leader
+    scripts/chaos store --seconds 1200 --faults transfer,kill --rate 30    # kills and full disks during transfers
     scripts/chaos store --seconds 60 --faults kill --seed 7 --history /tmp/history.jsonl
     scripts/chaos store --seconds 600 --faults all --client
     scripts/chaos store --seconds 600 --faults kill --client --etcd etcd
@@ -35,6 +36,7 @@ from minik8s.store.client import AsyncStoreClient
 from minik8s.tools.verify import history as h
 from minik8s.tools.verify.report import VerificationReport, verify
 from minik8s.wire.etcd import rpc_pb2
+from tests.chaos import short_log
 from tests.chaos.client import (
     GUARD,
     CompareAndSetCounter,
@@ -55,7 +57,7 @@ _ALL = ("\0", "\0")
 _TIMEOUT_S = 2.0
 _COUNTERS = 4
 _COUNTER_PAUSE_S = 0.02
-_ONLY_FOR_OURS = ("delay", "slow-disk")
+_ONLY_FOR_OURS = ("delay", "slow-disk", "transfer")
 _KEPT_REVISIONS = 1500  # more, so that a watch that leaves a frozen member is seldom overtaken by a compaction
 
 
@@ -279,6 +281,14 @@ async def run(
     else:
         cluster = Cluster(directory, with_tls=True, flags=("--watch-progress-notify-interval=700ms",))
         cluster.faults_directory = directory / "faults"
+    if "transfer" in kinds:
+        cluster.command = (
+            sys.executable,
+            "-P",
+            short_log.__file__,
+            "store",
+            f"--snapshot-count={short_log.SNAPSHOT_ENTRIES}",
+        )
     counter = None
     with file.open("wb") as output:
         recorder = Recorder(output)
@@ -330,7 +340,7 @@ def main() -> int:
     if args.etcd and not shutil.which(args.etcd):
         parser.error(f"--etcd: {args.etcd} is not a program")
     if args.etcd and set(named) & set(_ONLY_FOR_OURS):
-        parser.error(f"etcd cannot have the faults {' and '.join(_ONLY_FOR_OURS)}")
+        parser.error(f"etcd cannot have the faults {', '.join(_ONLY_FOR_OURS)}")
     if args.etcd:
         kinds = tuple(kind for kind in kinds if kind not in _ONLY_FOR_OURS)
     seed = args.seed if args.seed is not None else random.SystemRandom().randrange(1 << 30)
@@ -354,6 +364,8 @@ def main() -> int:
         report = outcome.report
         print(f"{report.calls} calls, {report.unknown} of unknown outcome; {report.episodes} episodes; "
               f"{report.watches} watches, {report.events} events; faults {outcome.faults.counts}")  # fmt: skip
+        if outcome.faults.broken_transfers:
+            print(f"during transfers: {dict(outcome.faults.broken_transfers)}")
         print(", ".join(f"{name} {value}" for name, value in outcome.as_json().items()))
     for violation in outcome.report.violations[:20]:
         print(violation, file=sys.stderr)
