@@ -20,7 +20,7 @@ from google.protobuf.message import Message
 
 from minik8s.kit.rpc import frames
 from minik8s.store import write_ids
-from minik8s.store.client import AsyncStoreClient
+from minik8s.store.client import AsyncStoreClient, Compacted
 from minik8s.wire.etcd import election_pb2, lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.bench.api import cpu_s
@@ -203,14 +203,15 @@ async def _measure_alone(port: int, pid: int, calls: list[_Call], costs: Costs) 
             costs.refusal_cpu_s_max = max(costs.refusal_cpu_s_max, used_s)
 
 
-async def _make_room(cluster: Cluster, client: AsyncStoreClient) -> int:
+async def _make_room(client: AsyncStoreClient) -> int:
     """Recover from the writes in flight, which may reach the quota. Returns the first revision of the new history."""
-    name = await cluster.leader()
-    await cluster.call(name, "KV/DeleteRange", rpc.DeleteRangeRequest(key=b"none"), rpc.DeleteRangeResponse, _ANSWER_S)
-    await client.compact((await cluster.status(name, _ANSWER_S)).header.revision)
-    for alarm in (await cluster.call(name, "Maintenance/Alarm", rpc.AlarmRequest(), rpc.AlarmResponse)).alarms:
+    call = client._connection.call  # It repeats a call that the busy store has not answered in time.
+    barrier = await call("KV/DeleteRange", rpc.DeleteRangeRequest(key=b"none"), rpc.DeleteRangeResponse)
+    with suppress(Compacted):  # An earlier attempt has succeeded.
+        await call("KV/Compact", rpc.CompactionRequest(revision=barrier.header.revision), rpc.CompactionResponse)
+    for alarm in (await call("Maintenance/Alarm", rpc.AlarmRequest(), rpc.AlarmResponse)).alarms:
         disarm = rpc.AlarmRequest(action="DEACTIVATE", memberID=alarm.memberID, alarm=alarm.alarm)
-        await cluster.call(name, "Maintenance/Alarm", disarm, rpc.AlarmResponse)
+        await call("Maintenance/Alarm", disarm, rpc.AlarmResponse)
     return await _write_large_values(client)
 
 
@@ -245,7 +246,7 @@ async def run(
                 await _next_payload(peer, frames.PING)  # The member has read all calls.
                 await asyncio.sleep(_READ_S)
                 if kind == generator.write:
-                    generator.first_revision = await _make_room(cluster, client)
+                    generator.first_revision = await _make_room(client)
                 written[b"written/%d" % number] = await client.put(f"written/{number}", "")
                 peer.writer.transport.abort()
 
@@ -253,13 +254,18 @@ async def run(
                 costs.count += burst
                 costs.cpu_s += sum(map(cpu_s, pids.values())) - before_s
                 costs.peak_mib = max(map(peak_memory_bytes, pids.values())) >> 20
-
-        request = rpc.RangeRequest(key=b"written/", range_end=b"written0")
-        for name in cluster.names:
-            response = await cluster.call(name, "KV/Range", request, rpc.RangeResponse, _ANSWER_S)
-            assert {kv.key: kv.mod_revision for kv in response.kvs} == written
-        _check_members(cluster)
+                print(f"{(number + 1) * burst} requests; {kind.__name__}: {costs}", flush=True)
+                if kind == generator.kinds[-1]:
+                    await _check_writes(cluster, written)
+        await _check_writes(cluster, written)
     return costs_by_kind
+
+
+async def _check_writes(cluster: Cluster, written: dict[bytes, int]) -> None:
+    for address in cluster.address.values():
+        async with AsyncStoreClient(address, timeout_s=_ANSWER_S, attempt_timeout_s=30) as client:
+            assert {kv.key: kv.mod_revision for kv in await client.range(prefix="written/")} == written
+    _check_members(cluster)
 
 
 def _check_members(cluster: Cluster) -> None:
@@ -278,8 +284,6 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as folder:
         work = run(Path(folder), request_count=options.requests, seed=options.seed, member_count=options.members)
         costs_by_kind = asyncio.run(work)
-    for kind, costs in costs_by_kind.items():
-        print(kind, costs)
     return int(any(costs.refusal_cpu_s_max >= 1 for costs in costs_by_kind.values()))
 
 
