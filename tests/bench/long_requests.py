@@ -5,16 +5,23 @@ replay is the restart of the other follower, which has more log after its snapsh
 
 scripts/bench store --large 1000000
 scripts/bench store --large 200000 --fill random-puts --only restart,hash --baseline /tmp/last-release/src
+scripts/bench store --large 1000000 --rounds 5 --keep-filled /tmp/filled
+
+With --keep-filled, the keys are written once, and each round begins with a copy of the stopped members. With
+--rounds 0, the command only writes them.
 """
 
 import asyncio
+import json
 import multiprocessing
 import os
+import shutil
 import statistics
 import tempfile
 import time
 from collections.abc import Awaitable, Collection
 from concurrent.futures import ProcessPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import grpc
@@ -35,20 +42,47 @@ _REQUESTS = {
 }
 _TIMEOUT_S = 120
 ROWS = ("catch_up", "restart", "replay", *_REQUESTS)
+_ADDRESSES_FILE = "addresses.json"
 FILLS = {"transactions": large.fill, "random-puts": large.fill_by_random_puts}
 
 
+async def keep_filled(kind: str, etcd_program: str, keys: int, *, fill: str, folder: Path) -> Path:
+    """Return a folder in `folder` with stopped members, of which the last lacks the keys. Creates it if necessary."""
+    directory = folder / f"{kind}-{keys}-{fill}"
+    if not (directory / _ADDRESSES_FILE).exists():
+        shutil.rmtree(directory, ignore_errors=True)
+        directory.mkdir(parents=True)
+        async with Cluster(directory, kind=kind, etcd_program=etcd_program) as cluster:
+            await cluster.settled()
+            await cluster.end(cluster.names[-1])
+            leader = await until(partial(_writable_leader, cluster), "a leader", within_s=_TIMEOUT_S)
+            await FILLS[fill](cluster, leader, keys)
+            await until(lambda: _is_idle(cluster), "the end of snapshots", within_s=_TIMEOUT_S)
+        (directory / _ADDRESSES_FILE).write_text(json.dumps([cluster.address, cluster.peer_address]))
+    return directory
+
+
 async def measure(
-    kind: str, etcd_program: str, keys: int, *, rows: Collection[str], fill: str, source: str | None
+    kind: str,
+    etcd_program: str,
+    keys: int,
+    *,
+    rows: Collection[str],
+    fill: str,
+    source: str | None,
+    filled: Path | None = None,
 ) -> dict[str, float]:
-    """The figures of one round. `source` is the folder src of another version of minik8s."""
+    """The figures of one round. `source` is the folder src of another version of minik8s, `filled` of `keep_filled`."""
     with tempfile.TemporaryDirectory(prefix="minik8s-bench-large-") as directory:
         cluster = Cluster(Path(directory), kind=kind, etcd_program=etcd_program)
         if source:
             cluster.environment = {**os.environ, "PYTHONPATH": source}
+        if filled:
+            _copy_members(filled, cluster)
         async with cluster:
-            first_term = await _term(cluster)
-            figures = await _measure_starts(cluster, keys, rows, fill)
+            away, figures = await (_wait_for_copy(cluster) if filled else _measure_fill(cluster, keys, fill))
+            first_term = (await cluster.status(await cluster.leader(), _TIMEOUT_S)).raftTerm
+            figures |= await _measure_starts(cluster, away, rows)
             await until(lambda: _is_idle(cluster), "the end of the comparison of states", within_s=_TIMEOUT_S)
             figures["put_ms"] = statistics.median(await _puts_ms(cluster, asyncio.sleep(1)))
             term = await _term(cluster)
@@ -60,15 +94,42 @@ async def measure(
             return figures
 
 
-async def _measure_starts(cluster: Cluster, keys: int, rows: Collection[str], fill: str) -> dict[str, float]:
+def _copy_members(filled: Path, cluster: Cluster) -> None:
+    for name in cluster.names:
+        shutil.copytree(filled / name, cluster.directory / name)
+    os.sync()
+    cluster.address, cluster.peer_address = json.loads((filled / _ADDRESSES_FILE).read_text())
+    cluster.advertised_peer_address = cluster.peer_address
+
+
+async def _wait_for_copy(cluster: Cluster) -> tuple[str, dict[str, float]]:
+    away = cluster.names[-1]
+    await cluster.end(away)  # It has only just been started, and the others need seconds to load their keys.
+    leader = await until(partial(_writable_leader, cluster), "a leader", within_s=_TIMEOUT_S)
+    await until(lambda: _is_idle(cluster), "the end of the start", within_s=_TIMEOUT_S)
+    return away, {"memory_mb": large.memory_bytes(cluster.processes[leader].pid) / (1 << 20)}
+
+
+async def _writable_leader(cluster: Cluster) -> str | None:
+    leader = await cluster.find_leader()
+    return leader if leader and await _put(cluster, leader) else None
+
+
+async def _measure_fill(cluster: Cluster, keys: int, fill: str) -> tuple[str, dict[str, float]]:
+    """Stop a follower, and write the keys. Returns that member, too."""
+    await cluster.settled()
     leader = await cluster.leader()
-    leader_pid = cluster.processes[leader].pid
-    away, follower = (name for name in cluster.names if name != leader)
+    pid = cluster.processes[leader].pid
+    away = next(name for name in cluster.names if name != leader)
     await cluster.end(away)
-    before_s = cpu_s(leader_pid)
+    before_s = cpu_s(pid)
     await FILLS[fill](cluster, leader, keys)
-    figures = {"fill_cpu_s": cpu_s(leader_pid) - before_s, "memory_mb": large.memory_bytes(leader_pid) / (1 << 20)}
-    figures["catch_up_s"] = await _start_s(cluster, away)
+    return away, {"fill_cpu_s": cpu_s(pid) - before_s, "memory_mb": large.memory_bytes(pid) / (1 << 20)}
+
+
+async def _measure_starts(cluster: Cluster, away: str, rows: Collection[str]) -> dict[str, float]:
+    [follower] = set(cluster.names) - {away, await cluster.leader()}
+    figures = {"catch_up_s": await _start_s(cluster, away)}
     figures["catch_up_cpu_s"] = cpu_s(cluster.processes[away].pid)
     for row, name in (("restart", away), ("replay", follower)):
         if row in rows:

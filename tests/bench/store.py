@@ -24,6 +24,7 @@ client_put and async_client_put are the factors by which a put through our clien
 import argparse
 import asyncio
 import json
+import os
 import shutil
 import statistics
 import sys
@@ -106,14 +107,24 @@ class Bench:
     seconds: float
     failovers: int = 3  # in each round
     etcd_program: str = "etcd"
+    baseline: str | None = None  # the folder src of another version of minik8s
     figures: dict[str, Figures] = field(
-        default_factory=lambda: {kind: Figures() for kind in ("minik8s", "etcd", "echo")}
+        default_factory=lambda: {kind: Figures() for kind in ("minik8s", "etcd", "echo", "baseline")}
     )
 
     def kinds(self, number: int) -> list[str]:
         """The stores, in the order for this round."""
         kinds = ["minik8s", "etcd"] if shutil.which(self.etcd_program) else ["minik8s"]
+        if self.baseline:
+            kinds.append("baseline")
         return kinds if number % 2 else kinds[::-1]
+
+    def _cluster(self, kind: str, directory: Path, *, with_tls: bool = False) -> Cluster:
+        program = "etcd" if kind == "etcd" else "minik8s"
+        cluster = Cluster(directory, kind=program, with_tls=with_tls, etcd_program=self.etcd_program)
+        if kind == "baseline":
+            cluster.environment = {**os.environ, "PYTHONPATH": str(self.baseline)}
+        return cluster
 
     async def round(self, number: int) -> None:
         """Everything once, the order turned from round to round."""
@@ -127,7 +138,7 @@ class Bench:
     async def _measure(self, kind: str, directory: Path) -> None:
         figures = self.figures[kind]
         begun_s = time.monotonic()
-        async with Cluster(directory, kind=kind, etcd_program=self.etcd_program) as cluster:
+        async with self._cluster(kind, directory) as cluster:
             await cluster.settled()
             figures.add("start_up_s", time.monotonic() - begun_s)
             leader = await cluster.leader()
@@ -161,7 +172,7 @@ class Bench:
 
     async def _measure_tls(self, kind: str) -> None:
         with tempfile.TemporaryDirectory(prefix=f"minik8s-bench-{kind}-") as directory:
-            async with Cluster(Path(directory), kind=kind, with_tls=True, etcd_program=self.etcd_program) as cluster:
+            async with self._cluster(kind, Path(directory), with_tls=True) as cluster:
                 await cluster.settled()
                 per_s = await store_clients.puts_per_s(cluster, clients=100, value_bytes=4096, seconds=self.seconds)
                 self.figures[kind].add("put_tls_4k_100", per_s)
@@ -208,6 +219,7 @@ class Bench:
 
         return {
             "ratios": ratios(self.figures["etcd"], (*UNARY, *OTHERS)),
+            "of_baseline": ratios(self.figures["baseline"], (*UNARY, *OTHERS)),
             "of_echo": ratios(self.figures["echo"], ECHOED),
             "figures": {kind: figures.medians() for kind, figures in self.figures.items()},
             "ranges": {kind: figures.ranges() for kind, figures in self.figures.items()},
@@ -312,6 +324,10 @@ def print_table(found: dict[str, Any], print_line: Callable[[str], None] = print
         cells = "".join(f"{_format(value):>10}" for value in row)
         ranges = [found["ranges"][kind].get(name) for kind in ("minik8s", "etcd")]
         print_line(f"{name:26}{cells}  " + ", ".join(" to ".join(map(_format, ends)) for ends in ranges if ends))
+    for name, ratio in found["of_baseline"].items():
+        print_line(
+            f"{name:26}{_format(figures['baseline'][name]):>10} in the baseline, and ours is {ratio:.2f} of that"
+        )
 
 
 def _format(value: float | None) -> str:
@@ -319,9 +335,14 @@ def _format(value: float | None) -> str:
 
 
 async def run(
-    rounds: int, wanted: tuple[str, ...], seconds: float, failovers: int = 3, etcd_program: str = "etcd"
+    rounds: int,
+    wanted: tuple[str, ...],
+    seconds: float,
+    failovers: int = 3,
+    etcd_program: str = "etcd",
+    baseline: str | None = None,
 ) -> dict[str, Any]:
-    bench = Bench(wanted, seconds, failovers, etcd_program)
+    bench = Bench(wanted, seconds, failovers, etcd_program, baseline)
     for number in range(rounds):
         await bench.round(number)
     return bench.as_json()
@@ -354,17 +375,21 @@ async def run_large(
     rows: Collection[str] = long_requests.ROWS,
     fill: str = "transactions",
     baseline: str | None = None,
+    keep_filled: Path | None = None,
 ) -> dict[str, Any]:
     """A round takes minutes, so the figures of each also go to stderr at once."""
-    bench = Bench((), 0, etcd_program=etcd_program)
+    bench = Bench((), 0, etcd_program=etcd_program, baseline=baseline)
+    filled = {}
+    if keep_filled:
+        for kind in set(bench.kinds(0)) - {"baseline"}:
+            filled[kind] = await long_requests.keep_filled(kind, etcd_program, keys, fill=fill, folder=keep_filled)
     for number in range(rounds):
-        stores = bench.kinds(number)
-        if baseline:
-            stores.append("baseline")
-        for store in stores:
+        for store in bench.kinds(number):
             kind = "etcd" if store == "etcd" else "minik8s"
             source = baseline if store == "baseline" else None
-            figures = await long_requests.measure(kind, etcd_program, keys, rows=rows, fill=fill, source=source)
+            figures = await long_requests.measure(
+                kind, etcd_program, keys, rows=rows, fill=fill, source=source, filled=filled.get(kind)
+            )
             cells = [f"{name}={_format(value)}" for name, value in figures.items()]
             print(f"round {number + 1}, {store}:", *cells, file=sys.stderr)
             for name, value in figures.items():
@@ -373,14 +398,14 @@ async def run_large(
 
 
 def print_large_table(found: dict[str, Any]) -> None:
-    """The medians side by side, and etcd's divided by the others: above 1 is better than etcd."""
+    """The medians side by side, and those of the last store divided by the others: above 1 is better than it."""
     stores = [store for store in ("minik8s", "baseline", "etcd") if found["figures"].get(store)]
-    compared = stores[:-1] if "etcd" in stores else []
-    titles = [*stores, *(f"etcd/{store}" for store in compared)]
+    compared = stores[:-1]
+    titles = [*stores, *(f"{stores[-1]}/{store}" for store in compared)]
     print(f"{'':26}", *(f"{title:>13}" for title in titles), " ranges")
     for name in found["figures"]["minik8s"]:
         medians = {store: found["figures"][store][name] for store in stores}
-        ratios = [medians["etcd"] / medians[store] if medians[store] else None for store in compared]
+        ratios = [medians[stores[-1]] / medians[store] if medians[store] else None for store in compared]
         cells = [f"{_format(value):>13}" for value in (*medians.values(), *ratios)]
         ranges = [" to ".join(map(_format, found["ranges"][store][name])) for store in stores]
         print(f"{name:26}", *cells, "", ", ".join(ranges))
@@ -392,13 +417,14 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=3, help="fresh clusters of each kind (3)")
     parser.add_argument("--seconds", type=float, default=3, help="of each load (3)")
     parser.add_argument("--only", default=",".join(names), help=f"which of {','.join(names)} (all)")
-    parser.add_argument("--etcd", metavar="PROGRAM", help="the etcd to compare with (that in PATH)")
+    parser.add_argument("--etcd", metavar="PROGRAM", help="the etcd to compare with, or none (that in PATH)")
     parser.add_argument("--json", action="store_true", help="print ratios and figures as JSON")
     parser.add_argument("--large", type=int, metavar="KEYS", help="instead, measure both stores with so many keys")
     parser.add_argument("--keys", type=int, help="instead, measure one member of ours with so many keys of 256 bytes")
     parser.add_argument("--catch-up-mb", type=int, help="instead, measure a member that joins with so much to learn")
     parser.add_argument("--cpu", action="store_true", help="instead, measure the members' CPU time for each request")
-    parser.add_argument("--baseline", metavar="SRC", help="with --cpu or --large, also measure the minik8s there")
+    parser.add_argument("--baseline", metavar="SRC", help="also measure the minik8s there")
+    parser.add_argument("--keep-filled", type=Path, metavar="DIR", help="where --large keeps its keys between runs")
     parser.add_argument("--fill", choices=long_requests.FILLS, default="transactions", help="how --large writes keys")
     parser.add_argument("--sessions", type=int, help="instead, measure the memory of so many sessions of 100 writes")
     parser.add_argument("--memory", type=int, metavar="PUTS", help="instead, measure the memory after so many puts")
@@ -426,17 +452,27 @@ def main() -> int:
         parser.error(f"no such measurement: {', '.join(sorted(unknown))}")
     if not has_h2load():
         parser.error("h2load is not installed: apt-get install nghttp2-client")
-    if args.etcd and not shutil.which(args.etcd):
+    if args.etcd not in (None, "none") and not shutil.which(args.etcd):
         parser.error(f"--etcd: {args.etcd} is not a program")
     if args.large:
         rows = [row for row in wanted if row in long_requests.ROWS] or list(long_requests.ROWS)
         found = asyncio.run(
-            run_large(args.rounds, args.large, args.etcd or "etcd", rows=rows, fill=args.fill, baseline=args.baseline)
+            run_large(
+                args.rounds,
+                args.large,
+                args.etcd or "etcd",
+                rows=rows,
+                fill=args.fill,
+                baseline=args.baseline,
+                keep_filled=args.keep_filled,
+            )
         )
     elif args.memory:
         found = asyncio.run(run_memory(args.rounds, args.memory, args.etcd or "etcd"))
     else:
-        found = asyncio.run(run(args.rounds, wanted, args.seconds, etcd_program=args.etcd or "etcd"))
+        found = asyncio.run(
+            run(args.rounds, wanted, args.seconds, etcd_program=args.etcd or "etcd", baseline=args.baseline)
+        )
     if args.json:
         print(json.dumps(found))
     elif args.large:
