@@ -161,8 +161,11 @@ class Faults:
             return max([status.raftIndex for status in statuses if status], default=0)
 
         wanted_index = await until(last_index, within_s=RECOVERY_TIMEOUT_S) + count
-        while await last_index() < wanted_index:
-            await asyncio.sleep(0.3)
+
+        async def has_entries() -> bool:
+            return await last_index() >= wanted_index
+
+        await until(has_entries, "further writes", within_s=RECOVERY_TIMEOUT_S)
 
     async def _fill_disk(self, name: str) -> None:
         """Make each write of a member to a file fail, until it has stopped because of that."""
