@@ -1,6 +1,7 @@
 """A member that runs out of something refuses the newcomer, and continues."""
 
 import asyncio
+import gc
 import json
 import resource
 import socket
@@ -249,6 +250,28 @@ def test_copied_response_is_refused_until_an_unsent_one_is_freed():
         budget.admit_copy(bytes(10_000))
     del unsent
     assert bytes(budget.admit_copy(bytes(10_000))) == bytes(10_000)
+
+
+@scenario
+async def test_cancelled_watch_keeps_no_compacted_values_until_a_garbage_collection():
+    call = ("etcdserverpb.Watch/Watch", [rpc.WatchRequest(create_request={"key": b"a", "start_revision": 1})])
+    async with serving() as (service, address):
+        gc.disable()
+        tracemalloc.start()
+        try:
+            for _ in range(3):
+                await service.put(rpc.PutRequest(key=b"a", value=bytes(1_400_000)).SerializeToString())
+            peer = await costly_requests.send_burst(int(address.rpartition(":")[2]), [call])
+            while len((await peer.read(frames.DATA)).payload) < 1000:
+                pass
+            peer.writer.transport.abort()
+            await service.put(rpc.PutRequest(key=b"a").SerializeToString())
+            await service.compact(rpc.CompactionRequest(revision=service.mvcc.revision))
+            service.hub.events.clear_caches()
+            await until(lambda: tracemalloc.get_traced_memory()[0] < 1_000_000, within_s=20)
+        finally:
+            tracemalloc.stop()
+            gc.enable()
 
 
 @pytest.mark.long

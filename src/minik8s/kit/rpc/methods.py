@@ -1,5 +1,6 @@
 """The methods of a gRPC server, and how they are run. An error in a method only fails its own call."""
 
+import asyncio
 from collections.abc import Awaitable, Callable
 
 import msgspec
@@ -58,6 +59,9 @@ async def run_streaming(method: StreamingMethod, call: ServerCall) -> None:
     """Calls the method, and ends the call when it returns."""
     try:
         await method.call(call)
+    except asyncio.CancelledError as error:
+        error.__traceback__ = None  # With a TaskGroup, it is part of a cycle that would keep the method's variables.
+        raise
     except RpcError as error:
         call.end(error)
     except Exception:  # also a bug in the method

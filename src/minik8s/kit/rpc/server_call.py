@@ -298,6 +298,7 @@ class ServerCall:
         self.close()
         if self.task:
             self.task.cancel()
+            self.task = None  # Its error refers to the method's variables, and so to this call.
 
     # Internal methods.
 
