@@ -8,6 +8,7 @@ import time
 import pytest
 
 from tests.e2e.harness import Cluster
+from tests.helpers.namespaces import needs_user_namespaces
 from tests.helpers.programs import needs_curl
 from tests.helpers.waiting import wait_until
 
@@ -43,6 +44,7 @@ def test_dig_resolves_services(cluster: Cluster) -> None:
     assert dig(cluster, "gone.default.svc.cluster.local") == []
 
 
+@needs_user_namespaces
 @needs_curl
 def test_pod_reaches_another_pod_by_service_dns_name(cluster: Cluster) -> None:
     namespace = f"n{time.monotonic_ns() % 10**9}"
