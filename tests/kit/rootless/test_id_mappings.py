@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kit.rootless.id_mappings import Span, add_sbin_to_path, id_ranges
+from tests.helpers.namespaces import needs_user_namespaces
 
 
 @pytest.mark.parametrize(
@@ -37,6 +38,7 @@ def test_sbin_is_added_once_and_not_the_working_directory(
     assert os.environ["PATH"] == f"{start}:/usr/local/sbin:/usr/sbin:/sbin"
 
 
+@needs_user_namespaces
 def test_user_has_one_id_and_learns_why_if_the_installed_uidmap_fails(tmp_path: Path) -> None:
     for name in ("newuidmap", "newgidmap"):
         (tmp_path / name).write_text("#!/bin/sh\necho not setuid >&2; exit 1\n")

@@ -31,6 +31,7 @@ def test_image_pull_enforces_the_configured_layer_size_limit(tmp_path):
     asyncio.run(scenario())
 
 
+@needs_user_namespaces
 @in_virtual_time
 async def test_no_pod_starts_until_a_proxy_has_written_the_table_of_policies(tmp_path):
     engine = ProcessEngine(RuntimeStateStore(tmp_path), EngineOptions(policy_table=tmp_path / "table"), SystemClock())
