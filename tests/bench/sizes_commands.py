@@ -64,7 +64,7 @@ COMMANDS = (
         "describe nodes",
         "events -n shop",
         "logs -n shop -l app.kubernetes.io/part-of=shop",
-        "wait -n shop --for=condition=Ready pods --all",
+        "wait -n shop --for=condition=Ready pods --all --timeout=30m",
         "rollout status -n shop deployments",
         "rollout history -n shop deployments",
         "drain node-1 --dry-run=server --ignore-daemonsets",
