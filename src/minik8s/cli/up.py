@@ -253,7 +253,7 @@ _SUMMARIES = {
     "--allow-unconfined-pods",
     is_flag=True,
     help="With neither user namespaces nor Landlock, run pods of the image `any` anyway. They can do all that you can. "
-    "Short for --extra-config runtime.allow-unconfined-pods=true.",
+    "Short for --extra-config runtime.allow-unconfined-pods=true.  [default: refuse them]",
 )
 @click.option(
     "--fault-injection",
