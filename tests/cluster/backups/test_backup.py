@@ -10,7 +10,8 @@ import pytest
 
 from minik8s.api.volumes.host_path_ties import TIED_NODE
 from minik8s.api.volumes.volume_matching import LOCAL_DIRECTORY, LOCAL_DISKS
-from minik8s.cluster.backups import backup
+from minik8s.cluster.backups import backup, contents
+from minik8s.cluster.backups.archive import ArchiveError, ArchiveReader, ArchiveWriter
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster, restored_cluster_record
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.certificates import AUTHORITIES
@@ -39,6 +40,41 @@ def test_restore_keeps_the_ca_files_and_drops_obsolete_store_keys(tmp_path):
     assert restore_member_data.read_stopped_member(tmp_path / "b/store-0", "store-0").machine.space.mvcc.key_count == 0
     with pytest.raises(ClusterError, match="there is a cluster b already"):
         restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
+
+
+def test_static_pods_and_the_users_files_in_pki_are_restored(tmp_path):
+    manifests = ["kubelet-node-0/manifests/web.yaml", os.fsdecode(b"kubelet-node-1/manifests/caf\xe9.yaml")]
+    names = [*manifests, "pki/jane.key", "pki/oidc/ca.crt"]
+    saved(tmp_path)
+    for name in names:
+        (tmp_path / "a" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "a" / name).write_bytes(os.fsencode(name))
+    (tmp_path / "mine.yaml").write_text("linked")
+    (tmp_path / "a/kubelet-node-0/manifests/linked.yaml").symlink_to(tmp_path / "mine.yaml")
+    saved(tmp_path, tmp_path / "a.backup")
+    restore_cluster(tmp_path / "a.backup", tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
+    for name in names:
+        assert (tmp_path / "b" / name).read_bytes() == os.fsencode(name)
+        assert stat.S_IMODE((tmp_path / "b" / name).stat().st_mode) == 0o600
+    (tmp_path / "mine.yaml").unlink()
+    assert (tmp_path / "b/kubelet-node-0/manifests/linked.yaml").read_text() == "linked"
+    assert not (tmp_path / "b/pki/apiserver.crt").exists()  # The start issues it, for the addresses of that machine.
+
+
+@pytest.mark.parametrize("name", ["pki/../../outside", "pki/{}/outside", "added/{}/outside", "added/pki/../../outside"])
+def test_backup_with_a_file_outside_of_the_cluster_is_refused(tmp_path, name):
+    saved(tmp_path, tmp_path / "a.backup")
+    with (tmp_path / "a.backup").open("rb") as source, (tmp_path / "odd.backup").open("wb") as target:
+        writer = ArchiveWriter(target)
+        for part_name, part in ArchiveReader(source).read_entries():
+            if part_name == contents.STORE:
+                writer.add_entry(name.format(tmp_path), [b"text"])
+            writer.add_entry(part_name, [part.read()])
+        writer.write_end_marker()
+    write_members = restore_member_data.create_from_backup
+    with pytest.raises(ArchiveError, match="outside of the folders"):
+        restore_cluster(tmp_path / "odd.backup", tmp_path / "b", RestoreOptions(), write_members)
+    assert not (tmp_path / "outside").exists()
 
 
 def test_backup_leaves_the_file_that_another_one_is_writing(tmp_path):

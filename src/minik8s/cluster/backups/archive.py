@@ -70,7 +70,7 @@ class ArchiveWriter:
 
     def add_entry(self, name: str, pieces: Iterable[bytes]) -> None:
         """Write one part."""
-        self._write_frame(_NAME, name.encode())
+        self._write_frame(_NAME, name.encode(errors="surrogateescape"))  # The name of a file can be any bytes.
         for piece in pieces:
             for start in range(0, len(piece), _PIECE_BYTES):
                 self._write_frame(_DATA, piece[start : start + _PIECE_BYTES])
@@ -110,7 +110,7 @@ class ArchiveReader:
         """Yield the name and the content of each part. Read a part before you request the next one."""
         while self._frame.kind == _NAME:
             part = IterableFile(self._read_data_chunks())
-            yield self._frame.data.decode(), part
+            yield self._frame.data.decode(errors="surrogateescape"), part
             part.skip_to_end()
         if self._frame.kind != _END or self._file.read(1):
             raise ArchiveError("the backup is damaged: there is data after its end")

@@ -1,4 +1,4 @@
-"""The parts of a cluster backup: metadata, the cluster's record, CA keys, the store's data, volumes and images."""
+"""The parts of a cluster backup: metadata, the record, CA keys, the user's files, the store, volumes and images."""
 
 import itertools
 from collections.abc import Iterator
@@ -8,13 +8,15 @@ import msgspec
 
 from minik8s.cluster.backups.archive import ArchiveError, ArchiveReader
 from minik8s.cluster.backups.iterable_file import IterableFile
+from minik8s.cluster.directory.added_files import is_added_file_name
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record_files import RECORD
 from minik8s.cluster.directory.record_migration import migrate_record
 
-# The names of the parts. KEYS is a prefix, which the name of a file follows. VOLUMES and DISKS can occur repeatedly.
+# The names of the parts. KEYS and ADDED are prefixes, which a file's path follows. VOLUMES and DISKS can repeat.
 ABOUT = "about.json"
 KEYS = "pki/"
+ADDED = "added/"
 STORE = "store"
 VOLUMES = "volumes.tar"
 DISKS = "disks.tar"
@@ -42,6 +44,7 @@ class BackupContents(msgspec.Struct, frozen=True):
     about: BackupMetadata
     cluster: Cluster
     keys: dict[str, bytes]  # files of the directory `pki`
+    added_files: dict[str, bytes]  # the user's files, by their paths in the cluster's directory
     parts: Iterator[tuple[str, BinaryIO]]
 
 
@@ -51,11 +54,18 @@ def read_backup_contents(source: BinaryIO, passphrase: str = "") -> BackupConten
     about = _decode_archive_entry(parts, ABOUT, BackupMetadata)
     cluster = migrate_record(_decode_archive_entry(parts, RECORD, Cluster))
     keys: dict[str, bytes] = {}
+    added_files: dict[str, bytes] = {}
     for name, part in parts:
-        if not name.startswith(KEYS):
-            remaining = itertools.chain([(name, part)], parts)
-            return BackupContents(about=about, cluster=cluster, keys=keys, parts=_archive_entries_as_files(remaining))
-        keys[name.removeprefix(KEYS)] = part.read()
+        if not name.startswith((KEYS, ADDED)):
+            remaining = _archive_entries_as_files(itertools.chain([(name, part)], parts))
+            return BackupContents(about=about, cluster=cluster, keys=keys, added_files=added_files, parts=remaining)
+        path = name.removeprefix(ADDED)
+        if not is_added_file_name(path):
+            raise ArchiveError(f"the backup has the file {path!r}, which is outside of the folders for such files")
+        if name.startswith(ADDED):
+            added_files[path] = part.read()
+        else:
+            keys[name.removeprefix(KEYS)] = part.read()
     raise ArchiveError("the backup has no store")
 
 

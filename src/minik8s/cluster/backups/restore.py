@@ -1,6 +1,6 @@
 """Creates a cluster from a backup, on the same machine or on another one with other addresses.
 
-    FILE ─▶ the store's data, volumes, images ─▶ pki/ ─▶ cluster.json
+    FILE ─▶ the store's data, volumes, images ─▶ pki/, static pods ─▶ cluster.json
 
 The record is written last, so an interrupted restore leaves no cluster. Services keep their addresses. The addresses of
 the old machines' servers are removed from the store; `up` and the components write the new ones.
@@ -114,6 +114,10 @@ def _write_directory(
         (directory / "pki").mkdir(mode=0o700, exist_ok=True)
         for name, data in backup.keys.items():
             write_private_file(directory / "pki" / name, data)
+        for name, data in backup.added_files.items():
+            for folder in reversed(Path(name).parents):
+                (directory / folder).mkdir(mode=0o700, exist_ok=True)
+            write_private_file(directory / name, data)
         if cluster.engine != "fake":  # The other nodes read the records of the first.
             HostPathRecords(directory / "kubelet-node-0").mark_incomplete()
         save_cluster(cluster, directory)
