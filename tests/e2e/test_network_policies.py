@@ -212,18 +212,19 @@ def test_egress_rules_find_the_dns_server_and_the_api_server_where_kubeadm_has_t
     wait_until(lambda: reached() == expected, reached)
 
 
-def test_service_never_leads_to_a_forbidden_one_of_its_pods(nine: NinePods) -> None:
+def test_connections_fail_for_which_a_service_chooses_a_forbidden_pod(nine: NinePods) -> None:
     nine.apply([_document("v1", "Service", "y/all", {"selector": {"extra": "yes"}, "ports": [{"port": 80}]})])
     policies = [out_of("x/a", {"to": [namespaces("y") | pods("b")]}), into("y/b", {"from": [namespaces("x")]})]
     nine.set_case(Case(policies, lambda _: False, labels=["-ny pod/b pod/c"]))
     targets = [(nine.cluster.get("-ny", "service/all")["spec"]["clusterIP"], 80, "TCP", False)] * 20
 
     def servers() -> dict[str, set[str]]:
-        return {
-            pod: set(answers) - {""} for pod, answers in nine.ask(dict.fromkeys(["x/a", "x/b", "z/a"], targets)).items()
-        }
+        answers = nine.ask(dict.fromkeys(["x/a", "x/b", "z/a"], targets))
+        found = {pod: {answer if answer in PODS else "failed" for answer in answers[pod]} for pod in answers}
+        return found | {"x/b": set(answers["x/b"]) - {""}}  # On a busy machine, some of its answers come too late.
 
-    wait_until(lambda: servers() == {"x/a": {"y/b"}, "x/b": {"y/b", "y/c"}, "z/a": {"y/c"}}, servers)
+    expected = {"x/a": {"y/b", "failed"}, "x/b": {"y/b", "y/c"}, "z/a": {"y/c", "failed"}}
+    wait_until(lambda: servers() == expected, servers)
 
 
 def test_node_port_is_closed_to_the_machine_while_probes_of_the_kubelet_pass(nine: NinePods) -> None:

@@ -84,7 +84,7 @@ class PolicyTable(msgspec.Struct, frozen=True):
             return self._allows(PolicedConnection(client_ip, destination, protocol), uid)
         connections = (PolicedConnection(client_ip, server, protocol, destination) for server in endpoints)
         verdicts = (self._allows(connection, uid) for connection in connections)
-        # The proxy can only leave out endpoints for a client that it knows by its address.
+        # The proxy can only refuse endpoints to a client that it knows by its address.
         is_left_to_proxy = client_ip in self.uids or not self.pods[uid].egress
         return any(verdicts) if is_left_to_proxy else all(verdicts)
 

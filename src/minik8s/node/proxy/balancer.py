@@ -43,10 +43,9 @@ class EndpointBalancer:
             return
         previous = self._clients.get(client_ip) if self.rule.affinity_s else None
         for endpoint in self._rotation.next_order(self.rule.endpoints, preferred=previous):
-            if not self._is_allowed(client_ip, endpoint):
-                continue
-            # As with kube-proxy, its turn fails. Otherwise a missing probe or a wide selector would go unnoticed.
-            if self._has_never_listened(endpoint):
+            # As with kube-proxy, its turn fails. Otherwise a narrow NetworkPolicy, a missing probe or a wide selector
+            # would go unnoticed.
+            if not self._is_allowed(client_ip, endpoint) or self._has_never_listened(endpoint):
                 return
             if not self._is_skipped(endpoint):
                 yield endpoint
