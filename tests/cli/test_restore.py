@@ -8,6 +8,8 @@ from click.testing import CliRunner
 
 from minik8s.cli.restore import command
 from minik8s.cluster import launch
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.directory.record import PublishedPort
 from tests.cluster.backups.saved_clusters import saved
 
 
@@ -34,3 +36,15 @@ def test_default_name_is_kept_and_the_saved_one_is_told(
     assert (tmp_path / "clusters/default/cluster.json").exists()
     assert ("restore it with --name a" in done.output) == is_told
     assert (f"minik8s down --name default --data-dir {tmp_path}/clusters --delete" in done.output) == is_told
+
+
+def test_publish_sets_the_ports_of_a_new_cluster_only(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    saved(tmp_path, tmp_path / "a.backup", published_ports=[PublishedPort("127.0.0.1", 8080, 80)])
+    started = SimpleNamespace(cluster=SimpleNamespace(engine="fake"))
+    monkeypatch.setattr(launch, "start_cluster", lambda *arguments, **options: (started, None))
+    arguments = [str(tmp_path / "a.backup"), "--data-dir", str(tmp_path / "clusters"), "--publish", ""]
+    done = CliRunner().invoke(command, arguments)
+    assert done.exit_code == 0, done.output
+    restored = load_cluster(tmp_path / "clusters/default")
+    assert restored and restored.published_ports == []
+    assert "--store-only keeps the cluster's ports" in CliRunner().invoke(command, [*arguments, "--store-only"]).output

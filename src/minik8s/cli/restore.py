@@ -13,6 +13,7 @@ from minik8s.cli.options.cluster_selection import (
 )
 from minik8s.cli.options.option_types import FILE, exit_with_message_on_error
 from minik8s.cli.options.progress_line import progress_line
+from minik8s.cli.options.published_ports import restored_publish_flag
 from minik8s.cluster import force_new_cluster, launch
 from minik8s.cluster.backups import restore_notes
 from minik8s.cluster.backups.progress import BackupProgress
@@ -20,6 +21,7 @@ from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
 from minik8s.cluster.directory.cluster import check_name_and_size, load_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
 from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected
+from minik8s.cluster.directory.record import PublishedPort
 from minik8s.cluster.directory.record_files import default_data_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 from minik8s.cluster.startup.progress import StartupProgress
@@ -53,8 +55,7 @@ from minik8s.kubectl.connection.kubeconfig import KubeconfigError
     "secret",
     type=FILE,
     callback=read_passphrase_file,
-    help="File with the passphrase that encrypted the backup. Required if the backup is encrypted, and ignored "
-    "otherwise.  [default: none]",
+    help="File with the passphrase that encrypted the backup. Ignored if it is not encrypted.  [default: none]",
 )
 @click.option(
     "--advertise-address",
@@ -70,6 +71,7 @@ from minik8s.kubectl.connection.kubeconfig import KubeconfigError
     "replace their pods on other nodes after 40 seconds. Without the flag, pods of a machine that does not return are "
     "replaced after 6 minutes, but those of StatefulSets only when you delete its Nodes.  [default: keep the Nodes]",
 )
+@restored_publish_flag
 @new_kubeconfig_flag
 @click.option(
     "--wait",
@@ -88,6 +90,7 @@ def command(
     secret: str,
     advertise_address: str | None,
     forget_nodes: bool,
+    published_ports: list[PublishedPort] | None,
     kubeconfig_file: Path | None,
     wait_s: float,
 ) -> None:
@@ -103,6 +106,8 @@ def command(
     """
     from minik8s.store.backups import restore_member_data
 
+    if store_only and published_ports is not None:
+        raise click.UsageError("--store-only keeps the cluster's ports: change them with `minik8s up --publish`")
     progress = StartupProgress()
     is_name_chosen = explicit_name() is not None
     notes: list[str] = []
@@ -118,6 +123,7 @@ def command(
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
         options = RestoreOptions(
             advertise_address=advertise_address,
+            published_ports=published_ports,
             kubeconfig=str(kubeconfig_file.absolute()) if kubeconfig_file else "",
             forget_nodes=forget_nodes,
         )

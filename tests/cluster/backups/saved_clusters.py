@@ -12,6 +12,7 @@ from minik8s.api.volumes.volume_matching import PROVISIONED_BY
 from minik8s.cluster.backups import backup
 from minik8s.cluster.backups.tar_process import VolumesError
 from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.record import PublishedPort
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.kit.linux.node_mounts import NodeMount
@@ -37,6 +38,7 @@ def saved(
     kept: int = 0,
     volumes: Sequence[Document] = (),
     mounts: Sequence[NodeMount] = (),
+    published_ports: Sequence[PublishedPort] = (),
     objects: Mapping[str, Document] | None = None,
     **options,
 ) -> list[str]:
@@ -56,7 +58,11 @@ def saved(
                 await store.put(request.SerializeToString())
             ports = cluster.ports | {"store-0/client": int(address.rpartition(":")[2])}
             here = msgspec.structs.replace(
-                cluster, ports=ports, engine="process" if volumes else "fake", mounts=list(mounts)
+                cluster,
+                ports=ports,
+                engine="process" if volumes else "fake",
+                mounts=list(mounts),
+                published_ports=list(published_ports),
             )
             for file in files:
                 try:

@@ -2,6 +2,7 @@
 
 import os
 import resource
+import socket
 import stat
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -16,7 +17,7 @@ from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster, res
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.certificates import AUTHORITIES
 from minik8s.cluster.directory.cluster import Cluster, load_cluster
-from minik8s.cluster.directory.record import RemoteStoreMember
+from minik8s.cluster.directory.record import PublishedPort, RemoteStoreMember
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.kit.process.file_locks import hold_shared_lock
@@ -75,6 +76,24 @@ def test_backup_with_a_file_outside_of_the_cluster_is_refused(tmp_path, name):
     with pytest.raises(ArchiveError, match="outside of the folders"):
         restore_cluster(tmp_path / "odd.backup", tmp_path / "b", RestoreOptions(), write_members)
     assert not (tmp_path / "outside").exists()
+
+
+def test_restore_is_refused_while_a_published_port_is_taken_unless_it_gets_other_ports(tmp_path):
+    def restore(name: str, ports: list[PublishedPort] | None = None) -> list[PublishedPort]:
+        options, write_members = RestoreOptions(published_ports=ports), restore_member_data.create_from_backup
+        return restore_cluster(tmp_path / "a.backup", tmp_path / name, options, write_members).published_ports
+
+    with socket.create_server(("127.0.0.1", 0)) as other_program:
+        taken = PublishedPort("127.0.0.1", other_program.getsockname()[1], 80)
+        saved(tmp_path, tmp_path / "a.backup", published_ports=[taken])
+        with pytest.raises(ClusterError, match=f"--publish {taken}: the port is in use .* or --publish ''"):
+            restore("b")
+        with pytest.raises(ClusterError, match="the target must be 80 or 443"):
+            restore("b", [PublishedPort("127.0.0.2", taken.port, 81)])
+        assert restore("b", []) == []
+        free = PublishedPort("127.0.0.2", taken.port, 80)
+        assert restore("c", [free]) == [free]
+    assert restore("d") == [taken]
 
 
 def test_backup_leaves_the_file_that_another_one_is_writing(tmp_path):

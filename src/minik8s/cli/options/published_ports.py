@@ -21,12 +21,20 @@ def _parse_values(
         raise click.BadParameter(str(error)) from None
 
 
-publish_flag = click.option(
+_publish_option = partial(
+    click.option,
     "--publish",
     "published_ports",
     multiple=True,
     callback=partial(_parse_values, parse_published_port),
     metavar="[IP:]PORT:TARGET",
+)
+
+restored_publish_flag = _publish_option(
+    help="Publish these ports instead, as with `minik8s up`; '' for none.  [default: those in the backup]"
+)
+
+publish_flag = _publish_option(
     help="Serve the Ingress or a node port at this TCP port of the machine, as in 8080:80. TARGET is 80 or 443 for the "
     "Ingress, or the number of a node port. IP is 127.0.0.1 unless you give one; with 0.0.0.0, other machines can "
     "connect, too. May be repeated, and replaces all earlier values; '' removes them. To change them, stop the cluster "

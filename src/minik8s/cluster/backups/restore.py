@@ -24,12 +24,14 @@ from minik8s.cluster.directory import deletion, node_record, ownership
 from minik8s.cluster.directory.addresses import is_local_address, network_lock_names, occupied_networks
 from minik8s.cluster.directory.cluster import Cluster, load_cluster, new_store_token, save_cluster
 from minik8s.cluster.directory.cluster_lock import lock_cluster
-from minik8s.cluster.directory.published_ports import listening_error
+from minik8s.cluster.directory.published_ports import check_ports
+from minik8s.cluster.directory.record import PublishedPort
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import (
     are_addresses_still_free,
     check_advertise_address,
     check_ip_families,
+    published_port_error,
 )
 from minik8s.cluster.processes.supervisor_state import reserve_host_wide_name
 from minik8s.kit.linux.durable_files import write_private_file
@@ -46,6 +48,7 @@ class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The settings that can change in a restore. None keeps the value in the backup."""
 
     advertise_address: str | None = None
+    published_ports: list[PublishedPort] | None = None
     kubeconfig: str = ""
     forget_nodes: bool = False  # delete the nodes of other machines, as those are lost
 
@@ -68,6 +71,8 @@ def restore_cluster(
         backup = contents.read_backup_contents(source, passphrase)
         cluster = restored_cluster_record(backup.cluster, directory.name, options)
         _check_can_run_here(cluster)
+        if error := published_port_error(cluster, directory):
+            raise ClusterError(f"{error}. To restore with other ports, pass --publish PORT:TARGET, or --publish ''")
         dropped_keys = keys_dropped_on_restore.machine_address_keys()
         if options.forget_nodes:
             dropped_keys += keys_dropped_on_restore.node_keys_except(cluster.registered_names)
@@ -165,11 +170,11 @@ def restored_cluster_record(old: Cluster, name: str, options: RestoreOptions) ->
     )
     check_advertise_address(cluster, cluster.nodes)
     check_ip_families(cluster)
-    # Ports that cannot be used on this machine are given up.
-    if listening_error(cluster.published_ports, ()):
-        cluster = msgspec.structs.replace(cluster, published_ports=[])
     if not are_addresses_still_free(cluster):
         cluster = msgspec.structs.replace(cluster, ports={}, api_port=0)
+    if options.published_ports is not None:
+        cluster = msgspec.structs.replace(cluster, published_ports=options.published_ports)
+        check_ports(cluster)
     return cluster
 
 
