@@ -43,9 +43,9 @@ def test_restore_keeps_the_ca_files_and_drops_obsolete_store_keys(tmp_path):
         restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
 
 
-def test_static_pods_and_the_users_files_in_pki_are_restored(tmp_path):
+def test_static_pods_are_restored_but_not_the_users_keys_in_pki(tmp_path):
     manifests = ["kubelet-node-0/manifests/web.yaml", os.fsdecode(b"kubelet-node-1/manifests/caf\xe9.yaml")]
-    names = [*manifests, "pki/jane.key", "pki/oidc/ca.crt"]
+    names = [*manifests, "pki/encryption.yaml"]
     saved(tmp_path)
     for name in names:
         (tmp_path / "a" / name).parent.mkdir(parents=True, exist_ok=True)
@@ -54,7 +54,8 @@ def test_static_pods_and_the_users_files_in_pki_are_restored(tmp_path):
     (tmp_path / "a/kubelet-node-0/manifests/linked.yaml").symlink_to(tmp_path / "mine.yaml")
     saved(tmp_path, tmp_path / "a.backup")
     restore_cluster(tmp_path / "a.backup", tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
-    for name in names:
+    assert not (tmp_path / "b/pki/encryption.yaml").exists()
+    for name in manifests:
         assert (tmp_path / "b" / name).read_bytes() == os.fsencode(name)
         assert stat.S_IMODE((tmp_path / "b" / name).stat().st_mode) == 0o600
     (tmp_path / "mine.yaml").unlink()

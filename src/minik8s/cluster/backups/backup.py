@@ -1,6 +1,6 @@
 """Saves a running cluster in one file, reads the summary of backups, and selects old backups to delete.
 
-    about, record, keys, files, store[, volumes, disks][, images] ─▶ FILE.part ─▶ verified completely ─▶ FILE
+    about, record, keys, static pods, store[, volumes, disks][, images] ─▶ FILE.part ─▶ verified completely ─▶ FILE
 
 So FILE is always complete, and has the volume of each claim that was bound meanwhile. Its mode is 0600, as it
 gives full access to the cluster.
@@ -35,7 +35,7 @@ from minik8s.cluster.backups.tar_process import VolumesError
 from minik8s.cluster.backups.volume_groups import VolumeGroup, group_volumes
 from minik8s.cluster.backups.volume_users import find_volume_users
 from minik8s.cluster.clients import store_members
-from minik8s.cluster.directory.added_files import list_added_files
+from minik8s.cluster.directory.added_files import list_manifests
 from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.known_members import with_known_members
@@ -289,14 +289,14 @@ def _write_entries(
     pki = directory / "pki"
     for name in AUTHORITIES:
         writer.add_entry(f"{contents.KEYS}{name}", [(pki / name).read_bytes()])
-    for name, data in _read_added_files(directory).items():
+    for name, data in _read_manifests(directory).items():
         writer.add_entry(f"{contents.ADDED}{name}", [data])
 
 
-def _read_added_files(directory: Path) -> dict[str, bytes]:
+def _read_manifests(directory: Path) -> dict[str, bytes]:
     files = {}
     try:
-        for name in list_added_files(directory):
+        for name in list_manifests(directory):
             with suppress(FileNotFoundError):  # It was deleted meanwhile.
                 files[name] = (directory / name).read_bytes()
     except OSError as error:

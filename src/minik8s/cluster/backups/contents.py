@@ -1,4 +1,4 @@
-"""The parts of a cluster backup: metadata, the record, CA keys, the user's files, the store, volumes and images."""
+"""The parts of a cluster backup: metadata, the record, CA keys, static pods, the store, volumes and images."""
 
 import itertools
 from collections.abc import Iterator
@@ -44,7 +44,7 @@ class BackupContents(msgspec.Struct, frozen=True):
     about: BackupMetadata
     cluster: Cluster
     keys: dict[str, bytes]  # files of the directory `pki`
-    added_files: dict[str, bytes]  # the user's files, by their paths in the cluster's directory
+    added_files: dict[str, bytes]  # manifests of static pods, by their paths in the cluster's directory
     parts: Iterator[tuple[str, BinaryIO]]
 
 

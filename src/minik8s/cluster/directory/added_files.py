@@ -1,7 +1,7 @@
 """Keeps the user's files in two folders of a cluster: static pods' manifests, and files in `pki`.
 
-Backups contain them. A deletion renames the folders, which needs no space on the disk. The next cluster in the
-directory then starts without them.
+A deletion renames the folders, which needs no space on the disk. The next cluster in the directory then starts without
+them. Backups contain only the manifests, as `pki` may have the key that encrypts the backup's Secrets.
 """
 
 import itertools
@@ -20,8 +20,8 @@ def is_added_file_name(name: str) -> bool:
     return bool(_FOLDER.match(name)) and "\0" not in name and {"", ".", ".."}.isdisjoint(name.split("/"))
 
 
-def list_added_files(directory: Path) -> list[str]:
-    """Return the manifests that kubelets read and the user's files in `pki`, relative to a cluster's directory.
+def list_manifests(directory: Path) -> list[str]:
+    """Return the manifests that kubelets read, relative to a cluster's directory.
 
     A link to a file counts as that file. Raises OSError.
     """
@@ -30,16 +30,7 @@ def list_added_files(directory: Path) -> list[str]:
         folder = directory / entry / "manifests"
         if _FOLDER.fullmatch(f"{entry}/manifests/"):
             paths += [folder / name for name in list_entries(folder) if not name.startswith(".")]
-    for name in list_entries(directory / "pki"):
-        if not is_own_pki_file(name):
-            paths += _paths_below(directory / "pki" / name)
     return [str(path.relative_to(directory)) for path in paths if path.is_file()]
-
-
-def _paths_below(path: Path) -> list[Path]:
-    if path.is_symlink() or not path.is_dir():
-        return [path]
-    return [below for name in list_entries(path) for below in _paths_below(path / name)]
 
 
 def set_added_files_aside(entry: Path) -> str:
