@@ -36,7 +36,8 @@ SETTINGS = "volumes: [{name: v, configMap: {name: settings}}]"
 def survey(documents: Sequence[Document], *, after_s: int = 600, logs: Mapping[str, str] | None = None) -> Survey:
     objects = objects_of([node(), *documents], logs)
     now_s = STARTED_S + after_s
-    subjects = find_subjects([*CLUSTER_WIDE, *NAMESPACED, "shops.example.com"], "", objects, now_s=now_s)
+    resources = [*CLUSTER_WIDE, *NAMESPACED, "shops.example.com", "carts.example.com"]
+    subjects = find_subjects(resources, "", objects, now_s=now_s, with_status={"carts.example.com"})
     answers = [SurveyAnswer(subject, diagnose(subject.resource, subject.document, objects)) for subject in subjects]
     problems, unclear, notes = map(group_by_cause(answers, now_s=now_s).__getitem__, EntryLevel)
     return Survey(namespace="", problems=problems, unclear=unclear, notes=notes, checked=("all",))
@@ -100,6 +101,17 @@ def test_custom_resource_counts_if_its_status_says_whether_it_works() -> None:
     failed = document("example.com/v1/Shop", "a", "status: {conditions: [{type: Ready, status: 'False'}]}")
     result = survey([failed, document("example.com/v1/Shop", "b")])
     assert affected(result.problems) == [["Shop shop/a"]] and not result.unclear
+
+
+@pytest.mark.parametrize(
+    ("status", "is_handled"),
+    [("status: {}", False), ("status: {observedGeneration: -1}", False), ("status: {items: 3}", True)],
+)
+def test_custom_resource_with_a_status_subresource_is_unclear_until_it_is_handled(
+    status: str, is_handled: bool
+) -> None:
+    result = survey([document("example.com/v1/Cart", "a", status)])
+    assert affected(result.unclear) == ([] if is_handled else [["Cart shop/a"]]) and not result.problems
 
 
 @pytest.mark.parametrize(("status", "level"), [(502, EntryLevel.PROBLEM), (404, EntryLevel.UNCLEAR)])

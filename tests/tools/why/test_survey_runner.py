@@ -70,6 +70,27 @@ def test_helm_release_does_not_pass_until_its_last_revision_has_succeeded(cluste
         assert answer.exit_code == code and ("release chart/shop has the status failed" in answer.output) == bool(code)
 
 
+def test_custom_resource_without_a_status_only_passes_if_its_kind_has_none(cluster: Cluster) -> None:
+    for kind, subresources, code in (("Note", {}, 0), ("Order", {"status": {}}, 3)):
+        plural = f"{kind.lower()}s"
+        schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+        version = {"name": "v1", "served": True, "storage": True, "schema": schema, "subresources": subresources}
+        names = {"kind": kind, "plural": plural}
+        definition = {
+            "apiVersion": "apiextensions.k8s.io/v1",
+            "kind": "CustomResourceDefinition",
+            "metadata": {"name": f"{plural}.example.com"},
+            "spec": {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]},
+        }
+        cluster.kubectl("create", "-f", "-", stdin=json.dumps(definition))
+        cluster.wait_until_served([f"{plural}.example.com"])
+        cluster.kubectl("create", "namespace", plural)
+        sample = {"apiVersion": "example.com/v1", "kind": kind, "metadata": {"name": "a"}}
+        cluster.kubectl("create", "-n", plural, "-f", "-", stdin=json.dumps(sample))
+        answer = why(cluster, "-n", plural, "--exit-code")
+        assert answer.exit_code == code and (f"{kind} {plural}/a" in answer.output) == bool(code)
+
+
 def test_value_of_a_secret_that_is_the_name_of_a_service_is_not_hidden(cluster: Cluster) -> None:
     cluster.kubectl("create", "namespace", "names")
     cluster.kubectl("create", "secret", "generic", "settings", "--from-literal=host=shop-db", "-n", "names")

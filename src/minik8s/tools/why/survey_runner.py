@@ -11,6 +11,7 @@ import msgspec
 from minik8s.api.core_v1 import NAMESPACES, SECRETS
 from minik8s.api.documents import namespace_of
 from minik8s.kit.time.clock import MachineClock
+from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.tools.why.cluster_objects import LOGS, RESOURCES
@@ -51,7 +52,8 @@ def survey_cluster(
     _require_namespace(kubectl, namespace)
     observer = NetworkObserver(kubectl, may_connect)
     known = IndexedObjects(kubectl, observer)
-    resources = [*(() if namespace else CLUSTER_WIDE), *NAMESPACED, *_custom_resources(kubectl, namespace)]
+    custom = _custom_resources(kubectl, namespace)
+    resources = [*(() if namespace else CLUSTER_WIDE), *NAMESPACED, *(resource.full_name for resource in custom)]
     unreadable = [
         resource for resource in (*resources, SLICES, "events") if not known.objects.is_readable(resource, namespace)
     ]
@@ -59,7 +61,8 @@ def survey_cluster(
         raise PodsNotListed(f"cannot list the pods of {f'namespace {namespace}' if namespace else 'all namespaces'}")
     known.objects.list_objects("configmaps", namespace)  # Otherwise, each one that a pod uses is a request.
     readable = [resource for resource in resources if resource not in unreadable]
-    subjects = list(find_subjects(readable, namespace, known.objects, now_s=now_s))
+    with_status = {resource.full_name for resource in custom if "status" in resource.subresources}
+    subjects = list(find_subjects(readable, namespace, known.objects, now_s=now_s, with_status=with_status))
 
     settled = [subject for subject in subjects if subject.is_settled and subject.has_further_checks]
     skipped = set() if settled_max is None else {subject.key for subject in settled[settled_max:]}
@@ -95,11 +98,11 @@ def _require_namespace(kubectl: CommandContext, namespace: str) -> None:
             raise
 
 
-def _custom_resources(kubectl: CommandContext, namespace: str) -> list[str]:
+def _custom_resources(kubectl: CommandContext, namespace: str) -> list[DiscoveredResource]:
     """Returns the resources of groups that are not built in. Those that cannot be watched are only computed."""
     built_in_groups = {_EVENTS_GROUP, *(resource.partition(".")[2] for resource in RESOURCES.values())}
     return [
-        resource.full_name
+        resource
         for resource in kubectl.discovery.preferred_resources()
         if resource.group not in built_in_groups and "watch" in resource.verbs
         if resource.is_namespaced or not namespace

@@ -1,6 +1,6 @@
 """Chooses the objects that a `survey` asks about, and tells by their status alone which of them seem to work. Pure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from minik8s.api.documents import (
@@ -76,9 +76,12 @@ class SurveySubject(NamedTuple):
 
 
 def find_subjects(
-    resources: Sequence[str], namespace: str, objects: ClusterObjects, *, now_s: float
+    resources: Sequence[str], namespace: str, objects: ClusterObjects, *, now_s: float, with_status: Collection[str]
 ) -> Iterator[SurveySubject]:
-    """Yields the objects of these resources in one or all namespaces. A workload stands for all that it owns."""
+    """Yields the objects of these resources in one or all namespaces. A workload stands for all that it owns.
+
+    `with_status` are the custom resources with a status subresource. The others can be mere data.
+    """
     troubled = {
         key_of(template_of(pod, objects).owner)
         for pod in objects.list_objects("pods", namespace)
@@ -95,6 +98,8 @@ def find_subjects(
                     yield SurveySubject(resource, document, is_settled)
             elif resource in QUESTIONS or readiness(document).is_ready is not None or _reports_failure(document):
                 yield SurveySubject(resource, document, _is_settled(resource, document, objects))
+            elif resource in with_status and _awaits_controller(document):
+                yield SurveySubject(resource, document, is_settled=False)
 
 
 def _runs_quietly(pod: Document) -> bool:
@@ -131,6 +136,12 @@ def _is_settled(resource: str, document: Document, objects: ClusterObjects) -> b
         return phase_of(document) == "Bound"
     is_current = not is_outdated(document.get("status"), document)
     return bool(readiness(document).is_ready) and is_current and not _reports_failure(document)
+
+
+def _awaits_controller(document: Document) -> bool:
+    """A schema can give a new object a status, such as `observedGeneration: -1`."""
+    status = document.get("status")
+    return not status or is_outdated(status, document)
 
 
 def _reports_failure(document: Document) -> bool:
