@@ -11,6 +11,7 @@ from minik8s.cli.why import command
 from minik8s.kit.time.polling import poll_until
 from minik8s.testing import Cluster
 from minik8s.tools.ui.object_checks import admin_flags, take_survey
+from minik8s.tools.why import survey_runner
 from minik8s.tools.why.survey_output import format_survey_text
 from tests.helpers.waiting import wait_until
 
@@ -68,6 +69,14 @@ def test_helm_release_does_not_pass_until_its_last_revision_has_succeeded(cluste
         cluster.kubectl("label", "secret", f"v{version}", *labels, "-n", "chart")
         answer = why(cluster, "-n", "chart", "--exit-code")
         assert answer.exit_code == code and ("release chart/shop has the status failed" in answer.output) == bool(code)
+
+
+def test_helm_releases_that_cannot_be_listed_are_named_as_not_checked(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(survey_runner, "RECORD_SELECTOR", "a selector that the server refuses")
+    answer = why(cluster, "-n", "good", "--exit-code")
+    assert answer.exit_code == 3 and "Not checked: the Secrets of Helm releases" in answer.output
 
 
 def test_custom_resource_without_a_status_only_passes_if_its_kind_has_none(cluster: Cluster) -> None:

@@ -71,7 +71,10 @@ def survey_cluster(
         for subject in subjects
         if not subject.is_settled or (subject.has_further_checks and subject.key not in skipped)
     ]
-    answers += _ask_about_releases(kubectl, namespace)
+    try:
+        answers += _ask_about_releases(kubectl, namespace)
+    except ServerStatusError:
+        unreadable.append("the Secrets of Helm releases")
     entries = group_by_cause(_redacted_complaints(kubectl, answers, known), now_s=now_s)
 
     not_checked = [f"{', '.join(unreadable)}, which cannot be listed"] if unreadable else []
@@ -110,11 +113,8 @@ def _custom_resources(kubectl: CommandContext, namespace: str) -> list[Discovere
 
 
 def _ask_about_releases(kubectl: CommandContext, namespace: str) -> list[SurveyAnswer]:
-    """Helm's records are large, so only their metadata is read. A user who may not list them gets no answer."""
-    try:
-        records = kubectl.rest.get(SECRETS.path(namespace=namespace), accept=_METADATA, labelSelector=RECORD_SELECTOR)
-    except ServerStatusError:
-        return []
+    """Helm's records are large, so only their metadata is read. Raises ServerStatusError."""
+    records = kubectl.rest.get(SECRETS.path(namespace=namespace), accept=_METADATA, labelSelector=RECORD_SELECTOR)
     return [
         SurveyAnswer(SurveySubject("secrets", record | {"kind": "Secret"}, is_settled=False), diagnosis)
         for record, diagnosis in diagnose_releases(records.get("items") or ())
