@@ -32,3 +32,8 @@ class Rootless(Cluster):
         own = ["--name", self.name, "--data-dir", str(self.data_directory)]
         line = [*self._line, *command.split(), *own, *args]
         return run(line, check=check, environment=self.environment, timeout_s=timeout_s)
+
+    def why(self, *args: str) -> str:
+        """Returns the answer for the cluster's owner. Other users are not told of its published ports."""
+        line = [*self._line, "why", f"--kubeconfig={self.kubeconfig}", *args]
+        return run(line, environment=self.environment).stdout

@@ -4,7 +4,6 @@ import ipaddress
 import json
 import re
 import shutil
-import tempfile
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -181,7 +180,4 @@ def test_advised_publish_and_open_port_flags_make_the_failing_urls_work(learner:
 
 
 def answer_for(learner: Learner, url: str) -> Document:
-    """`why` only knows the published ports of clusters in the default data directory, so a link makes it that."""
-    with tempfile.TemporaryDirectory() as directory:
-        Path(directory, "minik8s").symlink_to(learner.cluster.data_directory)
-        return json.loads(learner.shell(f"XDG_DATA_HOME={directory} minik8s why {url} -o json"))
+    return json.loads(learner.call(learner.cluster.why, url, "--output=json"))
