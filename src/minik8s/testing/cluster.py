@@ -6,7 +6,7 @@ import subprocess
 import threading
 import warnings
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
@@ -29,7 +29,7 @@ from minik8s.kit.data import ids
 from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.kit.process.advice import advised_command, advised_deletion
 from minik8s.kubectl.connection import kubeconfig
-from minik8s.testing import kubectl_fork_server, notices, started_servers
+from minik8s.testing import kubectl_fork_server, notices, own_clusters, started_servers
 from minik8s.testing.cluster_directories import directory_for
 from minik8s.testing.cluster_handle import KubectlError as KubectlError
 from minik8s.testing.engine_notices import tell_of_missing_namespaces
@@ -176,11 +176,13 @@ class Cluster(FaultInjection):
             self._wait_until_copy_is_at_rest()
             self._entered = entered.pop_all()
             self._is_started = True
+        own_clusters.add(self)
         return self
 
     def __exit__(self, *error: object) -> None:
         self._is_started = False
-        self._entered.close()
+        with closing(self._entered):
+            own_clusters.remove(self, has_failed=any(error))
 
     def keep(self, name: str) -> Self:
         """Start the cluster as `minik8s up --name NAME` does, and leave it running; or use it if it already runs."""
@@ -200,6 +202,7 @@ class Cluster(FaultInjection):
         if is_new:
             self._wait_until_copy_is_at_rest()
         self._is_started = True
+        own_clusters.add(self)
         return self
 
     def _start(

@@ -22,6 +22,11 @@ def tell(text: str, *, subject: str = "") -> None:
         print(f"minik8s: {text}", file=sys.stderr)  # noqa: T201 (a test has no log of ours)
 
 
+def is_pytest_running() -> bool:
+    """Whether pytest runs in this process, with the plugin."""
+    return bool(_collections)
+
+
 @contextmanager
 def collect() -> Iterator[dict[str, str]]:
     """Gather the notices of the block by their subjects, instead of printing them."""

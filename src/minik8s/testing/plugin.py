@@ -50,6 +50,7 @@ _NOTICES: "pytest.StashKey[dict[str, str]]" = pytest.StashKey()
 _WHOLE_RUN = "run"
 """Stands among the fixtures of every test in an isolated run."""
 _STARTER_MODULES = ("minik8s.testing.cluster", "minik8s.testing.store_cluster")
+_OWN_CLUSTERS_MODULE = "minik8s.testing.own_clusters"
 _SIZES = {"stores": "3", "apiservers": "2", "nodes": "2"}
 _DIRECTORY = "minik8s_directory"
 """The key under which pytest-xdist's workers receive the directory of the cluster that they share."""
@@ -313,6 +314,8 @@ def minik8s_store(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Record when a test starts, for its HTML page. Isolate it before its first fixture, if it uses one of ours."""
     item.config.stash[_STARTED_S] = time.time()
+    if own_clusters := sys.modules.get(_OWN_CLUSTERS_MODULE):
+        own_clusters.left_secrets.clear()
     item.config.stash[_ISOLATED_FOR] = _our_fixtures(item)
     _isolate(item.config, item.config.stash[_ISOLATED_FOR])
     # If the cluster has started while an earlier test had patched the variable, the end of that patch has reset it.
@@ -360,10 +363,8 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         namespace_cluster, namespace = item.stash[_TEST_NAMESPACE]
         description = _describe(item.config, namespace_cluster, namespace)
         report.sections.append((f"minik8s namespace {namespace}", description))
-    if cluster is None:
-        return
 
-    if report.failed and call.excinfo and (directory := item.config.getoption("--minik8s-report")):
+    if cluster and report.failed and call.excinfo and (directory := item.config.getoption("--minik8s-report")):
         report.sections.append(("minik8s report", _write_page(directory, item, call.excinfo.exconly(), cluster)))
     if not item.config.getoption("--minik8s-show-secrets"):
         _hide_secrets(item, report, cluster)
@@ -559,22 +560,38 @@ def _kept_name(config: pytest.Config) -> str:
     return f"pytest-{worker_id}" if worker_id else "pytest"
 
 
-def _hide_secrets(item: pytest.Item, report: pytest.TestReport, cluster: "FaultInjection") -> None:
+def _hide_secrets(item: pytest.Item, report: pytest.TestReport, cluster: "FaultInjection | None") -> None:
     """Hide them in the report of a failure, and in that of the teardown, from which JUnit files take the output."""
-    from minik8s.testing.report import redact_in_place
-
-    if report.failed and _REDACTOR not in item.stash:
-        try:
-            from minik8s.testing import request_process
-            from minik8s.tools.timeline.secret_collection import new_redactor
-
-            item.stash[_REDACTOR] = new_redactor()
-            item.stash[_REDACTOR].remember_secret_values(request_process.call("read_secrets", cluster))
-        except Exception as failure:
-            report.sections.append(("minik8s", f"the values of Secrets are not hidden: {failure}"))
+    own_clusters = sys.modules.get(_OWN_CLUSTERS_MODULE)
+    running, left_secrets = (own_clusters.running, own_clusters.left_secrets) if own_clusters else ([], [])
+    clusters = running if cluster is None or cluster in running else [cluster, *running]
+    if report.failed and (clusters or left_secrets) and _REDACTOR not in item.stash:
+        for problem in _create_redactor(item, clusters):
+            report.sections.append(("minik8s", f"the values of Secrets are not hidden: {problem}"))
     if redactor := item.stash.get(_REDACTOR, None):
+        from minik8s.testing.report import redact_in_place
+
+        redactor.remember_secret_values(left_secrets)
         report.longrepr = redact_in_place(report.longrepr, redactor)
         report.sections = [(title, redactor.redact_text(text)) for title, text in report.sections]
+
+
+def _create_redactor(item: pytest.Item, clusters: "list[FaultInjection]") -> list[Exception]:
+    """Give a test a redactor that knows the Secrets of these clusters. Returns what went wrong."""
+    try:
+        from minik8s.testing import request_process
+        from minik8s.tools.timeline.secret_collection import new_redactor
+    except Exception as failure:
+        return [failure]
+
+    item.stash[_REDACTOR] = new_redactor()
+    failures = []
+    for cluster in clusters:
+        try:
+            item.stash[_REDACTOR].remember_secret_values(request_process.call("read_secrets", cluster))
+        except Exception as failure:
+            failures.append(failure)
+    return failures
 
 
 def _write_page(directory: str, item: pytest.Item, error: str, cluster: "FaultInjection") -> str:

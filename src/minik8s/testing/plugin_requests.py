@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from minik8s.api.core_v1 import SECRETS
 from minik8s.cluster.clients.api import admin_api
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record_files import ClusterError
@@ -34,6 +35,10 @@ def _read_secrets(cluster: Cluster, directory: Path) -> object:
     from minik8s.tools.timeline.secret_collection import read_secrets
 
     return read_secrets(cluster, directory)
+
+
+def _list_secrets(cluster: Cluster, directory: Path) -> object:
+    return [item | {"kind": "Secret"} for item in admin_api(cluster, directory).get(SECRETS.path())["items"]]
 
 
 def _describe(cluster: Cluster, directory: Path, salt: str, namespace: str) -> str:
@@ -65,6 +70,7 @@ _FUNCTIONS: dict[str, Callable[..., object]] = {
     "delete_namespace": _delete_namespace,
     "annotation_warnings": _annotation_warnings,
     "read_secrets": _read_secrets,
+    "list_secrets": _list_secrets,
     "describe": _describe,
     "write_page": _write_page,
 }

@@ -22,6 +22,7 @@ from minik8s.cluster.snapshots.fork_requests import ForkRequest, ForkResponse, r
 from minik8s.kit.data import ids
 from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kubectl.connection import kubeconfig
+from minik8s.testing import own_clusters
 from minik8s.testing.cluster_directories import directory_for
 from minik8s.testing.cluster_handle import ClusterHandle
 
@@ -100,7 +101,13 @@ class ClusterSnapshot(Generic[ForkHandle]):
             kubeconfig.add_entries(file, kubeconfig.admin_kubeconfig(record.context, record.api_url, admin))
             fork = self._new_handle()
             fork.attach(record, directory, str(file))
-            yield fork
+            own_clusters.add(fork)
+            has_failed = True
+            try:
+                yield fork
+                has_failed = False
+            finally:
+                own_clusters.remove(fork, has_failed=has_failed)
         finally:
             if state := read_state(directory):
                 state.supervisor.kill(signal.SIGKILL)  # It has nothing to save.
