@@ -8,6 +8,9 @@ import pytest
 
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
+from minik8s.cluster.faults.outage import FaultError
+from minik8s.cluster.faults.schedule import generate_schedule
+from minik8s.testing import Cluster
 from minik8s.testing.fault_injection import FaultInjection
 from tests.cluster.factories import wanted
 
@@ -23,6 +26,23 @@ def test_describe_still_works_for_an_unresponsive_cluster(tmp_path: Path) -> Non
     cluster = Silent()
     cluster.attach(resolve_settings(tmp_path / "a", wanted(has_fault_injection=True)), tmp_path / "a", "")
     assert cluster.describe("default").splitlines()[-1] == "the list is not written"
+
+
+@pytest.mark.long
+def test_block_of_random_faults_that_ends_at_once_has_had_the_first_fault() -> None:
+    with Cluster(stores=1, apiservers=1, nodes=0, engine="fake") as cluster:
+        seeds = {next(generate_schedule(cluster.record, seed)).verb: seed for seed in range(50)}
+        for verb in ("pause", "restart"):
+            with cluster.faults(seed=seeds[verb]) as log:
+                pass
+            assert [line.split()[:3] for line in log] == [["1.0", "s", verb]]
+
+
+def test_block_of_random_faults_does_not_run_if_they_cannot_begin(tmp_path: Path) -> None:
+    cluster = FaultInjection()
+    cluster.attach(resolve_settings(tmp_path / "a", wanted(has_fault_injection=True)), tmp_path / "a", "")
+    with pytest.raises(FaultError, match="not running"), cluster.faults(seed=7):
+        pytest.fail("the block has run")
 
 
 USER_TESTS = """

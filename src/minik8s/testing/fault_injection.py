@@ -211,7 +211,7 @@ class FaultInjection(ClusterHandle):
 
     @contextmanager
     def faults(self, seed: int, *, all_kinds: bool = False) -> Iterator[list[str]]:
-        """Inject random faults one after the other during the block. The same `seed` gives the same faults.
+        """Inject random faults during the block, which begins with the first. The same `seed` gives the same faults.
 
         The list contains a line for each fault, with its effect, when the block has ended. With `all_kinds`, there
         are also delays, slow disks, and cuts of every component and direction.
@@ -220,11 +220,16 @@ class FaultInjection(ClusterHandle):
             ...
         """
         stop = Event()
+        has_begun = Event()
         log: list[str] = []
         with ThreadPoolExecutor(1, "minik8s-faults") as pool:
-            ended = self._cluster_faults.run_schedule(seed, stop, all_kinds=all_kinds)
+            ended = self._cluster_faults.run_schedule(seed, stop, all_kinds=all_kinds, on_begin=has_begun.set)
             faults = pool.submit(log.extend, (f"{step}: {effect}" for step, effect in ended))
+            faults.add_done_callback(lambda _: has_begun.set())
             try:
+                has_begun.wait()
+                if faults.done():
+                    faults.result()  # The block must not run if the first fault has failed.
                 yield log
             finally:
                 stop.set()

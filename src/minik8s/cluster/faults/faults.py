@@ -94,11 +94,12 @@ class ClusterFaultInjector:
             self._announcer.begin(outage, "killing", victims, is_stopped=True)
         return outage
 
-    def restart(self, target: str) -> list[str]:
+    def restart(self, target: str, *, on_begin: Callable[[], None] = lambda: None) -> list[str]:
         """Restart components one after the other (SIGTERM), each when the previous one is healthy. Returns their
         names."""
         if target == LINKS:
             with self._interrupt_links("reset", doing="restarting", done="restarted"):
+                on_begin()
                 return [LINKS]
         names = self._targets.resolve(target).names
         for name in names:
@@ -107,6 +108,7 @@ class ClusterFaultInjector:
                 ShutdownFiles(self.directory / name).hurry()
             victims.send_signal(signal.SIGTERM)
             self._announcer.announce("restarting", victims)
+            on_begin()
             self._recovery.wait_until_healthy(victims, is_new=True)
         return names
 
@@ -275,9 +277,18 @@ class ClusterFaultInjector:
         return any(problem.endswith("alarm:CORRUPT") for problem in problems)
 
     def run_schedule(
-        self, seed: int, over: Event, lasts_s: float = inf, *, all_kinds: bool = False
+        self,
+        seed: int,
+        over: Event,
+        lasts_s: float = inf,
+        *,
+        all_kinds: bool = False,
+        on_begin: Callable[[], None] = lambda: None,
     ) -> Iterator[tuple[ScheduledFault, Outage | str]]:
-        """Inject the faults of a schedule, until `over` is set. Yields each that has ended, with its effect."""
+        """Inject the faults of a schedule, until `over` is set. Yields each that has ended, with its effect.
+
+        `on_begin` is called whenever a fault has taken effect.
+        """
         clock = SystemClock()
         started_s = clock.monotonic_s()
         if all_kinds:
@@ -291,12 +302,13 @@ class ClusterFaultInjector:
                 wait_during_fault(has_cluster_stopped, due_in_s, over=over)
                 if over.is_set():
                     return
-                yield step, self._inject_scheduled_fault(step, over)
+                yield step, self._inject_scheduled_fault(step, over, on_begin)
 
-    def _inject_scheduled_fault(self, step: ScheduledFault, over: Event) -> Outage | str:
+    def _inject_scheduled_fault(self, step: ScheduledFault, over: Event, on_begin: Callable[[], None]) -> Outage | str:
         if step.verb == "restart":
-            return f"restarted {', '.join(self.restart(step.target))}"
+            return f"restarted {', '.join(self.restart(step.target, on_begin=on_begin))}"
         with self._scheduled_fault(step) as outage:
+            on_begin()
             wait_during_fault(outage.has_cluster_stopped, step.lasts_s, over=over)
         return outage
 
