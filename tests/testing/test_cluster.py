@@ -3,6 +3,7 @@
 import subprocess
 import warnings
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -25,6 +26,7 @@ def test_cluster_kept_running_after_the_tests_emits_no_resource_warning(
 
     monkeypatch.setattr(cluster, "start_cluster", start)
     monkeypatch.setattr(cluster, "default_data_directory", lambda: tmp_path)
+    monkeypatch.setattr(cluster.own_clusters, "running", [])
     kept = cluster.Cluster(nodes=0).keep("a")
     with pytest.raises(ClusterError, match="this cluster is already running"):
         kept.__enter__()
@@ -37,6 +39,24 @@ def test_cluster_kept_running_after_the_tests_emits_no_resource_warning(
         supervisor.returncode = None
         supervisor.kill()
         supervisor.wait()
+
+
+def test_kept_cluster_adds_its_extra_config_to_the_saved_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def start(directory, wanted, *_, **__):
+        return resolve_settings(directory, wanted), SimpleNamespace()
+
+    monkeypatch.setattr(cluster, "start_cluster", start)
+    monkeypatch.setattr(cluster, "default_data_directory", lambda: tmp_path)
+    monkeypatch.setattr(cluster.own_clusters, "running", [])
+    cluster.Cluster(nodes=0, extra_config={"apiserver.event-ttl": "2h"}).keep("a")
+    kept = cluster.Cluster(nodes=0, extra_config={"kubelet.max-pods": "7"}).keep("a")
+    assert kept.record.extra_config == {"apiserver.event-ttl": "2h", "kubelet.max-pods": "7"}
+
+
+@pytest.mark.parametrize("key", ["api-server.event-ttl", "event-ttl", "apiserver."])
+def test_extra_config_without_a_known_component_and_a_flag_is_refused(key: str) -> None:
+    with pytest.raises(ClusterError, match=r"is not COMPONENT\.FLAG, with one of store, apiserver"):
+        cluster.Cluster(extra_config={key: "2h"})
 
 
 def test_logs_of_a_cluster_that_does_not_start_are_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -92,6 +92,13 @@ def test_non_numeric_cluster_size_is_rejected() -> None:
         plugin._new_cluster(cast("pytest.Config", config))
 
 
+@pytest.mark.parametrize("setting", ["minik8s_open_ports", "minik8s_mounts"])
+def test_settings_that_a_copy_cannot_use_are_rejected(setting: str) -> None:
+    config = SimpleNamespace(getini={"minik8s_from": "dump.json", setting: ["9443"]}.get)
+    with pytest.raises(pytest.UsageError, match=f"{setting} cannot be used with minik8s_from"):
+        plugin._new_cluster(cast("pytest.Config", config))
+
+
 def test_invalid_cluster_settings_are_reported_without_a_traceback(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

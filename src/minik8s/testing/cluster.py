@@ -20,6 +20,7 @@ from minik8s.cluster.directory.published_ports import parse_port
 from minik8s.cluster.directory.record_files import ClusterError, default_data_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.cluster.launch import ClusterLauncher, start_cluster
+from minik8s.cluster.plan.tasks import COMMANDS
 from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.processes.crashes import find_crashes
 from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
@@ -117,7 +118,7 @@ class Cluster(FaultInjection):
         self._simulation = simulation
         self._pod_lifecycle = pod_lifecycle
         self._kubernetes_version = kubernetes_version
-        self._extra_config = _TEST_CLUSTER_CONFIG | dict(extra_config or {})
+        self._extra_config = _checked_extra_config(extra_config or {})
         self._compact = nodes <= _COMPACT_NODES_MAX if compact is None else compact
         self._stores = stores
         self._apiservers = apiservers
@@ -134,6 +135,7 @@ class Cluster(FaultInjection):
         *,
         extra_config: Mapping[str, str] | None = None,
         logs_dir: str | Path | None = None,
+        kubernetes_version: str | None = None,
     ) -> Self:
         """Return a cluster that starts as the copy of a dump, as `minik8s up --from` does. Its pods are simulated.
 
@@ -145,7 +147,7 @@ class Cluster(FaultInjection):
         )
         from minik8s.tools.cluster_copy.sources.dumps import read_dump
 
-        cluster = cls(extra_config=extra_config, logs_dir=logs_dir)
+        cluster = cls(extra_config=extra_config, logs_dir=logs_dir, kubernetes_version=kubernetes_version)
         cluster._plan = plan_copy(read_dump(Path(source))) if isinstance(source, str | Path) else source
         return cluster
 
@@ -164,7 +166,7 @@ class Cluster(FaultInjection):
 
             kubectl_fork_server.prepare()  # A start leaves one core idle at first.
             settings = msgspec.structs.replace(
-                self._requested_settings(name, directory), extra_config=self._extra_config
+                self._requested_settings(name, directory), extra_config=_TEST_CLUSTER_CONFIG | self._extra_config
             )
             launch, supervisor = self._start(directory, settings, is_temporary=True)
             entered.callback(supervisor_pool.release_supervisor, supervisor, directory, threading.current_thread())
@@ -187,9 +189,10 @@ class Cluster(FaultInjection):
     def keep(self, name: str) -> Self:
         """Start the cluster as `minik8s up --name NAME` does, and leave it running; or use it if it already runs."""
         directory = default_data_directory().absolute() / name
-        settings = self._requested_settings(name, directory)
+        kept = load_cluster(directory)
+        extra_config = (kept.extra_config if kept else {}) | self._extra_config
+        settings = msgspec.structs.replace(self._requested_settings(name, directory), extra_config=extra_config)
         progress = StartupProgress(io.StringIO())
-        is_new = load_cluster(directory) is None
         if is_running(directory):
             ClusterLauncher(resolve_settings(directory, settings), directory, progress).ensure_ready(_START_S)
         else:
@@ -199,7 +202,7 @@ class Cluster(FaultInjection):
         assert record
         self.attach(record, directory, settings.kubeconfig)
         tell_of_missing_namespaces(directory)
-        if is_new:
+        if kept is None:
             self._wait_until_copy_is_at_rest()
         self._is_started = True
         own_clusters.add(self)
@@ -261,6 +264,16 @@ def _best_engine(directory: Path) -> str:
     if choice.engine != "oci":
         notices.tell("\n  ".join(choice.notes), subject="engine")
     return choice.engine
+
+
+def _checked_extra_config(extra_config: Mapping[str, str]) -> dict[str, str]:
+    """Return the flags, without the empty key that `--extra-config ''` gives. Raises ClusterError."""
+    flags = {key: str(value) for key, value in extra_config.items() if key or value}
+    for key in flags:
+        component, _, flag = str(key).partition(".")
+        if not flag or component not in COMMANDS:
+            raise ClusterError(f"extra_config: {key!r} is not COMPONENT.FLAG, with one of {', '.join(COMMANDS)}")
+    return flags
 
 
 def _checked_mounts(mounts: Sequence[str | Path]) -> list[NodeMount]:

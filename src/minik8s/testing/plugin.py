@@ -644,8 +644,15 @@ def _session_cluster(config: pytest.Config, stack: ExitStack) -> "FaultInjection
 def _new_cluster(config: pytest.Config) -> "Cluster":
     from minik8s.testing.cluster import Cluster
 
+    version = config.getini("minik8s_kubernetes_version") or None
     if dump := config.getini("minik8s_from"):
-        return Cluster.copy_of(config.rootpath / dump, logs_dir=_logs_directory(config))
+        for setting in ("minik8s_open_ports", "minik8s_mounts"):
+            if config.getini(setting):
+                raise pytest.UsageError(
+                    f"{setting} cannot be used with minik8s_from, as a copy runs no pods and calls no URL: "
+                    f"remove it, or pass `-o {setting}=`"
+                )
+        return Cluster.copy_of(config.rootpath / dump, logs_dir=_logs_directory(config), kubernetes_version=version)
     stores, apiservers, nodes = (_int_setting(config, f"minik8s_{component}") for component in _SIZES)
     allows_unconfined = config.getini("minik8s_allow_unconfined_pods") and config.getini("minik8s_engine") != "fake"
     return Cluster(
@@ -655,7 +662,7 @@ def _new_cluster(config: pytest.Config) -> "Cluster":
         engine=config.getini("minik8s_engine"),
         compact=config.getini("minik8s_compact"),
         extra_config={"runtime.allow-unconfined-pods": "true"} if allows_unconfined else None,
-        kubernetes_version=config.getini("minik8s_kubernetes_version") or None,
+        kubernetes_version=version,
         open_ports=config.getini("minik8s_open_ports") or None,
         mounts=[str(config.rootpath / os.path.expanduser(line)) for line in config.getini("minik8s_mounts")],  # noqa: PTH111
         logs_dir=_logs_directory(config),

@@ -153,8 +153,9 @@ def test_copy_uses_no_address_port_path_or_secret_of_its_dump(directory: Path, t
 @pytest.mark.long
 def test_pytest_fixture_starts_from_a_dump(directory: Path) -> None:
     (directory / "dump.json").write_text(dump.as_dump(dump.generate(1, 3)))
-    (directory / "pytest.ini").write_text("[pytest]\nminik8s_from = dump.json\n")
+    (directory / "pytest.ini").write_text("[pytest]\nminik8s_from = dump.json\nminik8s_kubernetes_version = 1.24\n")
     test = "def test_it(minik8s, namespace):\n    assert 'app-0-5d8f7-0' in minik8s.kubectl('get', 'pods', '-A')\n"
+    test += "    assert 'batch/v1beta1' in minik8s.kubectl('api-versions')\n"
     (directory / "test_it.py").write_text(test)
     line = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider"]
     done = subprocess.run(line, cwd=directory, capture_output=True, text=True, timeout=900)
