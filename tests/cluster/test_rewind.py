@@ -4,7 +4,13 @@ import json
 from typing import Any
 
 from minik8s.api.encoding.store_values import compress
-from minik8s.cluster.rewind import is_excluded_from_rewind, json_by_key, node_rewind_transactions, rewind_operations
+from minik8s.cluster.rewind import (
+    is_excluded_from_rewind,
+    json_by_key,
+    lease_rewind_operations,
+    node_rewind_transactions,
+    rewind_operations,
+)
 from minik8s.control.apiserver.storage.fenced_writes import FENCE_KEY
 from minik8s.wire.etcd.kv_pb2 import KeyValue
 
@@ -71,3 +77,22 @@ def test_compressed_objects_are_read_as_json() -> None:
     kv = KeyValue(key=b"/registry/pods/default/a", value=compress(mirror))
     assert is_excluded_from_rewind(kv)
     assert json_by_key([kv]) == {"pods/default/a": mirror}
+
+
+def leases(revision: int, holders: dict[str, str], *, renewed: str = "") -> dict[bytes, KeyValue]:
+    found = {}
+    for name, holder in holders.items():
+        key = f"/registry/leases/{name}".encode()
+        value = json.dumps({"spec": {"holderIdentity": holder, "renewTime": renewed}}).encode()
+        found[key] = KeyValue(key=key, value=value, mod_revision=revision)
+    return found
+
+
+def test_leases_are_rewound_except_those_of_nodes_components_and_running_elections() -> None:
+    before = leases(1, {"a/running": "x", "a/free": "", "a/deleted": "x"}) | leases(1, {"a/edited": "x"})
+    new = dict.fromkeys(["kube-system/operator", "kube-system/kube-scheduler", "kube-node-lease/node-0"], "y")
+    now = leases(2, {"a/running": "y", "a/free": "y"} | new, renewed="later") | leases(2, {"a/edited": "y"})
+    found = lease_rewind_operations(before, now)
+    keys = [(each.request_put.key or each.request_delete_range.key).decode() for each in found]
+    names = [key.removeprefix("/registry/leases/") for key in keys]
+    assert names == ["a/free", "a/deleted", "a/edited", "kube-system/operator"]

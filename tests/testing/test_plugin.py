@@ -71,7 +71,7 @@ def test_example_project_tests_its_operator_under_faults(place: Path) -> None:
     line += ["-k", "not test_copier or timeout"]  # Other faults are run as that one.
     done = subprocess.run(line, cwd=project, env=environment, capture_output=True, text=True, timeout=3000)
     print(done.stdout, done.stderr)
-    assert "1 failed, 22 passed" in done.stdout
+    assert "1 failed, 23 passed" in done.stdout
     for expected in (
         "AssertionError: on purpose",
         "pod/bad is not ready: Failed (main Error)",

@@ -151,6 +151,13 @@ def test_crds_are_served_within_their_block_and_removed_after_it(minik8s, namesp
     assert "boxes" not in minik8s.kubectl("get", "customresourcedefinitions")
 
 
+def test_lease_of_an_operator_is_removed_after_the_block(minik8s, namespace):
+    api = client.CoordinationV1Api(config.new_client_from_config(minik8s.kubeconfig))
+    with minik8s.rewound():
+        api.create_namespaced_lease(namespace, {"metadata": {"name": "operator"}, "spec": {"holderIdentity": "a"}})
+    assert api.list_namespaced_lease(namespace).items == []
+
+
 def test_pods_that_were_deleted_run_again_after_the_block(minik8s, namespace):
     api = client.CoreV1Api(config.new_client_from_config(minik8s.kubeconfig))
     for name in ("one", "two"):

@@ -1,8 +1,8 @@
 """Restores the objects of a running cluster to an earlier state, for `rewound` in minik8s.testing.
 
 Changed and deleted objects are written again, and new ones are deleted. Clients see these changes through their
-watches. Nodes, mirror pods, Leases and events are kept, as they describe running components. A sweep also calls
-`restore_nodes`, which undoes only what clients have written to the Nodes.
+watches. Nodes, mirror pods, events and the Leases of components are kept, as they describe what is running. A sweep
+looks after Leases by itself. It also calls `restore_nodes`, which undoes only what clients have written to the Nodes.
 """
 
 from collections.abc import Iterable
@@ -11,6 +11,9 @@ from typing import Any
 import msgspec
 
 from minik8s.api.encoding.store_values import decompress
+from minik8s.api.nodes.simulation import DISKS
+from minik8s.api.volumes.volume_matching import LOCAL_DISKS
+from minik8s.cluster.clients.lease_holders import LEASE_NAMES
 from minik8s.cluster.clients.revisions import read_key_range
 from minik8s.cluster.clients.store_members import StoreCallError, send_requests_sequentially
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -41,6 +44,18 @@ _MIRROR = b'"kubernetes.io/config.mirror":'
 _NODES = ROOT + b"minions/"
 _NODES_END = ROOT + b"minions0"
 _NODE_ATTEMPTS = 10
+_LEASES = ROOT + b"leases/"
+_LEASES_END = ROOT + b"leases0"
+_NODE_LEASES = _LEASES + b"kube-node-lease/"
+_COMPONENT_LEASES = frozenset(
+    _LEASES + f"kube-system/{name}".encode()
+    for name in (
+        *LEASE_NAMES.values(),
+        "ingress-controller",
+        DISKS,
+        f"external-storage-{LOCAL_DISKS.replace('.', '-')}",
+    )
+)
 _KUBELET_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 _HEALTH_TAINTS = tuple(
     f"node.kubernetes.io/{name}"
@@ -63,6 +78,27 @@ def rewind_operations(before: Objects, now: Objects) -> list[rpc.RequestOp]:
     puts = [rpc.RequestOp(request_put=rpc.PutRequest(key=kv.key, value=kv.value)) for kv in changed]
     deletions = [rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=kv.key)) for kv in created]
     return puts + deletions
+
+
+def lease_rewind_operations(before: Objects, now: Objects) -> list[rpc.RequestOp]:
+    """Return the operations that restore the Leases, except those of nodes, components and running elections. Pure."""
+    kept = {key for key in before | now if key.startswith(_NODE_LEASES) or key in _COMPONENT_LEASES}
+    kept |= {key for key in before.keys() & now.keys() if _is_election_running(before[key], now[key])}
+    return rewind_operations(
+        {key: kv for key, kv in before.items() if key not in kept},
+        {key: kv for key, kv in now.items() if key not in kept},
+    )
+
+
+def _is_election_running(before: KeyValue, now: KeyValue) -> bool:
+    """Whether a Lease was held at both times, and renewed between them. Its old state could depose its leader."""
+    try:
+        old, new = (msgspec.json.decode(decompress(kv.value)).get("spec", {}) for kv in (before, now))
+    except msgspec.DecodeError:  # It is encrypted.
+        return True
+    return bool(old.get("holderIdentity") and new.get("holderIdentity")) and old.get("renewTime") != new.get(
+        "renewTime"
+    )
 
 
 def node_rewind_transactions(before: Objects, now: Objects) -> list[rpc.TxnRequest]:
@@ -154,6 +190,19 @@ def restore_objects(cluster: Cluster, certificates: ClusterCertificates, before:
     operations = rewind_operations(before, read_restorable_objects(cluster, certificates))
     # One change at a time: watchers expect that a revision changes only one object, and would miss the others.
     _send_transactions(cluster, certificates, [rpc.TxnRequest(success=[operation]) for operation in operations])
+
+
+def read_leases(cluster: Cluster, certificates: ClusterCertificates) -> Objects:
+    """Read all Leases. Raises StoreCallError."""
+    identity = certificates.store_client_identity()
+    leases = read_key_range(cluster.store_urls, identity, _LEASES, _LEASES_END, timeout_s=_TIMEOUT_S)
+    return {kv.key: kv for kv in leases}
+
+
+def restore_leases(cluster: Cluster, certificates: ClusterCertificates, before: Objects) -> None:
+    """Restore the Leases `before`, as far as `lease_rewind_operations` does. Raises StoreCallError."""
+    if operations := lease_rewind_operations(before, read_leases(cluster, certificates)):
+        _send_transactions(cluster, certificates, [rpc.TxnRequest(success=[operation]) for operation in operations])
 
 
 def read_nodes(cluster: Cluster, certificates: ClusterCertificates) -> Objects:

@@ -219,17 +219,19 @@ class ClusterHandle:
 
     @contextmanager
     def rewound(self) -> Iterator[None]:
-        """Restore all API objects except nodes, at the end of the block, to their state at its beginning.
+        """Undo the block's changes to API objects, except to nodes, events and continuously held Leases.
 
         For tests that change objects outside of namespaces: CustomResourceDefinitions, webhooks, ClusterRoles.
         """
         from minik8s.cluster import rewind  # Imported late, because it loads gRPC.
 
         before = rewind.read_restorable_objects(self.record, self._certificates)
+        leases = rewind.read_leases(self.record, self._certificates)
         try:
             yield
         finally:
             rewind.restore_objects(self.record, self._certificates, before)
+            rewind.restore_leases(self.record, self._certificates, leases)
 
     def describe(self, namespace: str) -> str:
         """Return what may explain a failure in a namespace: what `minik8s why` finds, events, unready pods, their logs.
