@@ -71,8 +71,8 @@ def restore_cluster(
         backup = contents.read_backup_contents(source, passphrase)
         cluster = restored_cluster_record(backup.cluster, directory.name, options)
         _check_can_run_here(cluster)
-        if error := published_port_error(cluster, directory):
-            raise ClusterError(f"{error}. To restore with other ports, pass --publish PORT:TARGET, or --publish ''")
+        if problem := published_port_error(cluster, directory):
+            raise ClusterError(f"{problem}. To restore with other ports, pass --publish PORT:TARGET, or --publish ''")
         dropped_keys = keys_dropped_on_restore.machine_address_keys()
         if options.forget_nodes:
             dropped_keys += keys_dropped_on_restore.node_keys_except(cluster.registered_names)
