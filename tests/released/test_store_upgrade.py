@@ -25,9 +25,12 @@ def environment_of(version: str, folder: Path) -> dict[str, str]:
     return {"PYTHONPATH": str(folder / version / "src")}
 
 
-async def outrun_kept_log(client: AsyncStoreClient) -> None:
+async def outrun_kept_log(client: AsyncStoreClient, logs: list[Path]) -> None:
+    """Write more than members keep of their log. They drop it after a snapshot that has begun after these writes."""
     for _ in range(45):
         await client.put("large", bytes(1_000_000))
+    counts = {log: log.read_text().count("took a snapshot") for log in logs}
+    await until(lambda: all(log.read_text().count("took a snapshot") >= counts[log] + 2 for log in logs))
 
 
 def test_rolling_upgrade_loses_and_doubles_no_write_and_can_be_undone(tmp_path: Path) -> None:
@@ -67,7 +70,7 @@ async def upgrade_and_go_back(tmp_path: Path) -> None:
                 await store.end(name, signal.SIGKILL)
                 await wait_for_writes()
                 if name == "s0" or environment:  # It must catch up by a snapshot of the other release.
-                    await outrun_kept_log(client)
+                    await outrun_kept_log(client, [tmp_path / f"{each}.log" for each in store.names if each != name])
                 store.environment = environment
                 await store.start(name)
                 await until(partial(has_applied, name, max(revisions.values())))
