@@ -189,8 +189,10 @@ def nine(request: pytest.FixtureRequest) -> Iterator[NinePods]:
 @pytest.mark.parametrize("name", CASES)
 def test_policies_block_exactly_the_expected_connections(nine: NinePods, name: str) -> None:
     nine.set_case(CASES[name])
-    # Policies take effect a moment after they are stored.
-    wait_until(lambda: not nine.wrong_results(CASES[name]), lambda: "\n".join(nine.wrong_results(CASES[name])))
+    for _ in range(3):  # The first try may be earlier than the policies.
+        if not (wrong := nine.wrong_results(CASES[name])):
+            return
+    pytest.fail("\n".join(wrong))
 
 
 def test_egress_rules_find_the_dns_server_and_the_api_server_where_kubeadm_has_them(nine: NinePods) -> None:
