@@ -59,3 +59,11 @@ def test_missing_secret_is_a_problem_before_the_first_run() -> None:
 def test_one_job_stands_for_all_runs_of_its_minute() -> None:
     backup = cronjob(lastScheduleTime=LATER, lastSuccessfulTime=LAST)
     assert ask([backup, *job(backup, "backup-31557601", LAST, "Complete")]).is_healthy
+
+
+@pytest.mark.parametrize("condition", ["Complete", ""])
+@pytest.mark.parametrize(("reason", "is_healthy"), [("UnexpectedJob", True), ("FailedCreate", False)])
+def test_warning_about_a_manual_run_is_no_problem(condition: str, reason: str, is_healthy: bool) -> None:
+    backup = cronjob()
+    warning = event(backup, reason, "A message.") | {"type": "Warning"}
+    assert ask([backup, warning, *job(backup, "manual", BETWEEN, condition)]).is_healthy == is_healthy

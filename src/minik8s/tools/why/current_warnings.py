@@ -13,7 +13,7 @@ from minik8s.kubectl.commands.events import last_seen
 from minik8s.tools.why.cluster_objects import ClusterObjects, display_name
 from minik8s.tools.why.conditions import conditions_of
 from minik8s.tools.why.diagnosis import Diagnosis, unknown_diagnosis
-from minik8s.tools.why.event_log import events_of
+from minik8s.tools.why.event_log import events_of, warnings_of
 from minik8s.tools.why.service_addresses import service_ports_of
 from minik8s.tools.why.start_times import whole_seconds
 
@@ -86,7 +86,7 @@ def _word_unserved_port(why: str, number: int, protocol: str, *, is_taken: bool,
 
 def _current_warning(document: Document, objects: ClusterObjects, now_s: float | None) -> Document | None:
     events = events_of(document, objects)
-    warnings = [event for event in events if event.get("type") == "Warning"]
+    warnings = warnings_of(document, objects)
     if document["kind"] == "PersistentVolumeClaim" and status_of(document).get("phase") == "Bound":
         # Events are written in the background, so this one can arrive after the claim has got its volume.
         warnings = [event for event in warnings if event.get("reason") != "ProvisioningFailed"]

@@ -26,6 +26,12 @@ def events_of(document: Document, objects: ClusterObjects) -> list[Document]:
     return sorted(events, key=last_seen, reverse=True)
 
 
+def warnings_of(document: Document, objects: ClusterObjects) -> list[Document]:
+    """Returns the warnings about an object, the last one first. Each manual run of a CronJob is an UnexpectedJob."""
+    warnings = [event for event in events_of(document, objects) if event.get("type") == "Warning"]
+    return [event for event in warnings if event.get("reason") != "UnexpectedJob"]
+
+
 def _involved_name(event: Document) -> str:
     return str((event.get("involvedObject") or {}).get("name", ""))
 

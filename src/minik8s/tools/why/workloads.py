@@ -47,7 +47,7 @@ from minik8s.tools.why.diagnosis import (
     rollout_command,
     unknown_diagnosis,
 )
-from minik8s.tools.why.event_log import event_messages, events_of, last_events_table
+from minik8s.tools.why.event_log import event_messages, events_of, last_events_table, warnings_of
 from minik8s.tools.why.missing_references import diagnose_first_broken, diagnose_references_of, find_references
 from minik8s.tools.why.node_remedies import STATE_TAINTS, label_values_text, toleration_for
 from minik8s.tools.why.pod_template import PodTemplate, template_of
@@ -360,8 +360,8 @@ def _diagnose_missed_runs(cronjob: Document, job: Document | None, objects: Clus
         advice += "An activeDeadlineSeconds in the jobTemplate ends later Jobs, but not this one."
         return Diagnosis(why, advice=advice)
     last_start = max(last, job["metadata"]["creationTimestamp"] if job else "")
-    for event in events_of(cronjob, objects):
-        if event.get("type") == "Warning" and last_seen(event) > last_start:
+    for event in warnings_of(cronjob, objects):
+        if last_seen(event) > last_start:
             return Diagnosis(f"{subject}: {event.get('message')}", advice="Change what the message names.")
     return None
 
