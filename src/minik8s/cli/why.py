@@ -37,6 +37,10 @@ _VERBS = frozenset(
     "get list watch create update patch delete deletecollection impersonate bind escalate approve sign use".split()  # noqa: SIM905
 )
 _EXIT_UNKNOWN = 3  # as with `minik8s verify`; 2 is for wrong arguments
+_INTERNAL_FIELDS = (
+    *("affects", "origin", "starting_until_s", "may_recur_until_s"),
+    *("is_note", "is_as_requested", "fails_requests"),
+)
 _SERVICE_ACCOUNT_PREFIX = "system:serviceaccount:"
 # The options that select the cluster. The suggested command repeats them.
 _CONNECTION_OPTIONS = ("kubeconfig", "context", "cluster", "user", "server")
@@ -333,7 +337,7 @@ def format_diagnosis_json(diagnosis: Diagnosis, flags: list[str], *, has_proxy: 
     assumption = diagnosis.assumption if command else ""
     commands = {"fix": None if assumption else command, "conditional_fix": command if assumption else None}
     document = msgspec.to_builtins(diagnosis) | commands | {"assumption": assumption}
-    for internal in ("affects", "origin", "starting_until_s", "may_recur_until_s", "is_note", "fails_requests"):
+    for internal in _INTERNAL_FIELDS:
         del document[internal]
     if request := diagnosis.request:
         line = request.command_line(flags, has_proxy=has_proxy)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.tools.why.cluster_states import Document, ask, document, event, owned, pod, secret
+from tests.tools.why.cluster_states import CRASHED, Document, ask, document, event, owned, pod, secret
 
 EARLIER, BETWEEN, LAST, LATER = (f"2030-01-01T00:{time}Z" for time in ("00:00", "00:30", "01:00", "01:30"))
 
@@ -67,3 +67,19 @@ def test_warning_about_a_manual_run_is_no_problem(condition: str, reason: str, i
     backup = cronjob()
     warning = event(backup, reason, "A message.") | {"type": "Warning"}
     assert ask([backup, warning, *job(backup, "manual", BETWEEN, condition)]).is_healthy == is_healthy
+
+
+def test_stuck_job_is_not_hidden_by_a_later_success() -> None:
+    backup = cronjob(lastScheduleTime=LAST, lastSuccessfulTime=LATER)
+    stuck, running_pod = job(backup, "first", EARLIER)
+    others = [backup, stuck, *job(backup, "second", LAST, "Complete")]
+    answer = ask([*others, owned(pod("first-a", state=CRASHED), stuck)])
+    assert answer.is_current_problem and "Pod shop/first-a" in answer.cause
+    assert ask([*others, running_pod]).is_healthy
+
+
+@pytest.mark.parametrize(("success", "is_healthy"), [("", False), (EARLIER, False), (LAST, True)])
+def test_overlapping_runs_are_unknown_until_one_has_succeeded(success: str, is_healthy: bool) -> None:
+    backup = cronjob(lastScheduleTime=LATER, lastSuccessfulTime=success)
+    answer = ask([backup, *job(backup, "first", BETWEEN), *job(backup, "second", LATER)])
+    assert (answer.is_healthy, answer.is_unknown) == (is_healthy, not is_healthy)

@@ -277,3 +277,13 @@ def test_startup_probe_has_all_its_periods_before_it_is_a_problem(after_s: int, 
     slow = pod("web-1", "startupProbe: {tcpSocket: {port: 80}, failureThreshold: 30}", state=UNREADY)
     failure = event(slow, "Unhealthy", "Startup probe failed: connection refused")
     assert bool(survey([*workload("Deployment", slow), failure], after_s=after_s).problems) == is_problem
+
+
+@pytest.mark.parametrize("has_crashed", [True, False])
+def test_suspended_cronjob_is_only_a_note_if_its_manual_run_works(has_crashed: bool) -> None:
+    spec = "{template: {spec: {containers: [{name: c, image: a}]}}}"
+    cronjob = document("batch/v1/CronJob", "backup", f"spec: {{suspend: true, jobTemplate: {{spec: {spec}}}}}")
+    job = owned(document("batch/v1/Job", "manual", f"spec: {spec}"), cronjob)
+    result = survey([cronjob, job, owned(pod(state=CRASHED if has_crashed else RUNNING), job)])
+    assert affected(result.problems if has_crashed else result.notes) == [["CronJob shop/backup"]]
+    assert result.is_healthy != has_crashed

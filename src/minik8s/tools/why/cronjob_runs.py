@@ -38,6 +38,21 @@ def find_failed_job(cronjob: Document, jobs: Sequence[Document]) -> Document | N
     return None
 
 
+def find_overtaken_jobs(jobs: Sequence[Document]) -> list[Document]:
+    """Returns the Jobs that have not ended, although a later one exists. The oldest is the first."""
+    newest = max(jobs, key=_creation_time, default=None)
+    return sorted((job for job in jobs if job is not newest and not _has_ended(job)), key=_creation_time)
+
+
+def diagnose_overtaken_jobs(cronjob: Document, overtaken: Sequence[Document]) -> Diagnosis | None:
+    """Returns the answer if runs overlap, and none has succeeded since the oldest of them began."""
+    if not overtaken or _last_success(cronjob) >= _creation_time(overtaken[0]):
+        return None
+    state = f"its Job {name_of(overtaken[0])} still runs beside a later one, and no Job has succeeded since its start"
+    advice = "Find out why this Job takes so long. The concurrencyPolicy Forbid keeps Jobs from piling up."
+    return unknown_diagnosis(state, advice)
+
+
 def diagnose_deleted_jobs(cronjob: Document, jobs: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
     """Returns the answer if a Job was started after the last success, and no longer exists."""
     current = find_current_job(cronjob, jobs)

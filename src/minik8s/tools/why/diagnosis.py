@@ -94,6 +94,7 @@ class Diagnosis(msgspec.Struct, frozen=True):
     starting_until_s: float = 0.0  # Up to this time, a container that starts as it should gives the same answer.
     may_recur_until_s: float = 0.0  # with `is_past`: Up to this time, a container that keeps crashing looks the same.
     is_note: bool = False  # `cause` is a limit that working set-ups have, and the object has passed its other checks
+    is_as_requested: bool = False  # `cause` is what the spec asks for, and hides no other problem
     fails_requests: bool = False  # A log shows that a pod keeps answering with a server's error.
 
     @property

@@ -113,7 +113,7 @@ def _level_of(answer: SurveyAnswer, now_s: float) -> EntryLevel:
         return EntryLevel.UNCLEAR
     if has_failed_request(diagnosis):
         return EntryLevel.PROBLEM
-    if diagnosis.is_past or diagnosis.is_note or subject.is_as_requested:
+    if diagnosis.is_past or diagnosis.is_note or diagnosis.is_as_requested or subject.is_as_requested:
         return EntryLevel.NOTE
     return EntryLevel.PROBLEM if diagnosis.is_problem else EntryLevel.UNCLEAR
 

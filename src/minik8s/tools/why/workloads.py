@@ -34,7 +34,13 @@ from minik8s.tools.why.cluster_objects import (
     to_model,
 )
 from minik8s.tools.why.conditions import condition_table
-from minik8s.tools.why.cronjob_runs import diagnose_deleted_jobs, find_current_job, find_failed_job
+from minik8s.tools.why.cronjob_runs import (
+    diagnose_deleted_jobs,
+    diagnose_overtaken_jobs,
+    find_current_job,
+    find_failed_job,
+    find_overtaken_jobs,
+)
 from minik8s.tools.why.diagnosis import (
     DetailsTable,
     Diagnosis,
@@ -57,6 +63,7 @@ from minik8s.tools.why.rejected_pods import PodCreationRejection, diagnose_refus
 from minik8s.tools.why.running_containers import endless_program_text
 
 _PODS_MAX = 20
+_JOBS_MAX = 20
 _DEADLINE_MIN_S = 10  # The documentation of CronJobs warns of shorter ones.
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _RESUME = '{"spec":{"suspend":false}}'
@@ -303,24 +310,31 @@ def _diagnose_failed_job(job: Document, condition: Document, objects: ClusterObj
 
 
 def diagnose_cronjob(cronjob: Document, objects: ClusterObjects) -> Diagnosis:
-    """Returns why a CronJob starts no Jobs, or why its last Job failed."""
+    """Returns why a CronJob starts no Jobs, or why its last Job, or one that has not ended, does not work."""
     subject = display_name(cronjob)
-    if cronjob["spec"].get("suspend"):
-        why = f"{subject} starts no Jobs: it is suspended"
-        return Diagnosis(why, object_command("patch", "cronjob", cronjob, "-p", _RESUME))
     jobs = owned_by(cronjob, objects.list_or_raise("jobs.batch", namespace_of(cronjob)))
     job = find_current_job(cronjob, jobs)
-    diagnosis = diagnose_workload(job, objects).with_subject(subject) if job else None
-    if diagnosis and diagnosis.is_problem:
-        return diagnosis
+    overtaken = find_overtaken_jobs(jobs)
+    examined = [job, *overtaken[:_JOBS_MAX]] if job else overtaken[:_JOBS_MAX]
+    answers = [diagnose_workload(each, objects).with_subject(subject) for each in examined]
+    problem = current_first(answer for answer in answers if answer.is_problem)
+    if problem and not problem.is_past:
+        return problem
+    if cronjob["spec"].get("suspend"):
+        why = f"{subject} starts no Jobs: it is suspended"
+        return Diagnosis(why, object_command("patch", "cronjob", cronjob, "-p", _RESUME), is_as_requested=True)
     if missed := _diagnose_missed_runs(cronjob, job, objects):
         return missed
     if unsuccessful := _diagnose_earlier_runs(cronjob, jobs, objects):
         return unsuccessful.with_subject(subject)
-    if diagnosis and diagnosis.is_unknown:
-        return diagnosis
+    if unknown := next((answer for answer in answers if answer.is_unknown), None):
+        return unknown
+    if piled_up := diagnose_overtaken_jobs(cronjob, overtaken):
+        return piled_up.with_subject(subject)
     if broken := _diagnose_next_run(cronjob, objects):
         return broken.with_subject(f"{subject} cannot run its next Job")
+    if problem:
+        return problem
     if job and (mistake := _diagnose_working_workload(job, _pods_of(job, objects), objects)):
         return mistake.with_subject(subject)
     return _describe_schedule(cronjob, has_job=job is not None)
