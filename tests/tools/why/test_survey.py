@@ -287,3 +287,11 @@ def test_suspended_cronjob_is_only_a_note_if_its_manual_run_works(has_crashed: b
     result = survey([cronjob, job, owned(pod(state=CRASHED if has_crashed else RUNNING), job)])
     assert affected(result.problems if has_crashed else result.notes) == [["CronJob shop/backup"]]
     assert result.is_healthy != has_crashed
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
+def test_ready_workload_whose_configmap_was_deleted_is_a_problem(kind: str) -> None:
+    running = workload(kind, pod("web-1", "envFrom: [{configMapRef: {name: settings}}]"))
+    [entry] = survey(running).problems
+    assert "cannot start its next pod: there is no ConfigMap shop/settings" in entry.diagnoses[0].cause
+    assert survey([*running, document("ConfigMap", "settings")]).is_healthy

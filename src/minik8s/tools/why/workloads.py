@@ -83,6 +83,8 @@ def diagnose_workload(workload: Document, objects: ClusterObjects) -> Diagnosis:
             and (mistake.is_current_problem or mistake.fails_requests or not diagnosis.is_past)
         ):
             diagnosis = mistake
+        if diagnosis.has_passed and workload["kind"] != "Job" and (broken := _diagnose_next_pod(workload, objects)):
+            diagnosis = broken.with_subject(f"{display_name(workload)} cannot start its next pod")
     diagnosis = diagnosis.with_origin(key_of(template_of(workload, objects).owner))
     rows = tuple((name_of(pod), status_of(pod).get("phase") or "-", _ready_column_text(pod)) for pod in pods)
     table = DetailsTable("Pods", ("POD", "PHASE", "READY"), rows[:_PODS_MAX])
@@ -331,7 +333,7 @@ def diagnose_cronjob(cronjob: Document, objects: ClusterObjects) -> Diagnosis:
         return unknown
     if piled_up := diagnose_overtaken_jobs(cronjob, overtaken):
         return piled_up.with_subject(subject)
-    if broken := _diagnose_next_run(cronjob, objects):
+    if broken := _diagnose_next_pod(cronjob, objects):
         return broken.with_subject(f"{subject} cannot run its next Job")
     if problem:
         return problem
@@ -352,9 +354,9 @@ def _diagnose_earlier_runs(cronjob: Document, jobs: list[Document], objects: Clu
     return failure
 
 
-def _diagnose_next_run(cronjob: Document, objects: ClusterObjects) -> Diagnosis | None:
-    """Returns what the pods of a CronJob need and lack. Between its runs, no pod shows that."""
-    references = find_references(cronjob, objects, PodTemplate(cronjob))
+def _diagnose_next_pod(workload: Document, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns what a new pod needs and lacks. Those that have started already do not show that."""
+    references = find_references(workload, objects, PodTemplate(workload))
     return diagnose_first_broken([reference for reference in references if reference.is_required])
 
 
