@@ -83,3 +83,13 @@ def test_overlapping_runs_are_unknown_until_one_has_succeeded(success: str, is_h
     backup = cronjob(lastScheduleTime=LATER, lastSuccessfulTime=success)
     answer = ask([backup, *job(backup, "first", BETWEEN), *job(backup, "second", LATER)])
     assert (answer.is_healthy, answer.is_unknown) == (is_healthy, not is_healthy)
+
+
+@pytest.mark.parametrize(
+    ("edited", "subresource", "is_problem"), [(LAST, "", True), (LATER, "status", True), (LATER, "", False)]
+)
+def test_warning_is_over_once_the_cronjob_was_edited(edited: str, subresource: str, is_problem: bool) -> None:
+    backup = cronjob()
+    backup["metadata"]["managedFields"] = [{"time": edited, "subresource": subresource}]
+    warning = event(backup, "InvalidSchedule", "invalid schedule") | {"type": "Warning"}
+    assert ask([backup, warning]).is_problem == is_problem

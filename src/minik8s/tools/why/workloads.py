@@ -61,6 +61,7 @@ from minik8s.tools.why.pods import diagnose_pod, diagnose_ready_pods
 from minik8s.tools.why.previous_revision import replicasets_of
 from minik8s.tools.why.rejected_pods import PodCreationRejection, diagnose_refusal
 from minik8s.tools.why.running_containers import endless_program_text
+from minik8s.tools.why.start_times import whole_seconds
 
 _PODS_MAX = 20
 _JOBS_MAX = 20
@@ -376,8 +377,10 @@ def _diagnose_missed_runs(cronjob: Document, job: Document | None, objects: Clus
         advice += "An activeDeadlineSeconds in the jobTemplate ends later Jobs, but not this one."
         return Diagnosis(why, advice=advice)
     last_start = max(last, job["metadata"]["creationTimestamp"] if job else "")
+    writers = [entry for entry in cronjob["metadata"].get("managedFields") or () if not entry.get("subresource")]
+    last_edit = max((entry.get("time") or "" for entry in writers), default="")  # What it has not cured, recurs.
     for event in warnings_of(cronjob, objects):
-        if last_seen(event) > last_start:
+        if last_seen(event) > last_start and whole_seconds(last_seen(event)) >= whole_seconds(last_edit):
             return Diagnosis(f"{subject}: {event.get('message')}", advice="Change what the message names.")
     return None
 
