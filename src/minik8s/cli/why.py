@@ -15,6 +15,7 @@ from minik8s.cli.options.local_clusters import find_local_cluster
 from minik8s.cli.options.table import format_table
 from minik8s.cli.why_faults import (
     describe_lasting_faults,
+    find_cluster_time_s,
     find_lasting_faults,
     survey_with_lasting_faults,
     with_lasting_faults,
@@ -169,6 +170,7 @@ def command(
         _, flag_values = parse(GLOBAL_FLAGS, [*connection_flags, *request_flags])
         kubectl = CommandContext(flag_values)
         faults = find_lasting_faults(kubectl.rest.url.netloc)
+        now_s = find_cluster_time_s(kubectl.rest.url.netloc)
         diagnosis: Diagnosis | Survey
         if len(words) > 1 and words[0].lower() in _VERBS:
             action = parse_user_action(kubectl, words, as_, as_group, is_everywhere=all_namespaces)
@@ -176,15 +178,17 @@ def command(
         elif as_ or as_group:
             raise CommandError("--as and --as-group need a verb: minik8s why --as alice list pods")
         elif not words:
-            diagnosis = survey_cluster(kubectl, "" if all_namespaces else kubectl.namespace, may_connect=connect)
+            scope = "" if all_namespaces else kubectl.namespace
+            diagnosis = survey_cluster(kubectl, scope, may_connect=connect, now_s=now_s)
         elif all_namespaces:
             raise CommandError("--all-namespaces needs a verb, or no object: minik8s why -A")
         elif len(words) == 1 and "://" in words[0]:
             if connect is False:
                 raise CommandError("a URL needs a request: leave out --no-connect, or name its Ingress or Service")
-            diagnosis = diagnose_url(kubectl, words[0], may_connect=connect, published=_published_ports(kubectl))
+            published = _published_ports(kubectl)
+            diagnosis = diagnose_url(kubectl, words[0], may_connect=connect, published=published, now_s=now_s)
         else:
-            diagnosis = _diagnose_named(kubectl, *_parse_kind_and_name(words), may_connect=connect)
+            diagnosis = _diagnose_named(kubectl, *_parse_kind_and_name(words), may_connect=connect, now_s=now_s)
         if isinstance(diagnosis, Survey):
             diagnosis = with_older_images(diagnosis, kubectl)
     except CommandError as error:
@@ -208,12 +212,15 @@ def command(
         sys.exit(1 if has_problem else _EXIT_UNKNOWN)
 
 
-def _diagnose_named(kubectl: CommandContext, kind: str, name: str, *, may_connect: bool | None) -> Diagnosis | Survey:
+def _diagnose_named(
+    kubectl: CommandContext, kind: str, name: str, *, may_connect: bool | None, now_s: float | None
+) -> Diagnosis | Survey:
     """Returns the answer for an object. That for a namespace is about its contents, unless it is being deleted."""
     resource = kubectl.discovery.find_resource(kind)
     if resource.full_name == "namespaces" and not is_terminating(kubectl.rest.get(resource.url_path(name=name))):
-        return survey_cluster(kubectl, name, may_connect=may_connect)
-    return with_older_image(diagnose_object(kubectl, kind, name, may_connect=may_connect), kubectl, kind, name)
+        return survey_cluster(kubectl, name, may_connect=may_connect, now_s=now_s)
+    diagnosis = diagnose_object(kubectl, kind, name, may_connect=may_connect, now_s=now_s)
+    return with_older_image(diagnosis, kubectl, kind, name)
 
 
 def _published_ports(kubectl: CommandContext) -> PublishedAddresses:

@@ -1,8 +1,9 @@
-"""Adds the injected faults that last to the answers of `minik8s why`. The API does not show them."""
+"""Gives `minik8s why` the injected faults that last, and the time of a moved clock. The API does not show them."""
 
 import msgspec
 
 from minik8s.cli.options.local_clusters import find_local_cluster
+from minik8s.cluster.faults.clock_skip import cluster_time_s
 from minik8s.cluster.processes.lasting_faults import LastingFault, read_lasting_faults
 from minik8s.tools.why.diagnosis import DetailsTable, Diagnosis
 from minik8s.tools.why.survey import Survey
@@ -12,6 +13,12 @@ def find_lasting_faults(api_address: str) -> list[LastingFault]:
     """Returns the faults of this machine's cluster whose API has this HOST:PORT."""
     cluster = find_local_cluster(api_address)
     return read_lasting_faults(cluster.directory) if cluster else []
+
+
+def find_cluster_time_s(api_address: str) -> float | None:
+    """Returns the time of this machine's cluster whose API has this HOST:PORT, as `minik8s clock` shows it."""
+    cluster = find_local_cluster(api_address)
+    return cluster_time_s(cluster.directory) if cluster else None
 
 
 def with_lasting_faults(diagnosis: Diagnosis, faults: list[LastingFault]) -> Diagnosis:

@@ -148,3 +148,14 @@ def test_survey_does_not_pass_while_an_injected_fault_lasts(cluster: Cluster, mo
     monkeypatch.setattr("minik8s.cli.why.find_lasting_faults", lambda address: [fault])
     answer = why(cluster, "-n", "good", "--exit-code")
     assert answer.exit_code == 3 and "paused dns" in answer.output and "Nothing is wrong" not in answer.output
+
+
+def test_deletion_is_overdue_by_the_clock_of_the_cluster(cluster: Cluster) -> None:
+    cluster.kubectl("create", "namespace", "later")
+    cluster.kubectl("create", "service", "clusterip", "held", "--tcp=80", "-n", "later")
+    cluster.kubectl("patch", "service", "held", "-n", "later", "-p", '{"metadata":{"finalizers":["example.com/x"]}}')
+    cluster.kubectl("delete", "service", "held", "-n", "later", "--wait=false")
+    cluster.later("2m")
+    for words in (["-n", "later"], ["namespace/later"]):
+        answer = why(cluster, "--exit-code", *words)
+        assert answer.exit_code == 1 and "Service later/held is not deleted" in answer.output

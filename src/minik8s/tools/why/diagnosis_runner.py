@@ -84,7 +84,13 @@ class IndexedObjects(Known):
 
 
 def diagnose_object(
-    kubectl: CommandContext, kind: str, name: str, known: Known | None = None, *, may_connect: bool | None = None
+    kubectl: CommandContext,
+    kind: str,
+    name: str,
+    known: Known | None = None,
+    *,
+    may_connect: bool | None = None,
+    now_s: float | None = None,
 ) -> Diagnosis:
     """Returns what is wrong with an object. For `may_connect`, see NetworkObserver. Raises CommandError."""
     known = {} if known is None else known
@@ -93,7 +99,7 @@ def diagnose_object(
     document = _with_api_version_and_kind(resource, kubectl.rest.get(resource.url_path(namespace, name)))
     known[resource.full_name, namespace, name] = [document]
     observer = NetworkObserver(kubectl, may_connect)
-    diagnosis = examine_and_request(kubectl, resource.full_name, document, known, observer)
+    diagnosis = examine_and_request(kubectl, resource.full_name, document, known, observer, now_s)
     return redact_answer(diagnosis, build_redactor(kubectl, name, known))
 
 
@@ -129,7 +135,12 @@ def examine_and_request(
 
 
 def diagnose_url(
-    kubectl: CommandContext, text: str, *, may_connect: bool | None = None, published: PublishedAddresses | None = None
+    kubectl: CommandContext,
+    text: str,
+    *,
+    may_connect: bool | None = None,
+    published: PublishedAddresses | None = None,
+    now_s: float | None = None,
 ) -> Diagnosis:
     """Sends a request for the URL of an Ingress or a Service, and then explains its result. Raises CommandError."""
     url = _parse_url(text)
@@ -140,7 +151,7 @@ def diagnose_url(
         why = f"no Ingress, and no Service with a selector, was found for the host {url.netloc}; no request was sent"
         return Diagnosis(why, advice="Compare: kubectl get ingresses,services -A")
     observer = NetworkObserver(kubectl, may_connect)
-    examine = partial(_examine, kubectl, resource_of(target), target, known, observer)
+    examine = partial(_examine, kubectl, resource_of(target), target, known, observer, now_s)
     findings = examine()
     entrances = []
     if target["kind"] == "Service":
