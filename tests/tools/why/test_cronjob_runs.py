@@ -93,3 +93,12 @@ def test_warning_is_over_once_the_cronjob_was_edited(edited: str, subresource: s
     backup["metadata"]["managedFields"] = [{"time": edited, "subresource": subresource}]
     warning = event(backup, "InvalidSchedule", "invalid schedule") | {"type": "Warning"}
     assert ask([backup, warning]).is_problem == is_problem
+
+
+@pytest.mark.parametrize("has_missed", [True, False])
+def test_short_deadline_is_only_a_hint_until_a_run_is_missed(has_missed: bool) -> None:
+    backup = cronjob()
+    backup["spec"]["startingDeadlineSeconds"] = 5
+    answer = ask([backup, *([event(backup, "MissSchedule", "Missed scheduled time")] if has_missed else [])])
+    assert "startingDeadlineSeconds" in answer.cause
+    assert (answer.is_problem, answer.is_hint) == (has_missed, not has_missed)

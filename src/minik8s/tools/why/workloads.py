@@ -340,6 +340,8 @@ def diagnose_cronjob(cronjob: Document, objects: ClusterObjects) -> Diagnosis:
         return problem
     if job and (mistake := _diagnose_working_workload(job, _pods_of(job, objects), objects)):
         return mistake.with_subject(subject)
+    if short := _diagnose_short_deadline(cronjob):
+        return short.as_hint()
     return _describe_schedule(cronjob, has_job=job is not None)
 
 
@@ -365,11 +367,9 @@ def _diagnose_missed_runs(cronjob: Document, job: Document | None, objects: Clus
     """Returns why a CronJob does not start each of its Jobs. `job` is the last one."""
     subject = display_name(cronjob)
     status = status_of(cronjob)
-    if (deadline := cronjob["spec"].get("startingDeadlineSeconds", _DEADLINE_MIN_S)) < _DEADLINE_MIN_S:
-        why = f"{subject} can miss its runs: its startingDeadlineSeconds are only {deadline}"
-        fix = replace_field_command("cronjob", cronjob, "/spec/startingDeadlineSeconds", 60)
-        return Diagnosis(why, fix, assumption="a Job may start a minute late")
     last = status.get("lastScheduleTime") or ""
+    if event_messages(cronjob, objects, "MissSchedule", since=last) and (short := _diagnose_short_deadline(cronjob)):
+        return short
     if status.get("active") and event_messages(cronjob, objects, "JobAlreadyActive", since=last):
         name = status["active"][0]["name"]
         why = f"{subject} skips runs: its concurrencyPolicy is Forbid, and the Job {name} has not ended"
@@ -383,6 +383,15 @@ def _diagnose_missed_runs(cronjob: Document, job: Document | None, objects: Clus
         if last_seen(event) > last_start and whole_seconds(last_seen(event)) >= whole_seconds(last_edit):
             return Diagnosis(f"{subject}: {event.get('message')}", advice="Change what the message names.")
     return None
+
+
+def _diagnose_short_deadline(cronjob: Document) -> Diagnosis | None:
+    deadline = cronjob["spec"].get("startingDeadlineSeconds", _DEADLINE_MIN_S)
+    if deadline >= _DEADLINE_MIN_S:
+        return None
+    why = f"{display_name(cronjob)} can miss its runs: its startingDeadlineSeconds are only {deadline}"
+    fix = replace_field_command("cronjob", cronjob, "/spec/startingDeadlineSeconds", 60)
+    return Diagnosis(why, fix, assumption="a Job may start a minute late")
 
 
 def _describe_schedule(cronjob: Document, *, has_job: bool) -> Diagnosis:
