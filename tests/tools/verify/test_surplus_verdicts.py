@@ -454,3 +454,10 @@ def test_end_of_a_lease_does_not_excuse_a_repetition_of_the_client():
     run.apply(Delete("p/leased"))
     run.call(Put("p/a", "up"), attempts=2, layer="client")
     assert run.mistakes(only_writer=True, prefixes=("p/",)) == ["store: write applied twice"]
+
+
+def test_key_of_a_lock_does_not_excuse_another_key_of_its_revision():
+    run = Run()
+    run.apply(Txn((), (Put("p/lock/7", "", 7), Put("p/b", "1")), ()))
+    run.call(Put("p/a", "1"))
+    assert run.mistakes(only_writer=True, prefixes=("p/",)) == [NO_CALL]

@@ -102,3 +102,19 @@ def test_short_deadline_is_only_a_hint_until_a_run_is_missed(has_missed: bool) -
     answer = ask([backup, *([event(backup, "MissSchedule", "Missed scheduled time")] if has_missed else [])])
     assert "startingDeadlineSeconds" in answer.cause
     assert (answer.is_problem, answer.is_hint) == (has_missed, not has_missed)
+
+
+def test_event_about_a_job_that_still_exists_shows_no_deletion() -> None:
+    backup = cronjob(lastScheduleTime=LAST)
+    assert ask([backup, event(backup, "SuccessfulCreate", "Created job first"), *job(backup, "first", LAST)]).is_healthy
+
+
+def test_failure_of_an_earlier_run_is_not_put_down_to_the_last_one() -> None:
+    backup = cronjob(lastScheduleTime=LATER)
+    assert ask([backup, event(backup, "SawCompletedJob", "Saw completed job: first, condition: Failed")]).is_unknown
+
+
+def test_missing_pull_secret_does_not_keep_the_next_job_from_running() -> None:
+    backup = cronjob()
+    backup["spec"]["jobTemplate"]["spec"]["template"]["spec"]["imagePullSecrets"] = [{"name": "registry"}]
+    assert ask([backup]).is_healthy

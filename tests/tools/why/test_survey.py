@@ -219,6 +219,7 @@ def restarted(name: str, *, count: int, last_start: str) -> Document:
 @pytest.mark.parametrize(
     ("count", "last_start", "after_s", "is_over"),
     [
+        (2, "2029-12-31T23:59:10Z", 20, False),
         (5, "2029-12-31T23:59:10Z", 20, False),
         (5, "2029-12-31T23:59:10Z", 55, False),
         (5, "2029-12-31T23:59:10Z", 101, True),
