@@ -1,12 +1,16 @@
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
 from minik8s.api.documents import Document
+from minik8s.cluster import workload_restart
 from minik8s.cluster.outdated_workloads import find_outdated_workloads
 from minik8s.node.runtime.images.image import Image, ImageConfig
 from minik8s.node.runtime.images.records import ImageRecords
 from minik8s.node.runtime.images.store import ImageStore
+from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore
+from minik8s.wire.cri.api_pb2 import ContainerConfig, ContainerMetadata
 from tests.helpers.factories import pod_document
 from tests.node.runtime.images import tars
 
@@ -69,3 +73,18 @@ def test_pod_that_has_mounted_an_older_image_as_a_volume_is_outdated(tmp_path):
         pods.append(pod)
     workloads = find_outdated_workloads(pods, [], store.list(), ["n"], ImageRecords(store.root).volume_layers())
     assert [(workload.subject, workload.image) for workload in workloads] == [("pod/old", "site:dev")]
+
+
+def test_older_image_is_found_while_a_post_start_hook_keeps_its_container_out_of_the_status(tmp_path, monkeypatch):
+    containers = {"old": ("sha256:old", "running"), "new": (NEW.id, "running"), "ended": ("sha256:old", "exited")}
+    for uid, (image_id, state) in containers.items():
+        config = ContainerConfig(metadata=ContainerMetadata(name="c"), labels={"io.kubernetes.pod.uid": uid})
+        fields = {"config": config.SerializeToString(), "image_ref": image_id, "state": state}
+        record = ContainerRecord(id=uid, sandbox_id="", log_path="", created_at_ns=0, **fields)
+        RuntimeStateStore(tmp_path / "runtime-node-1").save_container(record)
+    pods = [running(uid, "", phase="Pending", uid=uid) for uid in (*containers, "not-created")]
+    api = SimpleNamespace(get=lambda path, _timeout_s: {"items": pods if path.endswith("/pods") else []})
+    monkeypatch.setattr(workload_restart, "load_cluster", lambda _: SimpleNamespace(node_names=["n"]))
+    monkeypatch.setattr(workload_restart, "is_running", lambda _: True)
+    monkeypatch.setattr(workload_restart, "admin_api", lambda *_: api)
+    assert [workload.subject for workload in workload_restart.read_outdated_workloads(tmp_path, [NEW])] == ["pod/old"]

@@ -27,6 +27,10 @@ _STATUS_FIELDS = {"initContainers": "initContainerStatuses", "containers": "cont
 VolumeLayers = Mapping[str, Sequence[list[str]]]
 """The layers of the image volumes of containers, by container ID. The status of a pod does not show them."""
 
+LiveContainers = Mapping[tuple[str, str], Document]
+"""The `imageID` and `containerID` that runtimes have, by pod UID and container name. The status of a pod shows a
+container only after its postStart hook."""
+
 
 class OutdatedWorkload(msgspec.Struct, frozen=True):
     """The highest known controller of pods with an older image, or such a pod itself."""
@@ -66,13 +70,14 @@ def find_outdated_workloads(
     images: Sequence[Image],
     nodes: Collection[str],
     volume_layers: VolumeLayers = MappingProxyType({}),
+    live_containers: LiveContainers = MappingProxyType({}),
 ) -> list[OutdatedWorkload]:
     """Returns the workloads that run another image under a name of these `images`, which are those of `nodes`."""
     images_by_tag = {tag: image for image in images for tag in image.repo_tags}
     owners = {replica_set["metadata"]["uid"]: controller_of(replica_set) for replica_set in replica_sets}
     workloads: dict[tuple[str, str, str], OutdatedWorkload] = {}
     for pod in pods:
-        outdated = next(_outdated_images(pod, images_by_tag, volume_layers), None)
+        outdated = next(_outdated_images(pod, images_by_tag, volume_layers, live_containers), None)
         if outdated is None or not is_active(pod) or node_of(pod) not in nodes:
             continue
         owner = controller_of(pod) or {"kind": "Pod", "name": name_of(pod), "uid": ""}
@@ -85,14 +90,15 @@ def find_outdated_workloads(
 
 
 def _outdated_images(
-    pod: Document, images_by_tag: Mapping[str, Image], volume_layers: VolumeLayers
+    pod: Document, images_by_tag: Mapping[str, Image], volume_layers: VolumeLayers, live_containers: LiveContainers
 ) -> Iterator[tuple[str, str | None]]:
     """Yields the name and the pull policy of each older image that a container runs or has mounted."""
     sources = {volume["name"]: volume.get("image") or {} for volume in pod["spec"].get("volumes") or ()}
     for field, status_field in _STATUS_FIELDS.items():
         statuses = {status["name"]: status for status in status_of(pod).get(status_field) or ()}
         for container in pod["spec"].get(field) or ():
-            status = statuses.get(container["name"], {})
+            key = (pod["metadata"].get("uid", ""), container["name"])
+            status = live_containers.get(key) or statuses.get(container["name"], {})
             image = images_by_tag.get(_complete_name(container.get("image")))
             if image and status.get("imageID") and status["imageID"] not in (image.id, *image.repo_digests):
                 yield container["image"], container.get("imagePullPolicy")

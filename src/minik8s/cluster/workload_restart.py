@@ -10,7 +10,7 @@ from minik8s.api.documents import Document, annotations_of, is_ready, name_of, n
 from minik8s.cluster.clients.api import API_FAILURES, ApiClient, ApiRefusal, admin_api
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.record_files import ClusterError
-from minik8s.cluster.outdated_workloads import OutdatedWorkload, find_outdated_workloads
+from minik8s.cluster.outdated_workloads import LiveContainers, OutdatedWorkload, find_outdated_workloads
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.time.clock import MachineClock, micro_timestamp
 from minik8s.kit.time.polling import poll_until
@@ -18,6 +18,8 @@ from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.rollouts import rollout_status
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.records import ImageRecords
+from minik8s.node.runtime.state import RuntimeStateStore
+from minik8s.wire.cri.api_pb2 import ContainerConfig
 
 _KINDS = {"Deployment": DEPLOYMENTS, "StatefulSet": STATEFULSETS, "DaemonSet": DAEMONSETS}
 _RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
@@ -38,12 +40,25 @@ def read_outdated_workloads(directory: Path, images: Sequence[Image]) -> list[Ou
     try:
         pods = api.get(PODS.path(), _LIST_TIMEOUT_S)["items"]
         volume_layers = ImageRecords(directory / "images").volume_layers()
-        if not find_outdated_workloads(pods, (), images, cluster.node_names, volume_layers):
+        containers = _read_live_containers(directory)
+        if not find_outdated_workloads(pods, (), images, cluster.node_names, volume_layers, containers):
             return []
         replica_sets = api.get(REPLICASETS.path(), _LIST_TIMEOUT_S)["items"]
     except API_FAILURES as error:
         raise ClusterError(f"cannot find out which images pods run: {error}") from error
-    return find_outdated_workloads(pods, replica_sets, images, cluster.node_names, volume_layers)
+    return find_outdated_workloads(pods, replica_sets, images, cluster.node_names, volume_layers, containers)
+
+
+def _read_live_containers(directory: Path) -> LiveContainers:
+    """Return the containers of this machine's runtimes that have not exited. Raises OSError."""
+    containers = {}
+    for home in directory.glob("runtime-node*/containers/*"):
+        record = RuntimeStateStore(home.parent.parent).read_container(home.name)
+        if record and record.state != "exited":
+            config = ContainerConfig.FromString(record.config)
+            key = (config.labels.get("io.kubernetes.pod.uid", ""), config.metadata.name)
+            containers[key] = {"imageID": record.image_ref, "containerID": record.id}
+    return containers
 
 
 class WorkloadRestart:
