@@ -1,6 +1,7 @@
 import asyncio
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 
 from minik8s.api.documents import Document
@@ -14,7 +15,8 @@ from minik8s.wire.cri.api_pb2 import ContainerConfig, ContainerMetadata
 from tests.helpers.factories import pod_document
 from tests.node.runtime.images import tars
 
-NEW = Image("sha256:new", ("docker.io/library/shop:dev",), ("docker.io/library/shop@sha256:1",), 1, ImageConfig(), ())
+TAGS = ("docker.io/library/shop:dev",)
+NEW = Image("sha256:new", TAGS, ("docker.io/library/shop@sha256:1",), 1, ImageConfig(), (), local_names=TAGS)
 
 
 def owned_by(kind: str, name: str) -> Document:
@@ -88,3 +90,10 @@ def test_older_image_is_found_while_a_post_start_hook_keeps_its_container_out_of
     monkeypatch.setattr(workload_restart, "is_running", lambda _: True)
     monkeypatch.setattr(workload_restart, "admin_api", lambda *_: api)
     assert [workload.subject for workload in workload_restart.read_outdated_workloads(tmp_path, [NEW])] == ["pod/old"]
+
+
+def test_workload_that_always_pulls_gets_a_newer_pulled_image_by_a_restart():
+    pod = running("db-0", "sha256:old", **owned_by("StatefulSet", "db"))
+    pod["spec"]["containers"][0]["imagePullPolicy"] = "Always"
+    (workload,) = find_outdated_workloads([pod], [], [msgspec.structs.replace(NEW, local_names=())], ["n"])
+    assert workload.is_restartable

@@ -39,7 +39,7 @@ class OutdatedWorkload(msgspec.Struct, frozen=True):
     namespace: str
     name: str
     image: str  # as the pods name it
-    is_always_pulled: bool  # A new pod would get the image of the registry, and not that of the node.
+    is_always_pulled: bool  # A new pod would get the image of the registry, and not the loaded one.
     pods: tuple[str, ...] = ()
 
     @property
@@ -74,6 +74,7 @@ def find_outdated_workloads(
 ) -> list[OutdatedWorkload]:
     """Returns the workloads that run another image under a name of these `images`, which are those of `nodes`."""
     images_by_tag = {tag: image for image in images for tag in image.repo_tags}
+    local_names = {name for image in images for name in image.local_names}
     owners = {replica_set["metadata"]["uid"]: controller_of(replica_set) for replica_set in replica_sets}
     workloads: dict[tuple[str, str, str], OutdatedWorkload] = {}
     for pod in pods:
@@ -85,7 +86,8 @@ def find_outdated_workloads(
         key = (owner["kind"], namespace_of(pod), owner["name"])
         other_pods = workloads[key].pods if key in workloads else ()
         image_name, pull_policy = outdated
-        workloads[key] = OutdatedWorkload(*key, image_name, pull_policy == "Always", (*other_pods, name_of(pod)))
+        is_always_pulled = pull_policy == "Always" and _complete_name(image_name) in local_names
+        workloads[key] = OutdatedWorkload(*key, image_name, is_always_pulled, (*other_pods, name_of(pod)))
     return [workloads[key] for key in sorted(workloads)]
 
 
