@@ -7,6 +7,7 @@ import os
 import py_compile
 import shutil
 import subprocess
+import tarfile
 from pathlib import Path
 
 import pytest
@@ -90,6 +91,17 @@ def test_same_files_give_the_same_archive_and_id_wherever_and_whenever_they_were
     (loaded,) = asyncio.run(ImageStore(tmp_path / "other").load(tmp_path / "first.tar"))
     assert loaded.id == built(tmp_path, f"{tmp_path}/second:/srv/www", base=base).id
     assert (text_of(loaded, "bin/sh"), text_of(loaded, "srv/www/a/a")) == ("shell", "a")
+
+
+def test_archive_has_an_entry_for_each_directory_because_skopeo_cannot_create_others_without_root(tmp_path):
+    write(tmp_path, {"app/a": "a"})
+    asyncio.run(build_archive(tmp_path / "a.tar", recipe(tmp_path / "app")))
+    directories = {""}
+    with tarfile.open(tmp_path / "a.tar") as archive:
+        for member in archive:
+            assert member.name.rpartition("/")[0] in directories
+            if member.isdir() and member.mode == 0o755:
+                directories.add(member.name)
 
 
 def test_archive_in_a_packed_directory_is_not_packed(tmp_path):

@@ -44,6 +44,11 @@ def write_archive(output: Path, reference: ImageReference, config: bytes, layers
     files: dict[str, BinaryIO] = {path: io.BytesIO(document) for path, document in documents.items()}
     files |= zip(paths, layers, strict=True)
     with durable_files.open_replacement(output, is_large=True) as archive, tarfile.open(None, "w", archive) as tar:
+        for path in ("blobs", "blobs/sha256"):  # skopeo gives missing directories to root, which only root can do.
+            header = tarfile.TarInfo(path)
+            header.type = tarfile.DIRTYPE
+            header.mode = 0o755
+            tar.addfile(header)
         for path, file in files.items():
             header = tarfile.TarInfo(path)
             header.size = file.seek(0, io.SEEK_END)
