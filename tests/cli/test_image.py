@@ -53,6 +53,10 @@ def test_documented_commands_work_with_the_root_of_a_runtime(tmp_path, monkeypat
         (f"build a@sha256:{'a' * 64} . --output a.tar", "must not contain a digest"),
         ("build a:1 . --env A --output a.tar", "must have the form NAME=VALUE"),
         ("build a:1 . --workdir app --output a.tar", "must be an absolute path"),
+        (
+            "build a:1 .:. --from 127.0.0.1:1/a --output a.tar",
+            'with a base image, TARGET must be an absolute path: "."',
+        ),
         ("build a:1 . --from 127.0.0.1:1/a --output a.tar", "dial tcp 127.0.0.1:1: connect: connection refused"),
         ("build a:1 --dockerfile a.txt --load --root r", "needs Docker, Podman or Buildah, and none of them is"),
     ],

@@ -121,7 +121,7 @@ def command(
     if not items:
         raise click.UsageError("Missing argument 'PATH[:TARGET]...'.")
     with exit_with_message_on_error(CriCallError, OSError, ValueError):
-        paths = [parse_host_path_argument(item) for item in items]
+        paths = [parse_host_path_argument(item, has_base=bool(base)) for item in items]
         recipe = ImageRecipe(
             name=image, items=paths, base=base, command=shlex.split(line), env=env, workdir=workdir, project=Path.cwd()
         )

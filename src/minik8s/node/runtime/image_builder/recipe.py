@@ -53,12 +53,14 @@ def new_image_reference(name: str) -> ImageReference:
     return reference
 
 
-def parse_host_path_argument(text: str) -> HostPathInImage:
+def parse_host_path_argument(text: str, *, has_base: bool = False) -> HostPathInImage:
     """Parses `PATH[:TARGET]`, or the name of a program. Raises CriCallError.
 
     By default a directory becomes the root, and a program keeps its path.
     """
     name, _, target = text.partition(":")
+    if has_base and target and not target.startswith("/"):  # In a Dockerfile, it would begin at the working directory.
+        raise invalid_argument(f'with a base image, TARGET must be an absolute path: "{target}"')
     program = shutil.which(name)
     if program and Path(name).exists() and not Path(name).samefile(program):
         raise invalid_argument(f'"{name}" is both in this directory and a program: write ./{name} or {program}')
