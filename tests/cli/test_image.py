@@ -97,6 +97,23 @@ def test_load_advises_prune_which_removes_only_replaced_images_without_a_user(tm
     assert {path.name for path in tmp_path.glob("images/layers/*/*")} == {"a", "e"}
 
 
+def test_removal_of_a_tag_keeps_the_other_tags_of_the_same_image(tmp_path):
+    def remove(name: str) -> str:
+        return CliRunner().invoke(main, ["image", "remove", name, "--root", str(tmp_path)]).output
+
+    store = ImageStore(tmp_path / "images")
+    archive = oci_archive(tmp_path / "a.tar", *image([tar(entry("a"))]))
+    for name in ("shop:try", "shop:1"):
+        (loaded,) = asyncio.run(store.load(archive, name))
+    assert remove("shop:try") == "removed shop:try; the image stays as docker.io/library/shop:1\n"
+    assert [kept.repo_tags for kept in store.list()] == [("docker.io/library/shop:1",)]
+    assert (remove("shop:1"), store.list()) == ("removed shop:1\n", [])
+
+    for name in ("shop:try", "shop:1"):
+        asyncio.run(store.load(archive, name))
+    assert (remove(loaded.id), store.list()) == (f"removed {loaded.id}\n", [])
+
+
 def test_archive_is_built_on_a_base_that_is_only_loaded(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("page").write_text("page")

@@ -190,17 +190,21 @@ def pull(image: str, username: str, registries: RegistriesConfig, limits: ImageL
 @click.argument("image")
 @with_image_store
 def remove(image: str, open_store: OpenStore) -> None:
-    """Remove IMAGE, named by one of its names or its ID, with all its names. Containers that use it keep running."""
+    """Remove IMAGE, a name or an ID. Of several tags, only the named one is removed. Containers keep running."""
 
-    async def forget() -> bool:
+    async def forget() -> str:
         store = open_store()
-        is_known = store.find_even_if_damaged(image) is not None
+        if store.find_even_if_damaged(image) is None:
+            return ""
+        if other_tags := store.remove_spare_tag(image):
+            return f"removed {image}; the image stays as {', '.join(other_tags)}"
         await store.remove(image)
-        return is_known
+        return f"removed {image}"
 
-    if not run_and_report_errors(forget()):
+    message = run_and_report_errors(forget())
+    if not message:
         raise click.ClickException(f'image "{image}" not found')
-    click.echo(f"removed {image}")
+    click.echo(message)
 
 
 @command.command()

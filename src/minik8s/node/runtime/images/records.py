@@ -122,6 +122,9 @@ class ImageRecords:
         """Assigns a name to this image, and removes it from any other."""
         _write_record(self._name_path(reference), _ImageNameRecord(reference, image_id, is_pulled))
 
+    def remove_name(self, reference: str) -> None:
+        self._name_path(reference).unlink(missing_ok=True)
+
     def find(self, image_id: str) -> Image | None:
         return next(iter(self._load_images([image_id])), None)
 

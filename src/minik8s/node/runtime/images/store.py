@@ -198,6 +198,15 @@ class ImageStore:
             self._records.remove_image(image.id)
             await self.collect_garbage()
 
+    def remove_spare_tag(self, name: str) -> builtins.list[str]:
+        """Removes `name` if it is one of several tags of an image, and returns the others; otherwise none."""
+        image = self.find_even_if_damaged(name)
+        tag = "" if parse_id(name) else str(parse_reference(name))
+        if not image or tag not in image.repo_tags or len(image.repo_tags) == 1:
+            return []
+        self._records.remove_name(tag)
+        return [other for other in image.repo_tags if other != tag]
+
     def replaced_images(self) -> builtins.list[Image]:
         """Returns the images whose names all went to others, and that no container uses, running or not."""
         return self._records.replaced_images()
