@@ -239,6 +239,15 @@ def test_dockerignore_of_the_project_applies_to_a_path_that_leads_through_a_link
     assert [path.name for path in file_of(result, "app").iterdir()] == ["main"]
 
 
+@pytest.mark.parametrize("pattern", ["dist/*", "dist/**", "**"])
+def test_named_directory_of_which_dockerignore_leaves_nothing_is_refused_unless_it_is_empty(tmp_path, pattern):
+    write(tmp_path, {".dockerignore": pattern, "dist/index.html": "page"})
+    with pytest.raises(CriCallError, match=r"leaves out everything in .*/dist"):
+        built(tmp_path, f"{tmp_path}/dist:/www", project=tmp_path)
+    (tmp_path / "dist/index.html").unlink()
+    assert file_of(built(tmp_path, f"{tmp_path}/dist:/www", project=tmp_path), "www")
+
+
 def test_hard_links_symbolic_links_and_names_that_are_not_utf_8_are_kept(tmp_path):
     write(tmp_path, {"d/a": "a", "d/\udcff": "b"})
     (tmp_path / "d/hard").hardlink_to(tmp_path / "d/a")

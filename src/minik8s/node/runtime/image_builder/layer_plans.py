@@ -9,7 +9,7 @@ from posixpath import dirname, join
 
 import msgspec
 
-from minik8s.node.runtime.errors import operation_failed
+from minik8s.node.runtime.errors import invalid_argument, operation_failed
 from minik8s.node.runtime.image_builder import host_files
 from minik8s.node.runtime.image_builder.base_files import BaseFiles
 from minik8s.node.runtime.image_builder.ignore_files import IgnoreFile, read_ignore_files
@@ -79,8 +79,12 @@ def _add_directory(
     """Adds a directory with its content. Returns the shared libraries in it."""
     ignore_files = [_for_named_directory(file, item.source) for file in read_ignore_files(item.source, project)]
     directories: dict[tuple[str, ...], str] = {(): _add_host_file(tree, item.target, item.source)}
+    source = os.fspath(item.source.resolve())
+    entries = list(host_files.walk(source, ignore_files, left_out))
+    if not entries and any(host_files.walk(source, (), left_out)):
+        raise invalid_argument(f".dockerignore or .containerignore leaves out everything in {item.source}")
     plugins = []
-    for parts, entry in host_files.walk(os.fspath(item.source.resolve()), ignore_files, left_out):
+    for parts, entry in entries:
         path = join(directories[parts[:-1]], parts[-1])
         if entry.kind == tarfile.DIRTYPE:
             directories[parts] = tree.add(path, entry)
