@@ -1,5 +1,7 @@
 """The wait for a rollout, and its start, with APIs that have one workload."""
 
+from contextlib import nullcontext
+
 import msgspec
 import pytest
 
@@ -59,6 +61,21 @@ def test_only_new_pods_end_the_wait_and_so_do_their_init_containers():
     restart = WorkloadRestart(OldAndNewPodApi(0, {"state": {"running": {}}, "restartCount": 2}))
     restart.begin(WORKLOAD)
     with pytest.raises(ClusterError, match="the new pod new of"):
+        restart.wait(WORKLOAD)
+
+
+@pytest.mark.parametrize(("policy", "has_failed"), [("Always", True), (None, False)])
+def test_new_sidecar_that_exits_fails_the_rollout_and_an_init_container_does_not(policy, has_failed):
+    class InitContainerApi(OnePodApi):
+        def get(self, path: str) -> Document:
+            if "/pods" not in path:
+                return super().get(path)
+            spec = {"initContainers": [{"name": "i", "restartPolicy": policy}]}
+            return {"items": [{**self.template, "spec": spec, "status": {"initContainerStatuses": [self.container]}}]}
+
+    restart = WorkloadRestart(InitContainerApi(1, {"name": "i", "state": {"terminated": {"exitCode": 0}}}))
+    restart.begin(WORKLOAD)
+    with pytest.raises(ClusterError, match="has exited") if has_failed else nullcontext():
         restart.wait(WORKLOAD)
 
 

@@ -155,7 +155,10 @@ def _update_strategy(workload: Document) -> Document:
 
 
 def _has_exited(pod: Document) -> bool:
-    statuses = status_of(pod).get("containerStatuses") or ()
+    init_containers = spec_of(pod).get("initContainers") or []
+    sidecars = {container["name"] for container in init_containers if container.get("restartPolicy") == "Always"}
+    statuses = [status for status in status_of(pod).get("initContainerStatuses") or [] if status["name"] in sidecars]
+    statuses += status_of(pod).get("containerStatuses") or []
     return any(
         "terminated" in status["state"] or (status.get("lastState") and not status.get("ready")) for status in statuses
     )
