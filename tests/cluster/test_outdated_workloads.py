@@ -69,12 +69,13 @@ def test_pod_that_has_mounted_an_older_image_as_a_volume_is_outdated(tmp_path):
         asyncio.run(store.load(tars.oci_archive(tmp_path / "a.tar", *image, name="site:dev")))
         store.hold_image("site:dev", f"runtime.{name}.0")
         pod = running(name, "sha256:server", image="server:1")
-        pod["spec"]["volumes"] = [{"name": "site", "image": {"reference": "site:dev"}}]
+        pod["spec"]["volumes"] = [{"name": "site", "image": {"reference": "site:dev", "pullPolicy": "Always"}}]
         pod["spec"]["containers"][0]["volumeMounts"] = [{"name": "site", "mountPath": "/site"}]
         pod["status"]["containerStatuses"][0]["containerID"] = f"minik8s://{name}"
         pods.append(pod)
     workloads = find_outdated_workloads(pods, [], store.list(), ["n"], ImageRecords(store.root).volume_layers())
     assert [(workload.subject, workload.image) for workload in workloads] == [("pod/old", "site:dev")]
+    assert workloads[0].is_always_pulled
 
 
 def test_older_image_is_found_while_a_post_start_hook_keeps_its_container_out_of_the_status(tmp_path, monkeypatch):

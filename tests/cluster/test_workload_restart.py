@@ -121,3 +121,16 @@ def test_workload_that_cannot_be_rolled_out_is_left_alone_and_does_not_stop_the_
     errors = WorkloadRestart(api).begin_all([manual, STATEFULSET])
     assert (api.patched, list(errors)) == (["db"], [manual])
     assert "has the updateStrategy OnDelete" in str(errors[manual])
+
+
+def test_partition_of_a_statefulset_counts_from_its_first_ordinal():
+    api = StatefulSetApi(db={"ordinals": {"start": 1}, "updateStrategy": {"rollingUpdate": {"partition": 1}}})
+    WorkloadRestart(api).begin(msgspec.structs.replace(STATEFULSET, pods=("db-1", "db-3")))
+    assert api.deleted_uids == ["uid-3"]
+
+
+def test_paused_deployment_is_not_changed():
+    api = StatefulSetApi(web={"paused": True})
+    with pytest.raises(ClusterError, match="deployment/web is paused"):
+        WorkloadRestart(api).begin(WORKLOAD)
+    assert api.patched == []
