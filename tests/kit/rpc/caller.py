@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import ssl
 from collections.abc import AsyncIterator
 
 import hpack
@@ -51,10 +52,12 @@ class Host:
 
     @classmethod
     @contextlib.asynccontextmanager
-    async def listening(cls) -> AsyncIterator[Host]:
+    async def listening(cls, context: ssl.SSLContext | None = None) -> AsyncIterator[Host]:
         host = cls()
         host.callers = asyncio.Queue()
-        server = await asyncio.start_server(lambda *streams: host.callers.put_nowait(Peer(*streams)), "127.0.0.1", 0)
+        server = await asyncio.start_server(
+            lambda *streams: host.callers.put_nowait(Peer(*streams)), "127.0.0.1", 0, ssl=context
+        )
         host.port = server.sockets[0].getsockname()[1]
         peers = []
         host.peers = peers

@@ -137,6 +137,10 @@ class Peer:
     def send(self, *parts: bytes) -> None:
         self.writer.write(b"".join(parts))
 
+    def freeze(self) -> None:
+        """Stop reading from a TLS connection's socket, so that not even its closing is answered."""
+        self.writer.transport._ssl_protocol._transport.pause_reading()
+
     def headers(self, stream_id: int, method: str = "Echo", *, flags: int = 0, **more: str) -> bytes:
         """HEADERS that open a call."""
         fields = [

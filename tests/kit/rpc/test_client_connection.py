@@ -8,11 +8,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from minik8s.kit.crypto import tls
 from minik8s.kit.rpc import frames
 from minik8s.kit.rpc.client_connection import ClientConnection
 from minik8s.kit.rpc.frames import ErrorCode
 from minik8s.kit.rpc.status import CallNotProcessed, RpcError, StatusCode
-from tests.kit.rpc.caller import QUICK, SERVICE, answer, begin, run_by_hand
+from tests.kit.rpc.caller import QUICK, SERVICE, Host, answer, begin, channel_to, run_by_hand
 
 
 def test_client_decodes_hpack_compressed_and_fragmented_responses():
@@ -176,3 +177,25 @@ def test_call_does_not_hang_when_the_server_sends_arbitrary_frames(parts):
             await call
 
     run_by_hand(scenario, QUICK)
+
+
+def test_channel_closes_at_once_if_its_tls_server_has_refused_a_call_and_then_frozen(tmp_path):
+    authority = tls.CertificateAuthority(tmp_path)
+    context = tls.server_context(authority.issue("server", user="s", hosts=["127.0.0.1"]), require_client=True)
+    context.set_alpn_protocols(["h2"])
+    identity = authority.issue("me", user="me")
+
+    async def main():
+        async with Host.listening(context) as host, channel_to(host.port, identity=identity) as channel:
+            call = begin(channel)
+            peer = await host.meet()
+            await peer.fields(1)
+            peer.send(frames.encode_goaway(0, ErrorCode.NO_ERROR))
+            peer.freeze()
+            with pytest.raises(CallNotProcessed):
+                await call
+            await asyncio.sleep(0)  # The connection closes in the next pass.
+            async with asyncio.timeout(10):
+                await channel.close()
+
+    asyncio.run(main())

@@ -245,7 +245,8 @@ class ClientConnection(BufferedConnection):
     def _flush_and_close(self) -> None:
         self.is_open = False
         self.write_buffer.flush()
-        self._transport.close()
+        if not self._transport.is_closing():  # asyncio ignores the abort of a TLS transport that was closed twice.
+            self._transport.close()
 
     def _abort_unresponsive(self) -> None:
         self._close_reason = (

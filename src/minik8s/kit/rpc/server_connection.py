@@ -391,7 +391,8 @@ class ServerConnection(BufferedConnection):
 
     def _flush_and_close(self) -> None:
         self.write_buffer.flush()
-        self._transport.close()
+        if not self._transport.is_closing():  # asyncio ignores the abort of a TLS transport that was closed twice.
+            self._transport.close()
 
     def _start_call_task(self, call: ServerCall, work: Coroutine[Any, Any, None], size_bytes: int = 0) -> None:
         call.task = task = self._loop.create_task(work)
