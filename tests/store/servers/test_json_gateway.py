@@ -20,7 +20,7 @@ A, ONE, TWO = "YQ==", "MQ==", "Mg=="  # a, 1, 2
 
 
 async def ask(address: str, path: str, body: Any) -> tuple[int, Any]:
-    text = body if isinstance(body, str) else json.dumps(body)
+    text = body if isinstance(body, str | bytes) else json.dumps(body)
     async with aiohttp.request("POST", f"http://{address}/v3/{path}", data=text) as answer:
         found = await answer.json()
         found.pop("header", None)
@@ -53,6 +53,8 @@ def test_keys_are_written_and_read():
         ("kv/put", {}, 400, 3, "etcdserver: key is not provided"),
         ("kv/put", "{", 400, 3, "not JSON"),
         ("kv/put", "[" * 100_000, 400, 3, "not JSON"),
+        ("kv/put", b'{"key": "\xff"}', 400, 3, "not JSON"),
+        ("kv/put", {"key": A, "value": "abcd" * 1_000_000}, 400, 3, "etcdserver: request is too large"),
         ("kv/put", "[]", 400, 3, ""),
         ("kv/put", {"key": "no base64!"}, 400, 3, "key"),
         ("kv/compaction", {"revision": "9"}, 400, 11, "etcdserver: mvcc: required revision is a future revision"),

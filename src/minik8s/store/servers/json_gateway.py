@@ -23,6 +23,7 @@ from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.methods import Resolve, StreamingMethod, UnaryMethod
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
+from minik8s.store.errors import REQUEST_TOO_LARGE
 from minik8s.store.servers.json_encoding import encode_json, encode_json_in_parts
 from minik8s.store.state.response_body import Body
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
@@ -130,7 +131,7 @@ class _JsonMethod:
     async def serve(self, request: web.Request) -> web.StreamResponse:
         metadata = tuple((key.lower().removeprefix("grpc-metadata-"), value) for key, value in request.headers.items())
         try:
-            documents = _decode_json_values(await request.text())
+            documents = _decode_json_values(await _read_text(request))
             messages = [_json_to_protobuf(self._request_type, document) for document in documents]
             method = self._find_method(
                 GrpcRequestHeaders(path=self._path, metadata=metadata, timeout_s=None, encoding="identity")
@@ -257,6 +258,15 @@ def _split_backup_responses(messages: Iterable[bytes]) -> Iterator[bytes]:
             response.blob = blob[start : start + _BLOB_BYTES_MAX]
             response.remaining_bytes -= len(response.blob)
             yield response.SerializeToString()
+
+
+async def _read_text(request: web.Request) -> str:
+    try:
+        return await request.text()
+    except web.HTTPRequestEntityTooLarge as error:
+        raise RpcError(StatusCode[REQUEST_TOO_LARGE.code], REQUEST_TOO_LARGE.text) from error
+    except (UnicodeError, LookupError) as error:  # The latter is for an unknown charset.
+        raise RpcError(StatusCode.INVALID_ARGUMENT, f"not JSON: {error}") from error
 
 
 def _decode_json_values(text: str) -> list[Any]:
