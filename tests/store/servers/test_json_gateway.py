@@ -205,3 +205,12 @@ async def test_stream_continues_after_a_large_message(version):
         for value in ("eHl6" * 50_000, ONE):
             await ask(address, "kv/put", {"key": A, "value": value})
             assert json.loads(await watch.content.readline())["result"]["events"][0]["kv"]["value"] == value
+
+
+@scenario
+async def test_member_stops_although_a_client_has_paused_in_a_large_response():
+    async with aiohttp.ClientSession() as session, asyncio.timeout(40), serving() as (service, address):
+        service.mvcc.put(b"a", bytes(30_000_000), 0)
+        service.mvcc.commit()
+        unread = await session.post(f"http://{address}/v3/kv/range", json={"key": A})
+        assert unread.status == 200

@@ -24,6 +24,7 @@ from minik8s.store.initial_cluster import parse_url
 from minik8s.store.services.service import VERSION, KvWatchLeaseService
 from minik8s.wire.etcd import rpc_pb2
 
+_STOP_GRACE_S = 0.5  # for the requests in progress, whose clients may have paused
 _compact_json = partial(json.dumps, separators=(",", ":"))  # Scripts search for etcd's text, such as "health":"true".
 
 
@@ -73,7 +74,13 @@ async def serve_endpoints(
 async def _start_runner(app: web.Application, routes: Sequence[web.RouteDef]) -> web.AppRunner:
     app.add_routes(routes)
     # Cancel the request when a client disconnects. Otherwise a watch would only notice this at its next event.
-    runner = web.AppRunner(app, access_log=None, handler_cancellation=True, max_field_size=HEADER_LIST_BYTES_MAX)
+    runner = web.AppRunner(
+        app,
+        access_log=None,
+        handler_cancellation=True,
+        shutdown_timeout=_STOP_GRACE_S,
+        max_field_size=HEADER_LIST_BYTES_MAX,
+    )
     await runner.setup()
     return runner
 
