@@ -20,7 +20,7 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.store.client import AsyncStoreClient, OutcomeUnknown, StoreError
 from minik8s.store.client.operations import Get, Put
 from minik8s.store.errors import EtcdError
-from minik8s.store.raft.life import CallKind
+from minik8s.store.raft.life import CallKind, MemberLife
 from minik8s.store.services import read_budget
 from minik8s.store.services.concurrency import ElectionService
 from minik8s.store.services.maintenance import MaintenanceService
@@ -73,6 +73,22 @@ async def test_transaction_that_scans_the_same_keys_too_often_is_refused_before_
         with pytest.raises(EtcdError, match="too many keys") if is_refused else ExitStack():
             await service.txn(rpc.TxnRequest(success=[nested]).SerializeToString())
         assert (service.consensus.last_index == index) is is_refused
+
+
+@scenario
+async def test_transaction_that_waits_for_a_joining_member_is_judged_by_the_keys_that_arrive():
+    service = sessions.service(repeated_visits_max=200)
+    service.life = MemberLife("new", wait_s=100)
+    request = rpc.TxnRequest(success=[operations.put("a"), *[operations.get("k", range_end=b"l")] * 4])
+    waiting = asyncio.create_task(service.txn(request.SerializeToString()))
+    await asyncio.sleep(0)
+    for number in range(100):
+        service.mvcc.put(b"k%d" % number, b"", 0)
+    service.mvcc.commit()
+    service.life.update(has_state=True, is_current=True)
+    with pytest.raises(EtcdError, match="too many keys"):
+        await waiting
+    assert service.mvcc.get(b"a") is None
 
 
 async def service_with_deleted_keys(**limits):
@@ -284,6 +300,19 @@ async def test_long_read_is_refused_while_unsent_responses_hold_too_many_keys(mo
     assert await service.range(rpc.RangeRequest(key=b"k", range_end=b"l", limit=10).SerializeToString())
     del unsent
     assert rpc.RangeResponse.FromString(await service.range(request)).count == 300
+
+
+@scenario
+async def test_long_read_is_refused_if_its_member_is_found_damaged_while_it_waits_for_room():
+    service = await service_with_deleted_keys(read_keys_max=500)
+    await service.read_budget.take(500)
+    request = rpc.RangeRequest(key=b"k", range_end=b"l", revision=301, serializable=True)
+    waiting = asyncio.create_task(service.range(request.SerializeToString()))
+    await asyncio.sleep(0)
+    service.life.update(damage="it differs")
+    service.read_budget.give_back(500)
+    with pytest.raises(EtcdError, match="this member is damaged"):
+        await waiting
 
 
 @pytest.mark.parametrize("call", ["range", "reading txn", "writing txn"])

@@ -204,17 +204,15 @@ class KvWatchLeaseService(LocalMember):
     async def txn_in_pieces(self, request: bytes, caller: Caller) -> Body:
         decoded = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
         request_validation.check_txn(decoded, self.config.operations_max)
-        is_read_only = txn.is_read_only(decoded)
-        if is_read_only:
+        if txn.is_read_only(decoded):
             await self._admit_read(is_serializable=txn.is_serializable(decoded))
             execute = partial(self._read_only_txn, decoded, caller)
         else:
+            await self.admit(CallKind.CURRENT)  # Until then, this member may lack the keys that are counted.
             execute = partial(self._writing_txn, decoded, request, caller)
         key_count = txn.count_visits(self.mvcc, decoded)
         if key_count <= FREE_KEYS:
             return await execute()
-        if not is_read_only:
-            await self.admit(CallKind.CURRENT)
         await self._check_cost(decoded, key_count, caller)
         return await self._read_within_budget(execute, key_count)
 
