@@ -74,6 +74,20 @@ async def test_lock_has_one_holder_and_shares_its_queue_with_the_lock_service():
 
 
 @scenario
+async def test_waiter_leaves_the_queue_when_its_time_has_passed(clock):
+    async with relayed() as (service, _, client):
+        await LockService(service).lock(lock_pb2.LockRequest(name=b"lock"))
+        waiting = asyncio.ensure_future(client.lock("lock", ttl_s=3600, wait_s=3))
+        await until(lambda: service.hub.watcher_count == 1)
+        await client.get("key")  # Meanwhile, the waiter learns that its watch is open.
+        clock.at_s += 3
+        await until(waiting.done)
+        with pytest.raises(LockTimeout):
+            await waiting
+        await until(lambda: service.mvcc.key_count == 1)
+
+
+@scenario
 async def test_holder_learns_that_its_key_is_deleted_and_cannot_write():
     async with relayed() as (_, _, client), client.lock("lock", ttl_s=3600) as lock:
         await client.delete(lock.key)
