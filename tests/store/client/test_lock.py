@@ -1,10 +1,12 @@
 """Leases, locks and elections of the client."""
 
 import asyncio
+import math
 
 import pytest
 
 from minik8s.store.client import LeaseExpired, LockLost, LockTimeout, StoreUnavailable
+from minik8s.store.client.watch import AsyncWatch
 from minik8s.store.errors import REQUEST_TIMED_OUT, EtcdError
 from minik8s.store.services.concurrency import LockService
 from minik8s.wire.etcd import lock_pb2, rpc_pb2
@@ -106,6 +108,20 @@ async def test_watch_of_a_held_lock_ends_when_the_client_gives_the_lease_up(cloc
         clock.at_s += 3600  # The store still has the key, so no event ends the watch.
         assert not lock.is_held
         await until(lambda: service.hub.watcher_count == 0)
+
+
+@scenario
+async def test_held_lock_waits_for_its_deletion_without_a_timer(monkeypatch):
+    timeouts_s = []
+    poll = AsyncWatch.poll
+
+    def recorded_poll(watch, timeout_s):
+        timeouts_s.append(timeout_s)
+        return poll(watch, timeout_s)
+
+    monkeypatch.setattr(AsyncWatch, "poll", recorded_poll)
+    async with relayed() as (_, _, client), client.lock("lock", ttl_s=3600):
+        assert await until(lambda: timeouts_s) == [math.inf]
 
 
 @scenario
