@@ -89,8 +89,18 @@ def _start_background_process(directory: Path, installation: InstallationPlan, r
     child.returncode = 0  # Python would warn that this process still runs. It is meant to.
 
 
+def _wait_until_cluster_ends(directory: Path, supervisor: process_identity.Process) -> None:
+    """Wait for this supervisor, and for those that an upgrade starts in its place."""
+    supervisors = [supervisor]
+    while supervisors := [process for process in supervisors if process.is_alive()]:
+        state = read_state(directory)
+        if state and state.successor and state.successor not in supervisors:
+            supervisors.append(state.successor)
+        sleep(_POLL_EVERY_S)
+
+
 def _main(directory: Path) -> None:
-    """The background process: runs the operator's programs until the cluster's supervisor ends."""
+    """The background process: runs the operator's programs until the cluster ends."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     installation = msgspec.json.decode(sys.stdin.buffer.read(), type=InstallationPlan)
     output = os.fdopen(os.dup(sys.stdout.fileno()), "w")
@@ -109,8 +119,8 @@ def _main(directory: Path) -> None:
         ):
             with output:
                 output.write(_READY)
-            while state and state.supervisor.is_alive():
-                sleep(_POLL_EVERY_S)
+            if state:
+                _wait_until_cluster_ends(directory, state.supervisor)
     except (InstallError, KubectlError, ClusterError, OSError) as error:
         if output.closed:  # `up` has been told that all is ready, so only the log can get the error.
             raise
