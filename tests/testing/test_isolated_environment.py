@@ -135,6 +135,12 @@ def test_project_that_has_its_namespace_from_another_plugin_is_not_isolated(tmp_
     assert "isolated: False False" in output
 
 
+def test_project_that_loads_its_fixtures_as_a_plugin_is_isolated(tmp_path: Path) -> None:
+    (tmp_path / "shared.py").write_text("import pytest\n@pytest.fixture\ndef operator(minik8s): pass")
+    output = run_pytest(tmp_path, WITHOUT_FIXTURE, "-s", "-p", "shared", settings=(), PYTHONPATH=str(tmp_path))
+    assert "isolated: True True" in output
+
+
 CLUSTER_IN_CONFTEST = """
 import os
 from minik8s.testing import Cluster

@@ -410,8 +410,9 @@ def _has_test_with_minik8s(config: pytest.Config) -> bool:
     skipped = config.getini("norecursedirs")
     others = config.pluginmanager.get_plugins() - {sys.modules[__name__]}
     has_other_namespace = any("namespace" in dir(plugin) for plugin in others)
+    files = {os.path.realpath(file) for plugin in others if (file := getattr(plugin, "__file__", None))}
     return _may_isolate_run(config) and project_uses_minik8s(
-        config.rootpath, _test_files(config), skipped, has_other_namespace=has_other_namespace
+        config.rootpath, _test_files(config), skipped, has_other_namespace=has_other_namespace, plugin_files=files
     )
 
 

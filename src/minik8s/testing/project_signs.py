@@ -16,24 +16,30 @@ _STARTERS = {"Cluster", "StoreCluster", "sweep"}  # the names of `minik8s.testin
 _PROJECT_MARKS = {".git", "conda-meta", "pyproject.toml", "pytest.ini", "pyvenv.cfg", "setup.py"}
 _OWN_PACKAGE = f"{Path(__file__).parents[1]}/"
 _NAMESPACE_FIXTURE = re.compile(rb"""def namespace\(|name ?= ?["']namespace["']""")
-_NAMESPACE_ARGUMENT = re.compile(rb"def \w+\([^)]*\bnamespace\b")
+_NAMESPACE_ARGUMENT = re.compile(rb"(def \w+|usefixtures|getfixturevalue)\([^)]*\bnamespace\b")
 _FOREIGN_FIXTURES = re.compile(rb"pytest_plugins|pytest_generate_tests|import (\*|(\([^)]*|.*)\bnamespace\b)")
 _FILES_MAX = 20_000
 """The root directory may be a whole home. Files beyond this number are examined only when pytest collects them."""
 
 
 def project_uses_minik8s(
-    root: Path, file_patterns: Sequence[str], skipped_folders: Sequence[str], *, has_other_namespace: bool = False
+    root: Path,
+    file_patterns: Sequence[str],
+    skipped_folders: Sequence[str],
+    *,
+    has_other_namespace: bool = False,
+    plugin_files: Collection[str] = (),
 ) -> bool:
     """Whether one of the files with these names uses minik8s, by itself or by a module, whichever are selected.
 
-    `has_other_namespace` is true if another plugin has a fixture `namespace`.
+    `has_other_namespace` is true if another plugin has a fixture `namespace`. Those `plugin_files` that are in the
+    project count as its test files.
     """
     sources: dict[Path, bytes] = {}
     tests: set[Path] = set()
     for file in _python_files(root, skipped_folders):
         sources[file] = _read_source(file)
-        if any(map(file.match, file_patterns)):
+        if any(map(file.match, file_patterns)) or str(file) in plugin_files:
             tests.add(file)
             if _names_minik8s(sources[file]):
                 return True
@@ -99,12 +105,17 @@ def _project_files(root: Path, skipped_folders: Sequence[str]) -> Iterator[os.Di
 
 def _requests_fixture(nodes: Sequence[ast.AST]) -> bool:
     """A file that defines a function with the name of a fixture has a fixture of its own."""
-    requested = {node.arg for node in nodes if isinstance(node, ast.arg)}
+    requested = {node.arg for node in nodes if isinstance(node, ast.arg)} | _requested_by_name(nodes)
+    functions = {node.name for node in nodes if isinstance(node, ast.FunctionDef)}
+    return not _FIXTURES.isdisjoint(requested - functions)
+
+
+def _requested_by_name(nodes: Sequence[ast.AST]) -> set[str]:
+    requested: set[str] = set()
     for node in nodes:
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in _FIXTURE_REQUESTS:
             requested.update(str(argument.value) for argument in node.args if isinstance(argument, ast.Constant))
-    functions = {node.name for node in nodes if isinstance(node, ast.FunctionDef)}
-    return not _FIXTURES.isdisjoint(requested - functions)
+    return requested
 
 
 def _imports_starter(nodes: Sequence[ast.AST]) -> bool:
@@ -154,16 +165,17 @@ def _may_define_namespace(file: Path, source: bytes) -> bool:
 
 
 def _requests_namespace(source: bytes) -> bool:
-    """Whether a test or a fixture has the argument `namespace`, and nothing in its file could supply it."""
+    """Whether a test or a fixture asks for `namespace`, and nothing in its file could supply it."""
     if not _NAMESPACE_ARGUMENT.search(source) or _FOREIGN_FIXTURES.search(source):
         return False
     nodes = _parse(source)
     for node in nodes:
-        is_parametrization = isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "parametrize"
-        if is_parametrization and any("namespace" in text for text in _texts_in(node)):
-            return False
+        if isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "parametrize":
+            has_unknown_names = not all(map(_texts_in, node.args[:1]))
+            if has_unknown_names or any("namespace" in text for text in _texts_in(node)):
+                return False
     functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
-    return any("namespace" in _fixture_arguments(function) for function in functions)
+    return "namespace" in _requested_by_name(nodes).union(*map(_fixture_arguments, functions))
 
 
 def _fixture_arguments(function: ast.FunctionDef | ast.AsyncFunctionDef) -> list[str]:
@@ -172,8 +184,10 @@ def _fixture_arguments(function: ast.FunctionDef | ast.AsyncFunctionDef) -> list
     is_called_by_pytest = function.name.startswith("test") or any("fixture" in text for text in decorators)
     if not is_called_by_pytest or not all(text.startswith(("pytest", "fixture", "mark.")) for text in decorators):
         return []
-    arguments = function.args.args
-    return [argument.arg for argument in arguments[: len(arguments) - len(function.args.defaults)]]
+    signature = function.args
+    positional = signature.args[: len(signature.args) - len(signature.defaults)]
+    keywords = [name for name, default in zip(signature.kwonlyargs, signature.kw_defaults, strict=True) if not default]
+    return [argument.arg for argument in (*positional, *keywords)]
 
 
 def _texts_in(node: ast.AST) -> list[str]:
