@@ -33,6 +33,9 @@ from tests.node.ingress.factories import NGINX
         ("zalando.org/skipper-filter", 'basicAuth("/users")'),
         ("haproxy-ingress.github.io/limit-rps", "5"),
         ("nginx.org/limit-req-rate", "5r/s"),
+        ("higress.io/auth-url", "https://login.example"),
+        ("k8s.ngrok.com/traffic-policy", "login"),
+        ("bunkerweb.io/USE_AUTH_BASIC", "yes"),
     ],
 )
 def test_unsupported_protection_closes_the_ingress(key: str, value: str):

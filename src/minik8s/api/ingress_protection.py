@@ -23,7 +23,9 @@ _TUNING = """
     enable-global-auth
 """
 _OFF = ("", "false", "off", "none")
-_OTHER_CONTROLLERS = re.compile(r"ingress|nginx|traefik|haproxy|kong|apisix|contour|pomerium|zalando")
+_OTHER_CONTROLLERS = re.compile(
+    r"ingress|nginx|traefik|haproxy|kong|apisix|contour|pomerium|zalando|higress|ngrok|bunker"
+)
 _OTHER_PROTECTION = re.compile(
     r"auth|jwt|oidc|(allow|white|deny|black|block)-?list|source-range|inbound-cidrs|security-groups|waf|middlewares"
     r"|plugin|polic(y|ies)$|rate-?limit|snippet|limit-(rp[sm]|req|connections)|client-ca$|tls\.options|^allowed_|filter"
@@ -68,7 +70,7 @@ def missing_protection(annotations: Mapping[str, str], supported: Collection[str
             may_protect = not any(fnmatchcase(name, pattern) for pattern in _TUNING.split())
         else:
             is_for_controller = _OTHER_CONTROLLERS.search(prefix) and not _HARMLESS_OF_OTHERS.search(name)
-            may_protect = bool(is_for_controller and _OTHER_PROTECTION.search(name))
+            may_protect = bool(is_for_controller and _OTHER_PROTECTION.search(name.lower()))
         if may_protect:
             missing.append(key)
     return missing
