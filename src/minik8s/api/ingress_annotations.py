@@ -16,6 +16,7 @@ from minik8s.api.ingress_protection import NGINX_PREFIX, missing_protection
 PREFIX = NGINX_PREFIX
 _UNITS = {"": 1, "k": 1024, "m": 1024**2, "g": 1024**3}
 _SOURCE_RANGES = ("allowlist-source-range", "whitelist-source-range", "denylist-source-range")
+_FOR_WHOLE_HOST = (PREFIX + "auth-tls-secret", PREFIX + "server-snippet")
 
 Networks = tuple[IPv4Network | IPv6Network, ...]
 
@@ -102,6 +103,11 @@ def describe_missing_protection(annotations: Mapping[str, str]) -> str:
         f"the ingress controller of minik8s does not support {', '.join(names)}, which may protect the backend, so "
         "it answers all requests with 503"
     )
+
+
+def closes_whole_host(annotations: Mapping[str, str]) -> bool:
+    """Returns whether a missing protection is one that ingress-nginx applies to all Ingresses of the host."""
+    return any(name in _FOR_WHOLE_HOST for name in missing_protection(annotations, _READERS))
 
 
 def _parse_bool(text: str) -> bool:

@@ -149,6 +149,51 @@ def test_unprotected_path_that_cannot_be_evaluated_closes_nothing():
     assert answers(table(ingress(("h", "/", "a")), invalid), "h/shop") == "a"
 
 
+@pytest.mark.parametrize("protection", [{"auth-type": "basic"}, {"denylist-source-range": "10.0.0.0/8"}])
+@pytest.mark.parametrize(
+    ("path", "path_type", "host_has_regex", "protected"),
+    [
+        ("/login", "ImplementationSpecific", False, ["/login", "/login.php", "/LOGIN"]),
+        ("/login", "Prefix", False, ["/login"]),
+        ("/login", "Prefix", True, ["/login", "/LOGIN"]),
+        ("/v./admin", "ImplementationSpecific", False, []),
+        ("/v./admin", "ImplementationSpecific", True, ["/v1/admin"]),
+        ("/v(?!2)", "ImplementationSpecific", True, ["/v1/admin"]),
+    ],
+)
+def test_protected_path_gets_all_requests_that_it_would_get_in_ingress_nginx(
+    protection: dict[str, str], path: str, path_type: str, host_has_regex: bool, protected: list[str]
+):
+    annotations = {NGINX + name: value for name, value in protection.items()}
+    public = ingress(("h", "/", "a"), ("h", "/login/help", "a"), annotations={NGINX + "use-regex": str(host_has_regex)})
+    found = table(public, ingress(("h", path, "b"), annotations=annotations, path_type=path_type))
+    paths = ["/login", "/login.php", "/LOGIN", "/login/help", "/v1/admin", "/shop"]
+    assert [path for path in paths if found.find_route("h", path).options.is_protected] == protected
+
+
+def test_canary_closes_no_further_paths():
+    main = ingress(("h", "/", "a"), ("h", "/app", "b"), path_type="ImplementationSpecific")
+    canary = ingress(("h", "/app", "c"), annotations={NGINX + "canary": "true"}, path_type="ImplementationSpecific")
+    assert [answers(table(main, canary), url) for url in ("h/app", "h/apple")] == ["b", "a"]
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "closes_host"),
+    [
+        ("auth-tls-secret", "default/ca", True),
+        ("server-snippet", "location /metrics { deny all; }", True),
+        ("server-snippet", "client_header_timeout 5s;", False),
+        ("auth-type", "basic", False),
+    ],
+)
+def test_protection_of_a_whole_host_closes_its_other_ingresses(annotation: str, value: str, closes_host: bool):
+    public = ingress(("h", "/", "a"), ("other", "/", "a"), name="public")
+    found = table(public, ingress(("h", "/api", "b"), name="api", annotations={NGINX + annotation: value}))
+    assert found.find_route("h", "/metrics").options.is_closed == closes_host
+    assert not found.find_route("other", "/metrics").options.is_closed
+    assert any("default/api" in error for error in found.errors.get("default/public", [])) == closes_host
+
+
 def test_host_with_explicit_rules_does_not_inherit_tls_from_a_catch_all_ingress():
     tls = [{"secretName": "web"}]
     plain, secure = ingress(("plain.example", "/", "b")), ingress(("s.example", "/", "c"), tls=tls)

@@ -25,11 +25,11 @@ from minik8s.node.ingress.reverse_proxy.nginx.directives import (
     quote_argument,
     request_header_directives,
 )
-from minik8s.node.ingress.reverse_proxy.paths import PathRule
+from minik8s.node.ingress.reverse_proxy.paths import PathRule, literal_regex
 
 _ARGUMENT_BYTES_MAX = 4000  # nginx reads words of up to 4 KiB.
 _REDIRECT_CODES = (301, 302, 303, 307, 308)
-_ATOM = r"(?:[\w/.~@:,=%-]|\\[./dw-]|\[\^?[\w/-][\w/.-]*\])"  # a character, an escape such as \d, or a class
+_ATOM = r"(?:[\w/.~@:,=%-]|\\(?:[./dw-]|x[0-9a-f]{2})|\[\^?[\w/-][\w/.-]*\])"  # a character, an escape, or a class
 _is_plain_regex = re.compile(rf"(?:{_ATOM}[*+?]?|\((?:\?:)?|\)\??|[|$])*", re.ASCII).fullmatch
 """What RE2 and nginx's PCRE read alike, such as `/api(/|$)(.*)`. It repeats no group, which can take PCRE very long."""
 _REPETITIONS_MAX = 2
@@ -86,7 +86,7 @@ def render_ingresses(table: RoutingTable, ports: IngressPorts, certificates: Map
     for name in sorted({EVERY_HOST, *table.hosts, *table.secrets}):
         host = name.replace("*", ANY, 1) or ANY  # a host that this name matches, to look up its routes
         # For nginx, `*` would stand for several labels.
-        server_name = _argument(rf"~^[^.]*{_literal(name[1:])}\z" if name.startswith("*") else name)
+        server_name = _argument(rf"~^[^.]*{literal_regex(name[1:])}\z" if name.startswith("*") else name)
         default = " default_server" if name == EVERY_HOST else ""
         http = _listen_directives(ports, ports.http, default)
         https = _listen_directives(ports, ports.https, f" ssl http2{default}")
@@ -211,8 +211,8 @@ def _cors_directives(builder: ConfigurationBuilder, options: IngressOptions) -> 
 def _origin_regex(allowed: str) -> str:
     scheme, wildcard, domain = allowed.partition("://*.")
     if wildcard:
-        return _literal(f"{scheme}://") + "[^.]+" + _literal(f".{domain}")
-    return _literal(allowed) or "(?!)"  # The latter matches nothing.
+        return literal_regex(f"{scheme}://") + "[^.]+" + literal_regex(f".{domain}")
+    return literal_regex(allowed) or "(?!)"  # The latter matches nothing.
 
 
 def _matches_every_path(rule: PathRule) -> bool:
@@ -223,18 +223,13 @@ def _path_regex(rule: PathRule) -> str:
     """Returns the regular expression of a rule for PCRE, whose `$` would also match before a last line break."""
     if not rule.is_regex:
         if rule.type == "Exact":
-            return rf"^{_literal(rule.path)}\z"
-        return rf"^{_literal(rule.path.rstrip('/'))}(?:/|\z)"
+            return rf"^{literal_regex(rule.path)}\z"
+        return rf"^{literal_regex(rule.path.rstrip('/'))}(?:/|\z)"
     repetitions = rule.path.count("*") + rule.path.count("+")
     choices = rule.path.count("?") + rule.path.count("|")
     if not _is_plain_regex(rule.path) or repetitions > _REPETITIONS_MAX or choices > _CHOICES_MAX:
         raise UnsupportedByNginx(f"the regular expression {rule.path}")
     return f"(?is)^(?:{rule.pattern})".replace("$", r"\z")
-
-
-def _literal(text: str) -> str:
-    """Returns a regular expression that matches the bytes of a text."""
-    return re.sub(rb"[^\w/-]", lambda match: rb"\x%02x" % ord(match[0]), text.encode()).decode()
 
 
 def _argument(text: str) -> str:

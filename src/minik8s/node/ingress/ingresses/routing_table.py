@@ -3,6 +3,7 @@
 A request belongs to the most specific host that has rules: its own name, then a wildcard for one label, then all hosts.
 Among the rules of that host the exact path applies, then the longest; between equal ones that of the older Ingress.
 Requests without a rule go to a defaultBackend: the Ingress's own for its hosts, else the oldest of the cluster.
+No other Ingress gets a request that ingress-nginx would protect.
 """
 
 from collections import defaultdict
@@ -10,7 +11,7 @@ from collections.abc import Collection, Container
 
 import msgspec
 
-from minik8s.api.ingress_annotations import IngressOptions, parse
+from minik8s.api.ingress_annotations import IngressOptions, closes_whole_host, parse
 from minik8s.api.networking_v1 import HTTPIngressPath, Ingress, IngressBackend
 from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.ingress.reverse_proxy.backends import BackendEndpoints, IngressBackends
@@ -117,6 +118,19 @@ def build_routing_table(
     return builder.finish(has_ingresses=bool(ingresses))
 
 
+def _wider_protected_routes(routes: list[IngressRoute]) -> list[IngressRoute]:
+    """Returns routes for the further requests that the protected paths of a host would get in ingress-nginx."""
+    host_has_regex = any(route.rule.is_regex for route in routes)
+    applying = {(route.rule.path, route.rule.type): route for route in reversed(routes)}  # The oldest has a path.
+    wider = []
+    for route in applying.values():
+        if route.options.is_protected and not route.rule.is_regex:
+            rule = route.rule.as_in_ingress_nginx(host_has_regex=host_has_regex)
+            if rule != route.rule:
+                wider.append(msgspec.structs.replace(route, rule=rule))
+    return wider
+
+
 class _TableBuilder:
     """Collects the routes and Secrets of Ingresses, beginning with the oldest."""
 
@@ -128,6 +142,7 @@ class _TableBuilder:
         self._default_with_rules: IngressRoute | None = None
         self._secrets: dict[str, str] = {}
         self._errors: dict[str, list[str]] = {}
+        self._closed_hosts: dict[str, str] = {}  # each with the Ingress that closes it
 
     def add_ingress(self, ingress: Ingress, reader: _IngressRuleReader, certificates: Container[str]) -> None:
         spec = ingress.spec
@@ -141,6 +156,8 @@ class _TableBuilder:
         hosts = list(dict.fromkeys(rule.host or EVERY_HOST for rule in spec.rules or ()))
         if spec.defaultBackend:
             self._add_default_route(reader.route_to(spec.defaultBackend, PathRule("/")), hosts)
+        if closes_whole_host(ingress.metadata.annotations or {}):
+            self._closed_hosts |= dict.fromkeys(hosts, reader.key)
 
         self._add_secrets(ingress, hosts, reader, certificates)
         if reader.errors:
@@ -160,9 +177,12 @@ class _TableBuilder:
 
     def finish(self, *, has_ingresses: bool) -> RoutingTable:
         for routes in self._routes.values():
+            routes += _wider_protected_routes(routes)
             routes.sort(key=lambda route: route.rule.precedence())
         for host, routes in self._default_routes.items():
             self._routes[host] += routes
+        for host, closing in self._closed_hosts.items():
+            self._close_host(host, closing)
         return RoutingTable(
             hosts=dict(self._routes),
             default=self._default_without_rules or self._default_with_rules,
@@ -170,6 +190,12 @@ class _TableBuilder:
             errors=self._errors,
             has_ingresses=has_ingresses,
         )
+
+    def _close_host(self, host: str, closing: str) -> None:
+        message = f"the Ingress {closing} asks for an unsupported protection of {host or 'all hosts'}: requests get 503"
+        for key in {route.ingress for route in self._routes[host] if not route.options.is_closed}:
+            self._errors.setdefault(key, []).append(message)
+        self._routes[host] = [IngressRoute(PathRule("/"), (), IngressOptions(is_closed=True), ingress=closing)]
 
     def _add_default_route(self, route: IngressRoute, hosts: list[str]) -> None:
         if hosts:

@@ -21,6 +21,7 @@ _SAFE = "/:@!$&'()*+,;=~[]"  # what nginx does not escape in a path, beside lett
 _SAFE_IN_QUERY = "/:@!$'()*,=~[]"
 _URL_STARTS = ("http://", "https://")
 _LITERAL_START = re.compile(r"/[\w/-]*(?![?*{])", re.ASCII)  # without a last character that may be missing
+_is_pattern = re.compile(r'(?!.*").*[.*+?|(\[$\\{]').match  # In ingress-nginx, a quote would end the pattern.
 
 
 class PathRule(msgspec.Struct, frozen=True):
@@ -29,7 +30,7 @@ class PathRule(msgspec.Struct, frozen=True):
     path: str
     type: str = "Prefix"
     is_regex: bool = False
-    replaced_path: str = ""  # the regular expression for which a `widened` rule stands, and whose rank it has
+    replaced_path: str = ""  # the path for which a wider rule stands, and whose rank it has
 
     def precedence(self) -> tuple[bool, int]:
         """Returns a sort key by which the rule that applies comes first: exact paths, then the longest."""
@@ -42,6 +43,23 @@ class PathRule(msgspec.Struct, frozen=True):
         return PathRule(
             literal[0] if literal else "/", "ImplementationSpecific", is_regex=True, replaced_path=self.path
         )
+
+    def as_in_ingress_nginx(self, *, host_has_regex: bool) -> PathRule:
+        """Returns a rule that matches all that this literal one matches in ingress-nginx.
+
+        There, ImplementationSpecific is a prefix of characters, and one regular expression turns all paths of its host
+        into such.
+        """
+        path = self.path.rstrip("/")
+        if not path or not (host_has_regex or self.type == "ImplementationSpecific"):
+            return self
+        pattern = self.path if host_has_regex and _is_pattern(self.path) else literal_regex(self.path)
+        rule = PathRule(pattern, self.type, is_regex=True, replaced_path=path)
+        try:
+            rule.check_regex()
+        except ValueError:
+            return rule.widened()
+        return rule
 
     def matches(self, path: str) -> bool:
         """Returns whether the rule matches a `path` that was normalized."""
@@ -95,6 +113,11 @@ def _compile_regex(pattern: str) -> Any:
         return re2.compile(f"(?is)^{pattern}".encode(), options=_RE2)
     except re2.error as error:
         raise ValueError(error.args[0].decode(errors="replace")) from None
+
+
+def literal_regex(text: str) -> str:
+    """Returns a regular expression that matches the bytes of a text, in RE2 and in PCRE."""
+    return re.sub(rb"[^\w/-]", lambda match: rb"\x%02x" % ord(match[0]), text.encode()).decode()
 
 
 def unescape(path: str) -> str:
