@@ -47,6 +47,7 @@ HELPER = "@pytest.fixture\ndef cluster(minik8s): pass"
         ({"test_a.py": "pytestmark = pytest.mark.usefixtures('namespace')"}, True),
         ({"test_a.py": "def test_it(*, namespace): pass"}, True),
         ({"test_a.py": "def test_it(*, namespace='shop'): pass"}, False),
+        ({"test_a.py": f"from library import namespace\n{WITH_NAMESPACE}"}, False),
         ({"test_a.py": f"@mock.patch('shop.current')\n{WITH_NAMESPACE}"}, False),
         ({"test_a.py": "def create_pod(namespace): pass\ndef test_it(namespace='shop'): pass"}, False),
     ],

@@ -20,7 +20,8 @@ def command(line):
 """
 REFUSED = """
 def test_it(minik8s_store):
-    for line in ("down --delete", "up", "env", "fault kill leader", "image list", "backup file"):
+    restore = f"restore {__file__} --store-only"
+    for line in ("down --delete", "up", "env", "fault kill leader", "image list", "backup file", restore):
         done = command(line)
         assert done.returncode == 1 and "default is your own cluster" in done.stderr, line
     assert command("env --name default").returncode == 0

@@ -149,7 +149,7 @@ def test_unprotected_path_that_cannot_be_evaluated_closes_nothing():
     assert answers(table(ingress(("h", "/", "a")), invalid), "h/shop") == "a"
 
 
-@pytest.mark.parametrize("protection", [{"auth-type": "basic"}, {"denylist-source-range": "10.0.0.0/8"}])
+@pytest.mark.parametrize("protection", [{"auth-type": "basic"}, {"whitelist-source-range": "10.0.0.0/8"}])
 @pytest.mark.parametrize(
     ("path", "path_type", "host_has_regex", "protected"),
     [
