@@ -81,6 +81,20 @@ def test_shutdown_waits_for_a_sandbox_being_created_and_then_tears_it_down(tmp_p
     asyncio.run(main())
 
 
+def test_sandbox_is_not_ready_after_a_shutdown_of_the_runtime(tmp_path: Path) -> None:
+    async def main() -> None:
+        service, engine = make_service(tmp_path)
+        engine.may_end.set()
+        await service.run_pod_sandbox(cri.RunPodSandboxRequest(config=POD))
+        await service.stop_all(0)
+        successor, _ = make_service(tmp_path)
+        await successor.restore_state(asyncio.create_task)
+        sandboxes = successor.list_pod_sandbox(cri.ListPodSandboxRequest()).items
+        assert [sandbox.state for sandbox in sandboxes] == [cri.SANDBOX_NOTREADY]
+
+    asyncio.run(main())
+
+
 def test_container_removal_completes_after_the_request_is_cancelled(tmp_path):
     async def main() -> None:
         service, engine = make_service(tmp_path)

@@ -151,9 +151,6 @@ class RuntimeService:
             # A TaskGroup would wrap a CriCallError in an exception group.
             await asyncio.gather(*(container.stop(0) for container in containers))
             await self._stop_sandbox(sandbox)
-            if sandbox.record.ready:
-                sandbox.record.ready = False
-                self._state.save_sandbox(sandbox.record)
         return cri.StopPodSandboxResponse()
 
     async def remove_pod_sandbox(self, request: cri.RemovePodSandboxRequest) -> cri.RemovePodSandboxResponse:
@@ -388,6 +385,9 @@ class RuntimeService:
             if sandbox.starting:
                 await asyncio.wait([sandbox.starting])
             await self._engine.stop_sandbox(sandbox.record, sandbox.config)
+            if sandbox.record.ready:
+                sandbox.record.ready = False
+                self._state.save_sandbox(sandbox.record)
 
     async def _try_shut_down_container(self, container: Container, grace_s_max: float) -> None:
         """Stops one container. A failure is only logged, so that the other containers are stopped, too."""
