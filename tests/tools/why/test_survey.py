@@ -296,3 +296,12 @@ def test_ready_workload_whose_configmap_was_deleted_is_a_problem(kind: str) -> N
     [entry] = survey(running).problems
     assert "cannot start its next pod: there is no ConfigMap shop/settings" in entry.diagnoses[0].cause
     assert survey([*running, document("ConfigMap", "settings")]).is_healthy
+
+
+def test_webhook_with_a_ready_service_is_not_known_to_work() -> None:
+    hook = "webhooks: [{name: a.b.c, clientConfig: {service: {namespace: shop, name: web, port: 80}}}]"
+    configuration = document("admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration", "guard", hook)
+    served = [*workload("Deployment", pod("web-1")), *service()]
+    assert survey(served).is_healthy
+    [entry] = survey([*served, configuration]).unclear
+    assert "no webhook was called" in entry.diagnoses[0].cause

@@ -1,4 +1,4 @@
-"""The answer for kinds that work if what they name works, such as bindings and webhook configurations. Pure."""
+"""The answer for kinds that depend on what they name, such as bindings and webhook configurations. Pure."""
 
 from minik8s.api.documents import Document
 from minik8s.tools.why.cluster_objects import RESOURCES, ClusterObjects, display_name
@@ -15,6 +15,9 @@ def diagnose_referring_object(document: Document, objects: ClusterObjects) -> Di
     """Returns the problem of a Service that an object names. Its references are known not to be broken."""
     if problem := diagnose_named_services(document, objects):
         return problem
+    if "webhooks" in document:  # Only a call shows whether the API server trusts a webhook, and gets its answer.
+        advice = "Send a request that its rules match, with kubectl's flag --dry-run=server."
+        return unknown_diagnosis(f"{display_name(document)} is not known to work: no webhook was called", advice)
     existing = [
         reference for reference in find_references(document, objects) if reference.resource and reference.target
     ]
