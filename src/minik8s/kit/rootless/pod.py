@@ -23,6 +23,7 @@ RELAY = "relay"  # that of the socket for `request_relay_sockets`
 SHARED_MEMORY = "shm"  # that of a link to a mount namespace, whose root directory is the pod's /dev/shm
 RELAY_PORT = 60999  # the last of the ports that the kernel gives to clients, so no server can count on it
 _RELAY_TIMEOUT_S = 60.0
+_TRACKING_TIMEOUT = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout"
 _KERNEL_MODULES = "nf_tables, nft_chain_nat, nft_ct, nft_redir and nft_reject_ipv4"
 
 
@@ -105,6 +106,12 @@ def _set_up_network(address: str, port: str) -> None:
         pod_rules.redirect_to_relay(address, int(port))
     except OSError as error:
         sys.exit(f"the kernel refuses the pod's rules for nftables ({error}): it needs the modules {_KERNEL_MODULES}")
+
+    # Responses take the redirection back only while the kernel tracks their connection. By default, that ends a minute
+    # after the client has closed its sending side. The rules have loaded the module that has these files.
+    with suppress(OSError):
+        timeout_s = Path(f"{_TRACKING_TIMEOUT}_established").read_text()
+        Path(f"{_TRACKING_TIMEOUT}_close_wait").write_text(timeout_s)
 
 
 def _serve_relays(listener: socket.socket, address: str) -> None:

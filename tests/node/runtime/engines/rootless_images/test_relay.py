@@ -5,6 +5,7 @@ import contextlib
 import os
 import select
 import socket
+import subprocess
 from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -110,6 +111,20 @@ def test_connected_socket_has_the_address_of_its_pod_unless_it_leads_to_localhos
         async with pod_network(tmp_path):
             assert {source_for(ip) for ip in (POD.ip, "127.78.2.3", "192.0.2.1")} == {POD.ip}
             assert {source_for(ip) for ip in ("127.0.0.1", "127.0.0.53")} == {"127.0.0.1"}
+
+    asyncio.run(scenario())
+
+
+def tracking_timeout_s(pid: int, state: str) -> int:
+    file = f"/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_{state}"
+    return int(subprocess.check_output(["nsenter", "--net", f"--target={pid}", "cat", file]))
+
+
+def test_half_closed_connection_is_tracked_as_long_as_an_open_one(tmp_path):
+    async def scenario():
+        async with pod_network(tmp_path) as engine:
+            first = await engine.ensure_pod_first_process("p", POD)
+            assert tracking_timeout_s(first.pid, "close_wait") >= tracking_timeout_s(first.pid, "established")
 
     asyncio.run(scenario())
 
