@@ -41,14 +41,15 @@ class DescriptorReserve:
             return await loop.create_server(self.guard(make_protocol), *address, **options)
         guarded = _GuardedContext(ssl.PROTOCOL_TLS_SERVER)
         guarded.context = context
-        guarded.admits = self._admits
+        guarded.admits = self.admits
         return await loop.create_server(make_protocol, *address, ssl=guarded, **options)
 
     def guard(self, make_protocol: MakeProtocol) -> MakeProtocol:
         """Return the protocol factory for a listener without TLS."""
-        return lambda: make_protocol() if self._admits() else _Refusal()
+        return lambda: make_protocol() if self.admits() else _Refusal()
 
-    def _admits(self) -> bool:
+    def admits(self) -> bool:
+        """Returns whether a further connection leaves the reserve free."""
         limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         reserved = self._count * min(limit, _LIMIT_MIN) // _LIMIT_MIN
         if _has_free_descriptors(reserved, limit):

@@ -2,11 +2,13 @@
 
 import asyncio
 import contextlib
+import errno
 import os
+import resource
 import select
 import socket
 import subprocess
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -18,6 +20,7 @@ from minik8s.kit.rootless import pod
 from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.policy_table import PolicyTable, TablePod, TableRule
+from minik8s.node.runtime.engines.rootless_images import pod_ports
 from minik8s.node.runtime.engines.rootless_images.engine import RootlessImageEngine
 from minik8s.node.runtime.engines.rootless_images.pod_network import PodNetworkRelay
 from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings
@@ -125,6 +128,57 @@ def test_half_closed_connection_is_tracked_as_long_as_an_open_one(tmp_path):
         async with pod_network(tmp_path) as engine:
             first = await engine.ensure_pod_first_process("p", POD)
             assert tracking_timeout_s(first.pid, "close_wait") >= tracking_timeout_s(first.pid, "established")
+
+    asyncio.run(scenario())
+
+
+@contextlib.contextmanager
+def only_free_descriptors(count: int) -> Iterator[None]:
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.ExitStack() as cleanup:
+        cleanup.callback(resource.setrlimit, resource.RLIMIT_NOFILE, limits)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (1024, limits[1]))
+        taken = []
+        with contextlib.suppress(OSError):
+            while True:
+                taken.append(cleanup.enter_context(socket.socket()))
+        for descriptor in taken[len(taken) - count :]:
+            descriptor.close()
+        yield
+
+
+def test_connections_leave_the_runtime_descriptors_for_its_containers(tmp_path):
+    async def scenario():
+        loop = asyncio.get_running_loop()
+        async with pod_network(tmp_path), backend(b"a") as a:
+            with SocketBroker(tmp_path / pod.GATE).listen(socket.SOCK_STREAM, ("0.0.0.0", 7000)):
+                await until(lambda: is_open(7000))
+                with only_free_descriptors(100), socket.create_connection((POD.ip, 7000)) as client:
+                    client.setblocking(False)
+                    with pytest.raises(ConnectionRefusedError):
+                        await ask(tmp_path, a)
+                    with pytest.raises(ConnectionResetError):
+                        await loop.sock_recv(client, 1)
+            assert await ask(tmp_path, a) == b"a hello"
+
+    asyncio.run(scenario())
+
+
+def test_pod_keeps_its_network_if_its_ports_cannot_be_read_for_a_while(tmp_path, monkeypatch):
+    failures = []
+
+    def fail(table: Path) -> None:
+        failures.append(table)
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    async def scenario():
+        async with pod_network(tmp_path), backend(b"a") as a:
+            with udp_socket(tmp_path, ("", 8125)) as server, udp_socket(None) as client:
+                with monkeypatch.context() as patch:
+                    patch.setattr(pod_ports, "read_tcp_sockets", fail)
+                    await until(lambda: failures)
+                assert await ask(tmp_path, a) == b"a hello"
+                await until(lambda: client.sendto(b"ask", (POD.ip, 8125)) and select.select([server], [], [], 0)[0])
 
     asyncio.run(scenario())
 

@@ -19,6 +19,7 @@ from minik8s.kit.rootless.pod import RelaySockets
 from minik8s.kit.rootless.port_owners import has_foreign_udp_owner
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.node.runtime.engines.rootless_images.pod_policy import PodPolicy
+from minik8s.node.runtime.engines.rootless_images.spare_descriptors import require_spare_descriptors
 
 FLOWS_MAX = 256  # in each direction; the one longest unused ends
 _IDLE_S = 120.0  # as the kernel's connection tracking keeps a UDP stream
@@ -92,6 +93,7 @@ class PodDatagramRelay:
         """Returns None if policies forbid the flow. Raises OSError."""
         if not self._policy.allows_outgoing(self._ip, datagram.destination, "UDP"):
             return None
+        require_spare_descriptors()
         ip, port = datagram.destination
         port = reachable_port(ip, port)
         if IPv4Address(ip).is_multicast or has_foreign_udp_owner(ip, port):

@@ -16,6 +16,7 @@ from minik8s.kit.rootless.port_owners import refuse_foreign_port
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.node.runtime.engines.rootless_images.pod_policy import PodPolicy
 from minik8s.node.runtime.engines.rootless_images.port_updates import request_port_update
+from minik8s.node.runtime.engines.rootless_images.spare_descriptors import require_spare_descriptors
 
 CONNECT_TIMEOUT_S = 30.0
 HANDSHAKES_MAX = 1024  # at a time; further packets are ignored, and their clients repeat them
@@ -78,6 +79,7 @@ class OutgoingConnections:
 
     async def _server_for(self, client: socket.socket, source_port: int) -> RelayConnection:
         """Returns the connection that a handshake has prepared for this client, or else a new one."""
+        require_spare_descriptors()
         destination = parse_sockaddr(client.getsockopt(socket.SOL_IP, _SO_ORIGINAL_DST, _SOCKADDR_IN_BYTES))
         if destination == client.getsockname():
             raise ConnectionRefusedError("the connection would lead to the relay itself")
@@ -100,6 +102,7 @@ class OutgoingConnections:
     async def _connect(self, ip: str, port: int) -> RelayConnection:
         if not self._policy.allows_outgoing(self._ip, (ip, port), "TCP"):
             raise TimeoutError("NetworkPolicies forbid the connection")
+        require_spare_descriptors()
         port = reachable_port(ip, port)
         try:
             return await self._open_connection(ip, port)

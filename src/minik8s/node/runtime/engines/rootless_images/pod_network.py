@@ -30,6 +30,7 @@ from minik8s.node.runtime.engines.rootless_images.outgoing_connections import CO
 from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings
 from minik8s.node.runtime.engines.rootless_images.pod_ports import PodPortReader, PodUdpPortReader, listening_ports
 from minik8s.node.runtime.engines.rootless_images.port_updates import serve_port_updates
+from minik8s.node.runtime.engines.rootless_images.spare_descriptors import require_spare_descriptors
 
 DNS_PORT = 53
 MACHINE_IP = "10.0.2.2"
@@ -96,9 +97,11 @@ class PodNetworkRelay:
                 if is_pod_or_service_address(self._ip):
                     serve_port_updates(self._ip, lambda: self._follow_ports(tasks, read_ports_anew()), tasks, cleanup)
                 while True:
-                    self._follow_ports(tasks, read_ports())
-                    if datagrams:
-                        datagrams.update(self._settings.machine_addresses(udp_ports.read() - {self._relay_port}, "UDP"))
+                    with contextlib.suppress(OSError):  # The ports stay as they are until the next look.
+                        self._follow_ports(tasks, read_ports())
+                        if datagrams:
+                            ports = udp_ports.read() - {self._relay_port}
+                            datagrams.update(self._settings.machine_addresses(ports, "UDP"))
                     # All pods poll at the same moment, because waking the process costs more than polling.
                     next_poll_s = (round(loop.time() / LOOK_EVERY_S) + 1) * LOOK_EVERY_S
                     await sleep(next_poll_s - loop.time())
@@ -162,6 +165,7 @@ class PodNetworkRelay:
 
     async def _connect_inbound(self, port: int, client_ip: str, *, is_host_port: bool) -> RelayConnection:
         """Connects to the pod from the client's own address, which works as every address is local in its network."""
+        require_spare_descriptors()
         if not self._policy.allows_incoming(client_ip, (self._ip, port), "TCP", is_host_port=is_host_port):
             raise ConnectionRefusedError("NetworkPolicies forbid the connection")
         connection = self._gate.create_socket(socket.SOCK_STREAM)

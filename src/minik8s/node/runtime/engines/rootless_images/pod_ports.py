@@ -72,12 +72,13 @@ class PodUdpPortReader:
         if count == self._count and (self._skips < _SKIPS_MAX or count == _OWN_UDP_SOCKETS):
             self._skips += 1
             return self._ports
-        self._count, self._skips, self._ports = count, 0, set()
+        ports: set[int] = set()
         for table in self._tables:
             with suppress(FileNotFoundError):
                 sockets = read_tcp_sockets(table)  # The tables of both protocols begin with the same columns.
-                self._ports |= {udp.port for udp in sockets if udp.ip in self._addresses and not udp.remote_port}
-        return self._ports
+                ports |= {udp.port for udp in sockets if udp.ip in self._addresses and not udp.remote_port}
+        self._count, self._skips, self._ports = count, 0, ports
+        return ports
 
 
 class _SocketCounter:
