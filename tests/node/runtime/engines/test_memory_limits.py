@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kit.linux.proc_files import read_process_stat
+from minik8s.node.runtime.engines import memory_usage
 from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.engines.memory_usage import is_above_limit
 from minik8s.wire.cri import api_pb2 as cri
@@ -92,6 +93,19 @@ def running(script: str) -> Iterator[int]:
             id="shared by name",
         ),
         pytest.param(
+            "import ctypes; libc = ctypes.CDLL(None); libc.shmat.restype = ctypes.c_void_p; "
+            "segment = libc.shmget(0, SIZE, 0o600); address = libc.shmat(segment, None, 0); "
+            "libc.shmctl(segment, 0, None); ctypes.memset(address, 1, SIZE)",
+            True,
+            id="shared by System V",
+        ),
+        pytest.param(
+            "import ctypes; file = ctypes.CDLL(None).memfd_create(b'data', 0); os.ftruncate(file, SIZE); "
+            "data = mmap.mmap(file, 0); data.write(bytes(SIZE))",
+            True,
+            id="shared by a descriptor",
+        ),
+        pytest.param(
             "data = mmap.mmap(-1, SIZE, mmap.MAP_PRIVATE); data.write(bytes(SIZE)); data.madvise(8)",
             False,
             id="given back with MADV_FREE",
@@ -121,6 +135,13 @@ def test_memory_counts_once_while_a_child_borrows_it_to_start_a_program(tmp_path
             assert not is_above_limit([parent, child], 100 * MIB)
         finally:
             gate.write_bytes(b"")
+
+
+def test_common_pages_count_once_if_a_process_ends_while_they_are_measured(monkeypatch: pytest.MonkeyPatch) -> None:
+    # Two processes share 60 MiB, and the first has 20 MiB more for a moment. It ends before the last measurement.
+    for measure, sizes_mib in (("resident", (80, 60)), ("proportional", (50, 30)), ("held", (30, 60))):
+        monkeypatch.setattr(memory_usage, f"_{measure}_kib", lambda pid, sizes_mib=sizes_mib: sizes_mib[pid] * 1024)
+    assert not is_above_limit([0, 1], 70 * MIB)
 
 
 def children_of(parent: int) -> list[int]:
