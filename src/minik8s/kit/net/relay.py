@@ -20,6 +20,7 @@ from minik8s.kit.net.bytestream import read_remaining_input
 HIGH_WATER_BYTES = 256 * 1024
 _IP_BIND_ADDRESS_NO_PORT = 24  # The module `socket` of some Python versions lacks this option of Linux.
 _NO_LINGER = struct.pack("ii", 1, 0)  # With a linger time of zero, close sends RST.
+_DEFAULT_LINGER = struct.pack("ii", 0, 0)
 
 
 class RelayConnection(asyncio.Protocol):
@@ -35,6 +36,7 @@ class RelayConnection(asyncio.Protocol):
         self._early_data: list[bytes] = []
         self._is_lost = False
         self._has_failed = False
+        self._resets_at_exit = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         # uvloop's transports have the methods of asyncio.Transport, but do not inherit from it.
@@ -66,6 +68,8 @@ class RelayConnection(asyncio.Protocol):
         """Ends the peer's connection, too. Data that has arrived before a failure is still passed on."""
         self._is_lost = True
         self._has_failed = error is not None
+        if self._resets_at_exit:  # The socket is closed after this call.
+            self._set_linger(_DEFAULT_LINGER)
         if error and self.transport:
             last_data = read_remaining_input(self.transport)
             if last_data:
@@ -108,9 +112,20 @@ class RelayConnection(asyncio.Protocol):
     def reset(self) -> None:
         """Resets the connection, so that the remote end gets an error instead of an end of file."""
         if transport := self._open_transport:
-            if connection := transport.get_extra_info("socket"):
-                _reset_at_close(connection)
+            self._resets_at_exit = False
+            self._set_linger(_NO_LINGER)
             transport.abort()
+
+    def reset_at_exit(self) -> None:
+        """Lets the kernel reset the connection if this process ends first. Its data would otherwise look complete."""
+        if self._open_transport:
+            self._resets_at_exit = True
+            self._set_linger(_NO_LINGER)
+
+    def _set_linger(self, linger: bytes) -> None:
+        if self.transport and (connection := self.transport.get_extra_info("socket")):
+            with contextlib.suppress(OSError):
+                connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
 
     @property
     def _open_transport(self) -> asyncio.Transport | None:
@@ -164,6 +179,8 @@ async def relay_accepted_socket(connection: socket.socket, connecting: Awaitable
         if server:
             server.reset()
         raise
+    client.reset_at_exit()
+    server.reset_at_exit()
     join_connections(client, server)
 
 
