@@ -87,6 +87,24 @@ def test_a_refused_attribute_is_reported_and_the_file_is_restored(tmp_path, caps
     assert "warning: not all extended attributes were restored, such as 'unknown.name'" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize(
+    ("directory", "marked"),
+    [
+        ("pvc-1/db", ["pvc-1"]),
+        ("host-paths-node-0/srv/app/db", ["host-paths-node-0/srv/app", "host-paths-node-0/srv/app/db"]),
+    ],
+)
+def test_a_file_whose_owner_the_machine_lacks_keeps_mode_and_time_and_waits_for_its_writer(tmp_path, directory, marked):
+    file = entry(f"{directory}/run")
+    file.uid, file.mode, file.mtime = 2**40, 0o4750, 5
+    file.pax_headers = {"SCHILY.xattr.user.a": "b"}
+    volumes.restore_volumes(packed(file, entry("pvc-2/of-root"), entry("host-paths-node-0/srv/site/page")), tmp_path)
+    status = (tmp_path / file.name).stat()
+    assert (status.st_mode & 0o7777, status.st_mtime, os.getxattr(tmp_path / file.name, "user.a")) == (0o750, 5, b"b")
+    with_mark = [path for path in sorted(tmp_path.glob("**")) if "user.minik8s.single-id" in os.listxattr(path)]
+    assert with_mark == [tmp_path / name for name in marked]
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("later", ["pvc-1/z", "pvc-2"])
 def test_a_file_with_the_inode_number_of_a_saved_one_keeps_its_own_content(tmp_path, later):

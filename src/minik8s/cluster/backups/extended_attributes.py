@@ -2,7 +2,10 @@
 
 import errno
 import os
+import stat
 import tarfile
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from urllib.parse import unquote
 
@@ -32,9 +35,13 @@ def read_as_pax_headers(file: Path) -> dict[str, str]:
 
 
 class TarFileWithAttributes(tarfile.TarFile):
-    """An archive that gives extracted files their attributes. If one is refused, the file's content is still wanted."""
+    """An archive that gives extracted files their attributes. If one or the owner is refused, the rest is still wanted.
+
+    `report_lost_owner` gets each directory that lacks its owner, and the directory of each such file.
+    """
 
     warning = ""
+    report_lost_owner: Callable[[Path], None]
 
     def chown(
         self,
@@ -43,7 +50,13 @@ class TarFileWithAttributes(tarfile.TarFile):
         numeric_owner: bool,
     ) -> None:
         """Set the owner, which removes capabilities, and then the attributes."""
-        super().chown(tarinfo, targetpath, numeric_owner)
+        with suppress(tarfile.ExtractError):  # It would leave the file without its mode and time, and tell nobody.
+            super().chown(tarinfo, targetpath, numeric_owner)
+        if tarinfo.uid and (os.geteuid() or os.lstat(targetpath).st_uid != tarinfo.uid):
+            path = Path(os.fsdecode(targetpath))
+            self.report_lost_owner(path if tarinfo.isdir() else path.parent)
+            if not tarinfo.isdir():  # A program must not run as another user than its own.
+                tarinfo.mode &= ~(stat.S_ISUID | stat.S_ISGID)
         for keyword, text in tarinfo.pax_headers.items():
             if not keyword.startswith(_PREFIX):
                 continue

@@ -12,7 +12,7 @@ import sys
 import tarfile
 from collections.abc import Callable, Collection, Generator, Iterator, Sequence
 from contextlib import AbstractContextManager
-from functools import partial
+from functools import cache, partial
 from pathlib import Path, PurePosixPath
 from typing import BinaryIO
 
@@ -21,6 +21,7 @@ from minik8s.cluster.backups.tar_process import TarSource, VolumesError
 from minik8s.kit.linux import durable_files
 from minik8s.kit.linux.tree_walk import TreeEntry, walk_tree
 from minik8s.node.disks import volume_store
+from minik8s.node.kubelet.volumes import single_id_volumes
 
 _DISK_LEVELS = 3  # the parts of a disk's path, such as volumes/ID/disk
 _NAME_BYTES_MAX = 3800  # With the path of the cluster's folder before it, a longer name could not be restored.
@@ -95,6 +96,7 @@ def extract(root: Path) -> str:
         assert isinstance(archive, extended_attributes.TarFileWithAttributes)
         # Newer versions of Python would change modes and owners. Older ones have no such filters.
         archive.extraction_filter = lambda member, path: member
+        archive.report_lost_owner = cache(partial(single_id_volumes.mark_restored, volumes=root))
         archive.extractall(root, _safe_archive_members(archive, root.resolve()), numeric_owner=True)  # noqa: S202
         return archive.warning
 

@@ -1,7 +1,8 @@
 """Gives a container the files that it has written while all users of containers were the cluster's user.
 
-That is so without uidmap, and for programs of the machine in release 0.10.0. With subordinate IDs, these files would be
-root's. The first container that may write to their volume gets them for good. One that only reads borrows them.
+That is so without uidmap, also for the files that a restore writes, and for programs of the machine in release 0.10.0.
+With subordinate IDs, these files would be root's. The first container that may write to their volume gets them for
+good. One that only reads borrows them.
 
 Only containers fill an emptyDir or a claim of the default class, so such a volume is concerned unless it was empty with
 subordinate IDs. But the user also prepares the files of a node, and these must keep their owner. So a directory of a
@@ -17,6 +18,7 @@ from pathlib import Path
 
 from minik8s.kit.linux.tree_walk import walk_tree
 from minik8s.node.kubelet.volumes import subordinate_ids
+from minik8s.node.kubelet.volumes.node_files import FOLDER_PREFIX
 from minik8s.node.kubelet.volumes.node_isolation import is_usual_directory
 
 _SETTLED = "user.minik8s.subordinate-ids"
@@ -35,6 +37,17 @@ def mark_node_files(folder: Path) -> None:
             subdirectories.clear()
         else:
             _mark(Path(directory), folder)
+
+
+def mark_restored(directory: Path, volumes: Path) -> None:
+    """Marks the volumes around a directory below `volumes`, in which a restore could not give a file to its owner."""
+    top = volumes.joinpath(*directory.relative_to(volumes).parts[:1])
+    if top.name.startswith(FOLDER_PREFIX):
+        for around in (directory, *directory.parents):
+            if around.is_relative_to(top):
+                _mark(around, top)
+    else:
+        _mark(top, volumes)
 
 
 def is_unsettled_on_node(volume: Path, folder: Path, *, is_written: bool) -> bool:
