@@ -72,7 +72,7 @@ class Account(Rootless):
 
 @pytest.fixture(scope="module")
 def account() -> Iterator[Account]:
-    """A cluster with subordinate IDs. Three claims and OWN_PATH were filled while it had none."""
+    """A cluster with subordinate IDs. Four claims and OWN_PATH were filled while it had none."""
     directory = Path(tempfile.mkdtemp(prefix="m8s-"))
     cluster = Account(directory, has_ids=False)
     for name in ("own", "open", "outside"):
@@ -83,7 +83,8 @@ def account() -> Iterator[Account]:
         cluster.up("--stores=1", "--apiservers=1", "--nodes=1", *mounts)
         for name, source in (("early", None), ("mounted", {"local": {"path": "/own"}})):
             assert cluster.output(name, WRITE, cluster.claim(name, source), USER) == ["row", "1001:1002"]
-        assert cluster.output("lent", WRITE, cluster.claim("lent"), USER) == ["row", "1001:1002"]
+        for name in ("lent", "beside"):
+            assert cluster.output(name, WRITE, cluster.claim(name), USER) == ["row", "1001:1002"]
         assert cluster.output("own-path", WRITE, OWN_PATH, USER) == ["row", "1001:1002"]
         cluster.down()
         cluster.grant_ids()
@@ -101,6 +102,13 @@ def test_pod_keeps_the_private_files_that_it_wrote_without_subordinate_ids(accou
 
 def test_pod_keeps_the_private_files_of_its_own_host_path(account: Account) -> None:
     assert account.output("own-path-later", WRITE, OWN_PATH, USER) == ["row", "row", "1001:1002"]
+
+
+def test_writer_gets_its_files_although_a_container_of_root_comes_first(account: Account) -> None:
+    containers = [container("true") | {"name": "helper"}, container(WRITE) | {"securityContext": USER}]
+    volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": "beside"}}]
+    account.create("Pod", "second", spec={"restartPolicy": "Never", "containers": containers, "volumes": volumes})
+    assert account.words_of("second") == ["row", "row", "1001:1002"]
 
 
 def test_reader_only_borrows_the_files_that_were_written_without_subordinate_ids(account: Account) -> None:

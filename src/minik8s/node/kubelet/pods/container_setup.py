@@ -172,20 +172,33 @@ async def _hand_over_volumes(node: LaunchContext, pod: Pod, container: Container
     """Gives a container the files that it has written while it had no user ID of its own. Raises OSError, CriError."""
     home = node.pod_directory(pod.metadata.uid)
     has_own_files = bool(node.files and node.files.isolation)
-    paths = await asyncio.to_thread(
+    unsettled = await asyncio.to_thread(
         volumes.volumes_to_hand_over, home, pod, container, node.local_volumes, has_own_files=has_own_files
     )
-    if not paths:
-        return
-    user = security.run_as_user(pod, container)
-    if user is None:
-        user = (await node.cri.image_status(container.image or "")).uid
-    if not user:
+    if not unsettled or not (user := await _user_id(node, pod, container)):
         return
     contexts = (container.securityContext, pod.spec.securityContext)
     group = next((context.runAsGroup for context in contexts if context and context.runAsGroup is not None), 0)
-    for path, is_writer in paths.items():
-        await asyncio.to_thread(single_id_volumes.hand_over, path, user, group, is_writer=is_writer)
+    for volume in unsettled:
+        if await _is_user_of_main_writer(node, pod, user, volume.name):
+            await asyncio.to_thread(single_id_volumes.hand_over, volume.path, user, group, is_writer=volume.is_written)
+
+
+async def _is_user_of_main_writer(node: LaunchContext, pod: Pod, user: int, name: str) -> bool:
+    """Whether no other user writes to a volume in an earlier regular container. Root needs no files of its own."""
+    for writer in pod.spec.containers:
+        is_writer = any(mount.name == name and not mount.readOnly for mount in writer.volumeMounts or ())
+        if is_writer and (writer_user := await _user_id(node, pod, writer)) != 0:
+            return writer_user == user
+    return True
+
+
+async def _user_id(node: LaunchContext, pod: Pod, container: Container) -> int | None:
+    """Returns a container's user; None if its image is missing, or has only a name for it. Raises CriError."""
+    if (user := security.run_as_user(pod, container)) is not None:
+        return user
+    image = await node.cri.image_status(container.image or "")
+    return (image.uid or 0) if image.id and image.username in ("", "root") else None
 
 
 async def _allocate_devices(node: LaunchContext, pod: Pod, container: Container) -> ContainerDevices:

@@ -300,25 +300,32 @@ def _prepare_sub_path(volume: Volume, path: Path, sub_path: str, bind_target: Pa
     return str(path / sub_path) if _is_made_of_api_objects(volume) else resolved
 
 
+class UnsettledVolume(msgspec.Struct, frozen=True, kw_only=True):
+    """A volume of a container whose files are from the time of a single user ID."""
+
+    name: str
+    path: Path
+    is_written: bool  # by this container
+
+
 def volumes_to_hand_over(
     home: Path, pod: Pod, container: Container, local_volumes: Path | None, *, has_own_files: bool
-) -> dict[Path, bool]:
-    """Returns the volumes whose files may be this container's although they are not its user's, and whether it writes.
+) -> list[UnsettledVolume]:
+    """Returns the volumes whose files may be this container's although they are not its user's.
 
     Only emptyDirs and what is in `local_volumes` count, and no directory of the user. `has_own_files` is whether the
     user finds all of the node's paths there. Blocking. Raises OSError.
     """
-    is_written: dict[Path, bool] = {}
+    unsettled = []
     for volume in pod.spec.volumes or ():
         mounts = [mount for mount in container.volumeMounts or () if mount.name == volume.name]
         if not mounts or not (volume.emptyDir or volume.hostPath or _is_claim(volume)):
             continue
         path = host_path(home, volume).readlink() if _is_claim(volume) else host_path(home, volume)
         writes = not all(_is_readonly(mount, volume) for mount in mounts)
-        is_unsettled = _is_unsettled(volume, path, local_volumes, has_own_files=has_own_files, is_written=writes)
-        if is_unsettled and _has_user_of_main_writer(pod, container, volume.name):
-            is_written[path] = is_written.get(path, False) or writes
-    return is_written
+        if _is_unsettled(volume, path, local_volumes, has_own_files=has_own_files, is_written=writes):
+            unsettled.append(UnsettledVolume(name=volume.name, path=path, is_written=writes))
+    return unsettled
 
 
 def _is_unsettled(
@@ -335,14 +342,6 @@ def _is_unsettled(
     if has_own_files and folder.name.startswith(FOLDER_PREFIX):
         return single_id_volumes.is_unsettled_on_node(place, folder, is_written=is_written)
     return _is_claim(volume) and single_id_volumes.is_unsettled(place)
-
-
-def _has_user_of_main_writer(pod: Pod, container: Container, name: str) -> bool:
-    """Whether a container has the runAsUser of the first regular one that may write to a volume, if there is one."""
-    for writer in pod.spec.containers:
-        if any(mount.name == name and not mount.readOnly for mount in writer.volumeMounts or ()):
-            return security.run_as_user(pod, writer) == security.run_as_user(pod, container)
-    return True
 
 
 def has_mounts_that_can_fail(container: Container) -> bool:
