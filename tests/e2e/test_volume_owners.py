@@ -12,6 +12,7 @@ import pytest
 from tests.e2e.harness import NOBODY, find_kubectl, granting_ids
 from tests.e2e.rootless_cluster import Rootless
 from tests.helpers.waiting import wait_until
+from tests.node.runtime.images.tars import entry, image, link, oci_archive, tar
 
 pytestmark = [
     pytest.mark.long,
@@ -72,7 +73,7 @@ class Account(Rootless):
 
 @pytest.fixture(scope="module")
 def account() -> Iterator[Account]:
-    """A cluster with subordinate IDs. Four claims and OWN_PATH were filled while it had none."""
+    """A cluster with subordinate IDs. Five claims and OWN_PATH were filled while it had none."""
     directory = Path(tempfile.mkdtemp(prefix="m8s-"))
     cluster = Account(directory, has_ids=False)
     for name in ("own", "open", "outside"):
@@ -83,7 +84,7 @@ def account() -> Iterator[Account]:
         cluster.up("--stores=1", "--apiservers=1", "--nodes=1", *mounts)
         for name, source in (("early", None), ("mounted", {"local": {"path": "/own"}})):
             assert cluster.output(name, WRITE, cluster.claim(name, source), USER) == ["row", "1001:1002"]
-        for name in ("lent", "beside"):
+        for name in ("lent", "beside", "named"):
             assert cluster.output(name, WRITE, cluster.claim(name), USER) == ["row", "1001:1002"]
         assert cluster.output("own-path", WRITE, OWN_PATH, USER) == ["row", "1001:1002"]
         cluster.down()
@@ -109,6 +110,17 @@ def test_writer_gets_its_files_although_a_container_of_root_comes_first(account:
     volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": "beside"}}]
     account.create("Pod", "second", spec={"restartPolicy": "Never", "containers": containers, "volumes": volumes})
     assert account.words_of("second") == ["row", "row", "1001:1002"]
+
+
+@pytest.mark.skipif(not shutil.which("busybox"), reason="needs busybox")
+def test_user_whom_an_image_names_gets_its_files(account: Account) -> None:
+    programs = [link(f"bin/{name}", "busybox") for name in ("sh", "mkdir", "cat", "stat")]
+    busybox = entry("bin/busybox", Path(shutil.which("busybox") or "").read_bytes(), mode=0o755)
+    layer = tar(busybox, *programs, entry("etc/passwd", b"app:x:472:473::/:/bin/sh\n"))
+    archive = oci_archive(account.data_directory.parent / "named.tar", *image([layer], User="app", Env=["PATH=/bin"]))
+    account.minik8s("image load", str(archive), "--tag=named:1")
+    account.start("app", container(WRITE) | {"image": "named:1"}, {"persistentVolumeClaim": {"claimName": "named"}})
+    assert account.words_of("app") == ["row", "row", "472:473"]
 
 
 def test_reader_only_borrows_the_files_that_were_written_without_subordinate_ids(account: Account) -> None:

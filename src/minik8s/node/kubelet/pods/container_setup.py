@@ -33,6 +33,7 @@ class ContainerRunOptions(msgspec.Struct, frozen=True):
     variables: dict[str, str]
     mounts: Sequence[volumes.DirectoryMount] = ()
     block_devices: Sequence[volumes.BlockDevice] = ()
+    unsettled_volumes: Sequence[volumes.UnsettledVolume] = ()
 
 
 async def run_options(
@@ -44,14 +45,14 @@ async def run_options(
     """
     home = node.pod_directory(pod.metadata.uid)
     variables = await container_environment(node, pod, container, pod_ips)
-    mounts = await _volume_mounts(node, pod, container, variables, images)
+    mounts, unsettled = await _volume_mounts(node, pod, container, variables, images)
     block_devices = []
     if container.volumeDevices:
         block_devices = await asyncio.to_thread(volumes.container_block_devices, home, pod, container)
     mounts += await node.hosts.write_file_and_get_mounts(pod, container, pod_ips)
     if not await asyncio.to_thread(shared_memory.lacks_mount_point, container.terminationMessagePath or "", mounts):
         mounts += await asyncio.to_thread(termination_message.create_message_mounts, home, container, attempt)
-    return ContainerRunOptions(variables, mounts, block_devices)
+    return ContainerRunOptions(variables, mounts, block_devices, unsettled)
 
 
 async def container_config(
@@ -146,8 +147,8 @@ async def container_environment(
 
 async def _volume_mounts(
     node: LaunchContext, pod: Pod, container: Container, variables: Mapping[str, str], images: Mapping[str, str]
-) -> list[volumes.DirectoryMount]:
-    """Returns a container's mounts of volumes. Raises LaunchError, ContainerConfigError, VolumeError and OSError."""
+) -> tuple[list[volumes.DirectoryMount], list[volumes.UnsettledVolume]]:
+    """Returns a container's mounts of volumes, and the volumes to hand over. Raises as `run_options`."""
     home = node.pod_directory(pod.metadata.uid)
     pod, container = await host_path_setup.locate_mounts(node, pod, container, variables)
     has_recursive_readonly = await node.has_recursive_readonly(pod, container)
@@ -155,8 +156,11 @@ async def _volume_mounts(
         await asyncio.to_thread(volumes.check_sources, home, pod, container)
     except volumes.VolumeError as error:
         raise node.report_mount_failure(pod, str(error)) from error
-    await _hand_over_volumes(node, pod, container)
-    return await asyncio.to_thread(
+    has_own_files = bool(node.files and node.files.isolation)
+    unsettled = await asyncio.to_thread(  # A new volume is no longer empty once it has its subPaths.
+        volumes.volumes_to_hand_over, home, pod, container, node.local_volumes, has_own_files=has_own_files
+    )
+    mounts = await asyncio.to_thread(
         volumes.container_mounts,
         home,
         pod,
@@ -166,39 +170,41 @@ async def _volume_mounts(
         has_recursive_readonly=has_recursive_readonly,
         may_mount=node.has_memory_volumes,
     )
+    return mounts, unsettled
 
 
-async def _hand_over_volumes(node: LaunchContext, pod: Pod, container: Container) -> None:
-    """Gives a container the files that it has written while it had no user ID of its own. Raises OSError, CriError."""
-    home = node.pod_directory(pod.metadata.uid)
-    has_own_files = bool(node.files and node.files.isolation)
-    unsettled = await asyncio.to_thread(
-        volumes.volumes_to_hand_over, home, pod, container, node.local_volumes, has_own_files=has_own_files
-    )
-    if not unsettled or not (user := await _user_id(node, pod, container)):
+async def hand_over_volumes(
+    node: LaunchContext, pod: Pod, container: Container, container_id: str, unsettled: Sequence[volumes.UnsettledVolume]
+) -> None:
+    """Gives a created container the files that it has written without a user ID of its own. Raises OSError, CriError.
+
+    Only the runtime knows the number of a user whom the image names.
+    """
+    if not unsettled or not (user := await _requested_user(node, pod, container)):
         return
-    contexts = (container.securityContext, pod.spec.securityContext)
-    group = next((context.runAsGroup for context in contexts if context and context.runAsGroup is not None), 0)
+    ids = await node.cri.container_user(container_id)
     for volume in unsettled:
-        if await _is_user_of_main_writer(node, pod, user, volume.name):
-            await asyncio.to_thread(single_id_volumes.hand_over, volume.path, user, group, is_writer=volume.is_written)
+        if ids and await _is_user_of_main_writer(node, pod, user, volume.name):
+            await asyncio.to_thread(single_id_volumes.hand_over, volume.path, *ids, is_writer=volume.is_written)
 
 
-async def _is_user_of_main_writer(node: LaunchContext, pod: Pod, user: int, name: str) -> bool:
+async def _is_user_of_main_writer(node: LaunchContext, pod: Pod, user: int | str, name: str) -> bool:
     """Whether no other user writes to a volume in an earlier regular container. Root needs no files of its own."""
     for writer in pod.spec.containers:
         is_writer = any(mount.name == name and not mount.readOnly for mount in writer.volumeMounts or ())
-        if is_writer and (writer_user := await _user_id(node, pod, writer)) != 0:
+        if is_writer and (writer_user := await _requested_user(node, pod, writer)) != 0:
             return writer_user == user
     return True
 
 
-async def _user_id(node: LaunchContext, pod: Pod, container: Container) -> int | None:
-    """Returns a container's user; None if its image is missing, or has only a name for it. Raises CriError."""
+async def _requested_user(node: LaunchContext, pod: Pod, container: Container) -> int | str | None:
+    """Returns the number or name of a container's user; None if its image is missing. Raises CriError."""
     if (user := security.run_as_user(pod, container)) is not None:
         return user
     image = await node.cri.image_status(container.image or "")
-    return (image.uid or 0) if image.id and image.username in ("", "root") else None
+    if not image.id:
+        return None
+    return (image.uid or 0) if image.username in ("", "root") else image.username
 
 
 async def _allocate_devices(node: LaunchContext, pod: Pod, container: Container) -> ContainerDevices:

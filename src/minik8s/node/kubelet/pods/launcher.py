@@ -113,7 +113,7 @@ class PodLauncher(LaunchContext, frozen=True):
             raise self.report_cri_failure(pod, "CreateContainerError", error, container) from error
         config = await container_setup.container_config(self, pod, container, attempt, options, target_id)
         async with holder_wait.starting_container(self, pod, container):
-            return await self._create_and_start(pod, container, sandbox_id, config, sandbox)
+            return await self._create_and_start(pod, container, sandbox_id, config, sandbox, options)
 
     async def set_up_cgroup(self, pod: Pod, limits: LinuxContainerResources | None = None) -> None:
         """Creates the pod's cgroup, or changes its limits; by default to those of the pod. Raises LaunchError."""
@@ -226,7 +226,13 @@ class PodLauncher(LaunchContext, frozen=True):
         return config, warnings
 
     async def _create_and_start(
-        self, pod: Pod, container: Container, sandbox_id: str, config: ContainerConfig, sandbox: PodSandboxConfig
+        self,
+        pod: Pod,
+        container: Container,
+        sandbox_id: str,
+        config: ContainerConfig,
+        sandbox: PodSandboxConfig,
+        options: ContainerRunOptions,
     ) -> str:
         """Returns the id of the running container. Raises LaunchError."""
         path = container_field_path(pod, container.name)
@@ -238,7 +244,11 @@ class PodLauncher(LaunchContext, frozen=True):
             raise self.report_cri_failure(pod, reason, error, container) from error
         self.events.event(event_reference(pod), NORMAL, "Created", "Container created", field_path=path)
         try:
+            await container_setup.hand_over_volumes(self, pod, container, container_id, options.unsettled_volumes)
             await self.cri.start_container(container_id)
+        except OSError as error:
+            self.warn(pod, "Failed", f"Error: {error}", container)
+            raise LaunchError("RunContainerError", str(error)) from error
         except CriError as error:
             raise self.report_cri_failure(pod, "RunContainerError", error, container) from error
         self.events.event(event_reference(pod), NORMAL, "Started", "Container started", field_path=path)

@@ -281,6 +281,12 @@ class CriClient:
         )
         return msgspec.json.decode(response.info.get("unenforcedSecurityFields", "[]"), type=list[str])
 
+    async def container_user(self, container_id: str) -> tuple[int, int] | None:
+        """Returns the user and group of a container's program; None if the runtime does not know them."""
+        response: cri.ContainerStatusResponse = await self._call(cri.ContainerStatusRequest(container_id=container_id))
+        user = response.status.user
+        return (int(user.linux.uid), int(user.linux.gid)) if user.HasField("linux") else None
+
     async def written_image_volumes(self, container_id: str) -> list[str]:
         """Returns the VOLUMEs of its image that a container has written to, outside of the pod's volumes.
 
