@@ -2,10 +2,13 @@
 
 import os
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from minik8s.cluster.conversion import own_files
 from minik8s.cluster.conversion.own_files import mark_files_of_nodes
+from tests.cluster import factories
 
 
 def test_directories_of_pods_are_marked_unless_they_were_handed_over(tmp_path: Path) -> None:
@@ -19,3 +22,11 @@ def test_directories_of_pods_are_marked_unless_they_were_handed_over(tmp_path: P
     mark_files_of_nodes(tmp_path)
     marked = [path for path in (node, *node.rglob("*")) if "user.minik8s.single-id" in os.listxattr(path)]
     assert sorted(marked) == [node / "mnt/data", node / "mnt/data/inner"]
+
+
+def test_conversion_marks_the_files_of_nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    marked = []
+    monkeypatch.setattr(own_files, "admin_api", lambda *_: SimpleNamespace(get=lambda *_: {"items": []}))
+    monkeypatch.setattr(own_files, "mark_files_of_nodes", marked.append)
+    assert own_files.convert_to_own_files(factories.recorded(), tmp_path, print).has_own_files
+    assert marked == [tmp_path]
