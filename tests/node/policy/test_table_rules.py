@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from minik8s.node.policy.allowed_traffic import pod_addresses
 from minik8s.node.policy.built_in_services import BuiltInServices
-from minik8s.node.policy.table_rules import build_policy_table
+from minik8s.node.policy.table_rules import build_policy_table, for_loopback_pods
 from minik8s.node.policy_table import PolicedConnection, PolicyTable, read_policy_table
 from tests.node.policy.factories import WEB, pod_at, policy
 from tests.node.policy.random_cluster import ADDRESSES, NODE, PORTS, PROTOCOLS, RandomCluster
@@ -53,6 +53,19 @@ def test_pod_is_isolated_before_the_api_has_its_address():
     assert not table.allows_outgoing(CLIENT, CLIENT, (DB_IP, 80), "TCP")
     assert not table.allows_outgoing(CLIENT, CLIENT, SERVICE, "TCP")  # The proxy could choose the database.
     assert table_with(pod_at(CLIENT)).allows_outgoing(CLIENT, CLIENT, SERVICE, "TCP")
+
+
+@pytest.mark.parametrize(("excepted", "reaches_pods"), [("10.0.0.0/8", False), ("169.254.169.254/32", True)])
+def test_block_that_excepts_private_networks_excepts_pods_on_loopback(excepted: str, reaches_pods: bool) -> None:
+    peers = [{"ipBlock": {"cidr": "0.0.0.0/0", "except": [excepted]}}]
+    client, server = "127.2.0.2", "127.2.1.2"
+    for rules in ({"egress": [{"to": peers}]}, {"ingress": [{"from": peers}]}):
+        policies = [for_loopback_pods(policy(**rules))]
+        table = build_policy_table(policies, [pod_at(client), pod_at(server)], {}, BuiltInServices())
+        assert table.allows_outgoing(client, client, (server, 80), "TCP") == reaches_pods
+        assert table.allows_outgoing(client, client, ("192.0.2.1", 80), "TCP")
+        is_isolated = "egress" in rules and not reaches_pods
+        assert table.allows_outgoing(client, client, ("127.0.0.1", 20053), "UDP") != is_isolated
 
 
 def test_unknown_pod_has_no_connections():

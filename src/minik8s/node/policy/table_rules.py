@@ -1,11 +1,14 @@
 """Fills the table for relays (policy_table.py) with the rules that nft_changes.py gives to the kernel. Pure."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod
+from minik8s.api.ip_blocks import with_loopback_pods
 from minik8s.api.meta_v1 import key_of
-from minik8s.api.networking_v1 import NetworkPolicy
+from minik8s.api.networking_v1 import NetworkPolicy, NetworkPolicyPeer
 from minik8s.node.policy.allowed_traffic import Labels, named_port_numbers, pod_addresses, static_pod_uid
 from minik8s.node.policy.built_in_services import BuiltInServices
 from minik8s.node.policy.pod_sets import PodSet
@@ -45,6 +48,22 @@ def build_policy_table(
         table_pods[uid] = table_pods[runtime_uid] = entry
         uids.update(dict.fromkeys(pod_addresses(pod), uid))
     return PolicyTable(rules=rules, pods=table_pods, uids=uids)
+
+
+def for_loopback_pods(policy: NetworkPolicy) -> NetworkPolicy:
+    """Returns the policy with ipBlocks that except pods on loopback wherever they except the usual pods."""
+    ingress = [replace(rule, from_=_excepting_loopback(rule.from_ or ())) for rule in policy.spec.ingress or ()]
+    egress = [replace(rule, to=_excepting_loopback(rule.to or ())) for rule in policy.spec.egress or ()]
+    return replace(policy, spec=replace(policy.spec, ingress=ingress, egress=egress))
+
+
+def _excepting_loopback(peers: Sequence[NetworkPolicyPeer]) -> list[NetworkPolicyPeer]:
+    return [
+        replace(peer, ipBlock=replace(block, except_=with_loopback_pods(block.except_ or ())))
+        if (block := peer.ipBlock)
+        else peer
+        for peer in peers
+    ]
 
 
 class _PodSelection:

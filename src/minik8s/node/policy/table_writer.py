@@ -25,7 +25,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.policy.built_in_services import BuiltInServices
 from minik8s.node.policy.ingress_controller import with_ingress_controller
-from minik8s.node.policy.table_rules import build_policy_table
+from minik8s.node.policy.table_rules import build_policy_table, for_loopback_pods
 from minik8s.node.policy_table import INGRESS_CONTROLLER_IP, MACHINE_IP, Address, PolicyTable, read_policy_table
 
 log = get_logger(__name__)
@@ -93,7 +93,7 @@ class PolicyTableWriter:
         namespaces = {each.metadata.name: each.metadata.labels or {} for each in self._namespaces.items.values()}
         controller_labels = {**PEER_NAMESPACE_LABELS, **namespaces.get(PEER_NAMESPACE, {})}
         policies = [
-            with_ingress_controller(policy, {INGRESS_CONTROLLER_IP: MACHINE_IP}, controller_labels)
+            with_ingress_controller(for_loopback_pods(policy), {INGRESS_CONTROLLER_IP: MACHINE_IP}, controller_labels)
             for policy in self._policies.items.values()
         ]
         built_in = replace(self._built_in, dns_namespace_labels=namespaces.get(DNS_NAMESPACE, {}))
