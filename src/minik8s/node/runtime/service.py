@@ -163,6 +163,17 @@ class RuntimeService:
                 await self._state.run_blocking(self._state.drop_sandbox, sandbox_id)
         return cri.RemovePodSandboxResponse()
 
+    def update_pod_sandbox_resources(
+        self, request: cri.UpdatePodSandboxResourcesRequest
+    ) -> cri.UpdatePodSandboxResourcesResponse:
+        """Records the limits of a pod as a whole. Engines without cgroups find them in its configuration."""
+        sandbox = self._index.get_sandbox(request.pod_sandbox_id)
+        sandbox.config.linux.resources.CopyFrom(request.resources)
+        sandbox.record.config = sandbox.config.SerializeToString()
+        self._state.save_sandbox(sandbox.record)
+        self._engine.notice_pod_limits()
+        return cri.UpdatePodSandboxResourcesResponse()
+
     def pod_sandbox_status(self, request: cri.PodSandboxStatusRequest) -> cri.PodSandboxStatusResponse:
         sandbox = self._index.get_sandbox(request.pod_sandbox_id)
         return cri.PodSandboxStatusResponse(

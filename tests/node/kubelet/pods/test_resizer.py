@@ -25,11 +25,15 @@ class Runtime(CriClient):
         super().__init__("unix:///nonesuch")
         self.error: CriError | None = None
         self.quotas: list[int] = []
+        self.pod_limits_mib: list[int] = []
 
     async def update_container(self, container_id, resources):
         if self.error:
             raise self.error
         self.quotas.append(resources.cpu_quota)
+
+    async def update_sandbox(self, sandbox_id, resources):
+        self.pod_limits_mib.append(resources.memory_limit_in_bytes >> 20)
 
     async def memory_usage_bytes(self, container_id):
         return 100 << 20
@@ -38,7 +42,7 @@ class Runtime(CriClient):
 class Scene:
     """A resizer and what it says."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, has_cgroup: bool = True) -> None:
         self.runtime, self.room, self.events = Runtime(), "", []
         self.cgroup: list[tuple[int, int]] = []
         self.resizer = PodResizer(
@@ -47,7 +51,7 @@ class Scene:
             clock=SystemClock(),
             room=self._ask,
             event=self._tell,
-            set_cgroup=self._set_cgroup,
+            set_cgroup=self._set_cgroup if has_cgroup else None,
         )
 
     async def _ask(self, pod: Pod) -> str:
@@ -100,6 +104,17 @@ def test_the_pod_s_cgroup_is_never_smaller_than_its_containers():
         assert scene.cgroup == [(200_000, 2048)]
         await scene.give(granted)
         assert scene.cgroup == [(200_000, 2048), (100_000, 2048)]
+
+    asyncio.run(main())
+
+
+def test_without_a_cgroup_the_runtime_gets_each_limit_of_the_pod_that_is_above_its_usage():
+    async def main() -> None:
+        scene = Scene(has_cgroup=False)
+        container = {"name": "c", "resources": {"limits": {"memory": "50Mi"}}}
+        for limit in ("200Mi", "200Mi", "300Mi", "60Mi", "150Mi"):
+            await scene.change(api_pod(containers=[container], resources={"limits": {"memory": limit}}))
+        assert scene.runtime.pod_limits_mib == [200, 300, 150]
 
     asyncio.run(main())
 

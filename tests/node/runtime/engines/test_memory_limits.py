@@ -54,6 +54,23 @@ def test_only_a_container_above_its_current_limit_is_oom_killed(tmp_path: Path, 
 
 
 @needs_user_namespaces
+def test_largest_container_is_oom_killed_if_its_pod_is_above_the_limit(tmp_path: Path) -> None:
+    async def main() -> None:
+        async with runtime_in_process(tmp_path) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            small = await runtime.launch(sandbox, pod, "m", "python3", "-c", HOLDER, linux=limited(0))
+            await until(lambda: runtime.log_text("web").count("holds") == 4)
+            larger_holder = HOLDER.replace("60", "100")
+            large = await runtime.launch(sandbox, pod, "large", "python3", "-c", larger_holder, linux=limited(0))
+            await runtime.client.update_sandbox(sandbox, limited(150).resources)
+            assert (await runtime.ended("uid-web", large)).reason == "OOMKilled"
+            assert (await runtime.status("uid-web", small)).state == "running"
+
+    asyncio.run(main())
+
+
+@needs_user_namespaces
 def test_processes_with_which_the_runtime_enters_a_container_do_not_count(tmp_path: Path) -> None:
     async def main() -> None:
         async with runtime_in_process(tmp_path) as runtime:

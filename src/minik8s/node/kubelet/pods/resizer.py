@@ -42,7 +42,7 @@ class PodResizer:
     """Resizes one running pod in place.
 
     `room` returns why the node cannot grant the pod's requests; `event` emits an event with (type, reason, message).
-    Without `set_cgroup`, the pod has no cgroup of its own.
+    Without `set_cgroup`, the pod has no cgroup of its own, and only its runtime can enforce the pod's own limits.
 
     No limit of the pod's cgroup may be below that of a container. So it is raised before the containers are resized,
     and lowered after that.
@@ -73,7 +73,8 @@ class PodResizer:
         self._find_shortage = room
         self._event = event
         self._set_cgroup = set_cgroup
-        self._cgroup_limits = _NO_LIMITS  # the current limits of the pod's cgroup
+        self._cgroup_limits = _NO_LIMITS  # the current limits of the pod as a whole
+        self._told: tuple[str, LinuxContainerResources] | None = None  # the sandbox that has got them, and which
         self._pod: Pod | None = None
         self._grant: resizing.Grant | None = None
         self._pending: ResizeProgress | None = None
@@ -97,7 +98,7 @@ class PodResizer:
             self._grant = resizing.granted_resources_from_status(pod)
             granted = resizing.with_granted_resources(pod, self._grant)
             self.pod_level_resources = resources.pod_level_resource_status(granted)
-            if self._set_cgroup:
+            if self._set_cgroup or pod.spec.resources:
                 self._cgroup_limits = resources.pod_cgroup_resources(granted)
         return resizing.with_granted_resources(pod, self._grant)
 
@@ -146,6 +147,19 @@ class PodResizer:
         }
         if self._in_progress:
             await self._complete_resize_if_done(pod, running)
+        if pod.spec.resources and (sandbox := view.ready_sandbox):
+            await self._tell_runtime(sandbox.id)
+
+    async def _tell_runtime(self, sandbox_id: str) -> None:
+        """Gives a sandbox the current limits of the pod as a whole. Raises CriError."""
+        update = (sandbox_id, self._cgroup_limits)
+        if update != self._told:
+            try:
+                await self._cri.update_sandbox(*update)
+            except CriError as error:
+                if error.code != "UNIMPLEMENTED":
+                    raise
+            self._told = update
 
     async def _complete_resize_if_done(self, pod: Pod, running: Mapping[str, ContainerView]) -> None:
         """Raises the limits of the pod's cgroup. Once all containers are resized, sets the granted ones."""
@@ -156,7 +170,7 @@ class PodResizer:
         if any(self._needs_resize(pod, attempt) for attempt in running.values()):
             return
 
-        if why := await self._pod_memory_limit_error(running, granted.memory_limit_in_bytes):
+        if why := await self._pod_memory_limit_error(pod, running, granted.memory_limit_in_bytes):
             self._record_resize_error(why)
             return
         try:
@@ -197,12 +211,12 @@ class PodResizer:
         """Changes the limits of the pod's cgroup. Raises LaunchError."""
         if self._set_cgroup and limits != self._cgroup_limits:
             await self._set_cgroup(pod, limits)
-            self._cgroup_limits = limits
+        self._cgroup_limits = limits
 
-    async def _pod_memory_limit_error(self, container_ids: Iterable[str], limit: int) -> str:
+    async def _pod_memory_limit_error(self, pod: Pod, container_ids: Iterable[str], limit: int) -> str:
         """Returns why the memory limit of the pod's cgroup cannot be lowered; "" if it can. A limit of 0 is none."""
         current_limit = self._cgroup_limits.memory_limit_in_bytes
-        if not (self._set_cgroup and limit) or 0 < current_limit <= limit:
+        if not (self._set_cgroup or pod.spec.resources) or not limit or 0 < current_limit <= limit:
             return ""
         used = sum([await self._cri.memory_usage_bytes(container_id) for container_id in container_ids])
         return _memory_limit_message("pod ", limit, used) if used >= limit else ""

@@ -321,6 +321,10 @@ class CriClient:
         request = cri.UpdateContainerResourcesRequest(container_id=container_id, linux=resources)
         await self._call(request)
 
+    async def update_sandbox(self, sandbox_id: str, resources: cri.LinuxContainerResources) -> None:
+        """Changes the resources that the containers of a sandbox have together."""
+        await self._call(cri.UpdatePodSandboxResourcesRequest(pod_sandbox_id=sandbox_id, resources=resources))
+
     async def memory_usage_bytes(self, container_id: str) -> int:
         """Returns the memory usage of a running container."""
         response: cri.ContainerStatsResponse = await self._call(cri.ContainerStatsRequest(container_id=container_id))

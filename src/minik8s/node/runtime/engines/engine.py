@@ -227,6 +227,9 @@ class Engine(Protocol):
     def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
         """Changes the resource limits of a running container. Raises CriCallError."""
 
+    def notice_pod_limits(self) -> None:
+        """Is called when the resources in the configuration of a sandbox have changed."""
+
     def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         """Returns the resource usage of running containers by ID. Containers that have just ended may be missing."""
 

@@ -1,9 +1,10 @@
-"""Enforces the memory limits of containers that have no cgroup, by polling. A peak between two looks is missed.
+"""Enforces the memory limits of containers and pods without a cgroup, by polling. A peak between two looks is missed.
 
 memory_usage.py says what counts.
 """
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
@@ -11,7 +12,8 @@ from msgspec.structs import replace
 
 from minik8s.kit.process.log import get_logger
 from minik8s.node.runtime.engines.engine import ContainerExit, EngineContainerSpec
-from minik8s.node.runtime.engines.memory_usage import is_above_limit
+from minik8s.node.runtime.engines.memory_usage import is_above_limit, proportional_bytes
+from minik8s.wire.cri.api_pb2 import LinuxContainerResources
 
 log = get_logger(__name__)
 
@@ -36,11 +38,11 @@ class MemoryLimitWatcher:
         """Begins to watch a running container. Its limit may change. Call it in the event loop."""
         self._containers[bundle.id] = bundle
         self._loop = asyncio.get_running_loop()
-        if _limit_bytes(bundle):
+        if _is_limited(bundle):
             self._ensure_polling()
 
     def notice_new_limit(self) -> None:
-        """Begins to poll, as a container is about to get a limit. Any thread may call it."""
+        """Begins to poll, as a container or a pod is about to get a limit. Any thread may call it."""
         if self._loop:
             self._loop.call_soon_threadsafe(self._ensure_polling)
 
@@ -59,7 +61,7 @@ class MemoryLimitWatcher:
 
     async def _poll(self) -> None:
         await asyncio.sleep(LOOK_EVERY_S)
-        while limited := list(filter(_limit_bytes, list(self._containers.values()))):
+        while limited := list(filter(_is_limited, list(self._containers.values()))):
             try:
                 await asyncio.to_thread(self._kill_those_above_limit, limited)
             except OSError as error:
@@ -68,13 +70,26 @@ class MemoryLimitWatcher:
 
     def _kill_those_above_limit(self, containers: Sequence[EngineContainerSpec]) -> None:
         pids = self._list_pids(containers)
+        pods = defaultdict(list)  # only with the containers that stay
         for bundle in containers:
-            limit_bytes = _limit_bytes(bundle)
-            if limit_bytes > 0 and is_above_limit(pids.get(bundle.id, ()), limit_bytes):
-                with suppress(OSError):  # The limit also holds on a full disk.
-                    (bundle.home / _MARK).touch()
-                self._kill(bundle)
+            if _exceeds(pids.get(bundle.id, ()), bundle.config.linux.resources):
+                self._kill_for_memory(bundle)
+            else:
+                pods[bundle.sandbox_id].append(bundle)
+        for members in pods.values():
+            pod_pids = [pid for bundle in members for pid in pids.get(bundle.id, ())]
+            if _exceeds(pod_pids, members[0].sandbox.linux.resources):  # The kernel also chooses the largest.
+                self._kill_for_memory(max(members, key=lambda bundle: proportional_bytes(pids.get(bundle.id, ()))))
+
+    def _kill_for_memory(self, bundle: EngineContainerSpec) -> None:
+        with suppress(OSError):  # The limit also holds on a full disk.
+            (bundle.home / _MARK).touch()
+        self._kill(bundle)
 
 
-def _limit_bytes(bundle: EngineContainerSpec) -> int:
-    return bundle.config.linux.resources.memory_limit_in_bytes
+def _exceeds(pids: Sequence[int], resources: LinuxContainerResources) -> bool:
+    return resources.memory_limit_in_bytes > 0 and is_above_limit(pids, resources.memory_limit_in_bytes)
+
+
+def _is_limited(bundle: EngineContainerSpec) -> bool:
+    return any(config.linux.resources.memory_limit_in_bytes for config in (bundle.config, bundle.sandbox))

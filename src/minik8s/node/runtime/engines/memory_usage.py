@@ -42,6 +42,11 @@ def is_above_limit(pids: Sequence[int], limit_bytes: int) -> bool:
     return sum(sizes_kib.values()) * 1024 > limit_bytes
 
 
+def proportional_bytes(pids: Sequence[int]) -> int:
+    """Returns the share that processes have of the memory in use."""
+    return sum(_measure(_proportional_kib, pid) for pid in pids) * 1024
+
+
 def _measure(measure: Callable[[int], int], pid: int) -> int:
     with suppress(OSError):  # It has ended.
         return measure(pid)

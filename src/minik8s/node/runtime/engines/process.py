@@ -187,6 +187,9 @@ class ProcessEngine:
         if resources.memory_limit_in_bytes:
             self._memory_limits.notice_new_limit()
 
+    def notice_pod_limits(self) -> None:
+        self._memory_limits.notice_new_limit()
+
     def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         in_namespaces, others = _by_isolation(containers)
         return {**self._images.usage(in_namespaces), **self._confined.usage(others)}

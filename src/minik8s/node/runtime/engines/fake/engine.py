@@ -121,6 +121,9 @@ class FakeEngine:
     def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
         """Does nothing, as there is nothing to limit."""
 
+    def notice_pod_limits(self) -> None:
+        pass
+
     def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         """Returns the constant usage that the annotations specify."""
         return {bundle.id: program.usage() for bundle in bundles if (program := self._programs.get(bundle.id))}

@@ -288,6 +288,9 @@ class OciEngine:
         self._runtime_for(bundle).update(bundle.id, render_resources(resources, self._host.missing))
         self._memory_limits.notice_new_limit()
 
+    def notice_pod_limits(self) -> None:
+        self._memory_limits.notice_new_limit()
+
     def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         usages = {}
         without_cgroup = {}
