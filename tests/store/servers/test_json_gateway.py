@@ -214,3 +214,17 @@ async def test_member_stops_although_a_client_has_paused_in_a_large_response():
         service.mvcc.commit()
         unread = await session.post(f"http://{address}/v3/kv/range", json={"key": A})
         assert unread.status == 200
+
+
+@pytest.mark.parametrize(
+    ("headers", "status"),
+    [({"Content-Type": "application/json; charset=binary"}, 200), ({"Content-Encoding": "gzip"}, 400)],
+    ids=["other charset", "not compressed"],
+)
+@scenario
+async def test_body_with_a_wrong_header_gets_a_json_response(headers, status):
+    async with (
+        serving() as (_, address),
+        aiohttp.request("POST", f"http://{address}/v3/kv/put", data=json.dumps({"key": A}), headers=headers) as answer,
+    ):
+        assert (answer.status, answer.content_type) == (status, "application/json")

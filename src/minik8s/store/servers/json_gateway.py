@@ -262,10 +262,10 @@ def _split_backup_responses(messages: Iterable[bytes]) -> Iterator[bytes]:
 
 async def _read_text(request: web.Request) -> str:
     try:
-        return await request.text()
+        return (await request.read()).decode()  # As in etcd, whatever charset the request names.
     except web.HTTPRequestEntityTooLarge as error:
         raise RpcError(StatusCode[REQUEST_TOO_LARGE.code], REQUEST_TOO_LARGE.text) from error
-    except (UnicodeError, LookupError) as error:  # The latter is for an unknown charset.
+    except (UnicodeError, web.RequestPayloadError) as error:
         raise RpcError(StatusCode.INVALID_ARGUMENT, f"not JSON: {error}") from error
 
 
