@@ -4,7 +4,8 @@ import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
+from http.client import HTTPConnection, IncompleteRead
 
 import pytest
 
@@ -65,3 +66,15 @@ def test_member_that_cannot_start_says_why():
         EmbeddedMember(name="a", initial_cluster=cluster, start_timeout_s=0),
     ):
         pass
+
+
+def test_json_client_that_has_paused_in_a_large_response_is_disconnected_after_the_block():
+    endpoint = f"127.0.0.1:{free_port()}"
+    with closing(HTTPConnection(endpoint, timeout=20)) as connection:
+        with EmbeddedMember(endpoint=endpoint) as member, member.client() as client:
+            for number in range(15):
+                client.put(str(number), bytes(1_000_000))
+            connection.request("POST", "/v3/kv/range", '{"key": "AA==", "range_end": "AA=="}')
+            unread = connection.getresponse()
+        with pytest.raises(IncompleteRead):
+            unread.read()

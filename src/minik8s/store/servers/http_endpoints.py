@@ -67,8 +67,8 @@ async def serve_endpoints(
         yield client_runner.server
     finally:
         await close_servers(*listeners)
-        await client_runner.cleanup()
-        await metrics_runner.cleanup()
+        await _stop_runner(client_runner)
+        await _stop_runner(metrics_runner)
 
 
 async def _start_runner(app: web.Application, routes: Sequence[web.RouteDef]) -> web.AppRunner:
@@ -83,6 +83,14 @@ async def _start_runner(app: web.Application, routes: Sequence[web.RouteDef]) ->
     )
     await runner.setup()
     return runner
+
+
+async def _stop_runner(runner: web.AppRunner) -> None:
+    assert runner.server
+    transports = [connection.transport for connection in runner.server.connections if connection.transport]
+    await runner.cleanup()
+    for transport in transports:
+        transport.abort()  # After a mere close, it stays open until its client has read everything.
 
 
 def _tls_context(identity: tls.Identity | TlsPolicy) -> ssl.SSLContext:
