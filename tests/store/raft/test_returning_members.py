@@ -162,6 +162,7 @@ async def test_follower_with_a_lower_size_limit_says_why_it_is_stuck(tmp_path):
         cluster.configs[name] = msgspec.structs.replace(cluster.configs[name], max_command_bytes=1000)
         node = await cluster.start(name)
         await until(lambda: "--max-request-bytes" in node.life.why_not_ready())
+        assert "raise --max-request-bytes of all members to that size" in node.life.why_not_ready()
 
 
 class SilentLeader:
