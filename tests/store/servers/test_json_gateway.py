@@ -228,3 +228,20 @@ async def test_body_with_a_wrong_header_gets_a_json_response(headers, status):
         aiohttp.request("POST", f"http://{address}/v3/kv/put", data=json.dumps({"key": A}), headers=headers) as answer,
     ):
         assert (answer.status, answer.content_type) == (status, "application/json")
+
+
+@scenario
+async def test_request_in_progress_is_answered_if_it_ends_soon_after_the_stop(monkeypatch):
+    has_begun, is_stopping = asyncio.Event(), asyncio.Event()
+
+    async def slow_read_index():
+        has_begun.set()
+        await is_stopping.wait()
+        await asyncio.sleep(0.1)
+
+    async with serving() as (service, address):
+        monkeypatch.setattr(service, "read_index", slow_read_index)
+        asking = asyncio.ensure_future(ask(address, "kv/range", {"key": A}))
+        await has_begun.wait()
+        is_stopping.set()
+    assert await asking == (200, {})
