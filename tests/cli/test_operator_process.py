@@ -1,13 +1,16 @@
-"""The errors of `minik8s up --install`, and how long its programs run."""
+"""The errors of `minik8s up --install`, and what an upgrade does about its programs."""
 
+import subprocess
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
 
 import click
+import msgspec
 import pytest
+from click.testing import CliRunner
 
-from minik8s.cli import operator_process
+from minik8s.cli import operator_process, upgrade
+from minik8s.cluster.processes.process_identity import find_process
 from minik8s.tools.install import apply_objects
 from minik8s.tools.install.errors import InstallError
 from minik8s.tools.install.installation_plan import InstallationPlan
@@ -24,15 +27,15 @@ def test_secret_values_are_redacted_in_install_errors(monkeypatch: pytest.Monkey
         operator_process.install_operator(tmp_path, InstallationPlan([secret]), print)
 
 
-def test_operator_outlasts_an_upgrade_and_ends_with_the_new_supervisor(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    polls: list[float] = []
-    old: Any = SimpleNamespace(pid=1, is_alive=lambda: len(polls) < 3)
-    new = SimpleNamespace(pid=2, is_alive=lambda: len(polls) < 6)
-    monkeypatch.setattr(operator_process, "sleep", polls.append)
-    monkeypatch.setattr(
-        operator_process, "read_state", lambda _: SimpleNamespace(successor=new if len(polls) in (1, 2) else None)
-    )
-    operator_process._wait_until_cluster_ends(tmp_path, old)
-    assert len(polls) == 6
+def test_upgrade_refuses_only_while_a_local_operator_runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    upgraded: list[Path] = []
+    monkeypatch.setattr(upgrade, "select_cluster_directory", lambda *_: tmp_path)
+    monkeypatch.setattr(upgrade, "upgrade_cluster", lambda directory, *_: upgraded.append(directory))
+    (tmp_path / "install").mkdir()
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as operator:
+        (tmp_path / "install/shop.manager.json").write_bytes(msgspec.json.encode(find_process(operator.pid)))
+        refused = CliRunner().invoke(upgrade.command)
+    assert (refused.exit_code, upgraded) == (1, [])
+    assert "repeat your `up` with --install" in refused.output
+
+    assert (CliRunner().invoke(upgrade.command).exit_code, upgraded) == (0, [tmp_path])

@@ -62,12 +62,24 @@ def install_operator(directory: Path, installation: InstallationPlan, report: Ca
         report("the manifests of --install are applied")
 
 
+def has_running_operator(directory: Path) -> bool:
+    """Whether an earlier `up --install` has left programs running for the cluster."""
+    return any(map(_running_process, (directory / apply_objects.FOLDER).glob("*.json")))
+
+
+def _running_process(process_file: Path) -> process_identity.Process | None:
+    try:
+        process = msgspec.json.decode(process_file.read_bytes(), type=process_identity.Process)
+    except FileNotFoundError, msgspec.DecodeError:
+        return None
+    return process if process.is_alive() else None
+
+
 def _start_background_process(directory: Path, installation: InstallationPlan, report: Callable[[str], None]) -> None:
     """Replace the process of an earlier `up` by a new one, and wait until it is ready. Raises InstallError."""
     container = installation.containers[0]
     process_file = directory / apply_objects.FOLDER / f"{container.namespace}.{container.workload}.json"
-    with suppress(FileNotFoundError, msgspec.DecodeError):
-        previous = msgspec.json.decode(process_file.read_bytes(), type=process_identity.Process)
+    if previous := _running_process(process_file):
         process_identity.stop_processes([previous], _STOP_S)
 
     command = [*PYTHON, "-m", __name__, str(directory)]
@@ -89,18 +101,8 @@ def _start_background_process(directory: Path, installation: InstallationPlan, r
     child.returncode = 0  # Python would warn that this process still runs. It is meant to.
 
 
-def _wait_until_cluster_ends(directory: Path, supervisor: process_identity.Process) -> None:
-    """Wait for this supervisor, and for those that an upgrade starts in its place."""
-    supervisors = [supervisor]
-    while supervisors := [process for process in supervisors if process.is_alive()]:
-        state = read_state(directory)
-        if state and state.successor and state.successor not in supervisors:
-            supervisors.append(state.successor)
-        sleep(_POLL_EVERY_S)
-
-
 def _main(directory: Path) -> None:
-    """The background process: runs the operator's programs until the cluster ends."""
+    """The background process: runs the operator's programs until the cluster's supervisor ends."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     installation = msgspec.json.decode(sys.stdin.buffer.read(), type=InstallationPlan)
     output = os.fdopen(os.dup(sys.stdout.fileno()), "w")
@@ -119,8 +121,8 @@ def _main(directory: Path) -> None:
         ):
             with output:
                 output.write(_READY)
-            if state:
-                _wait_until_cluster_ends(directory, state.supervisor)
+            while state and state.supervisor.is_alive():
+                sleep(_POLL_EVERY_S)
     except (InstallError, KubectlError, ClusterError, OSError) as error:
         if output.closed:  # `up` has been told that all is ready, so only the log can get the error.
             raise

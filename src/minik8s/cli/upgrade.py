@@ -4,6 +4,7 @@ from pathlib import Path
 
 import click
 
+from minik8s.cli.operator_process import has_running_operator
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.cluster_lock import lock_cluster
@@ -11,6 +12,7 @@ from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.cluster.upgrade import upgrade_cluster
+from minik8s.kit.process.advice import advised_command
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
 _OTHER_COMMAND_S = 600.0  # how long to wait for another command that holds the cluster's lock
@@ -41,7 +43,17 @@ def command(name: str | None, data_dir: Path | None, wait_s: float) -> None:
     with exit_with_message_on_error(ClusterError, StartupError, KubeconfigError):
         directory = select_cluster_directory(name, data_dir)
         with lock_cluster(directory, _OTHER_COMMAND_S):
+            _refuse_local_operator(directory)
             upgrade_cluster(directory, progress, wait_s)
     progress.print_line(
         f"all components of {directory.name} on this machine have the installed version ({progress.elapsed_s:.2f} s)"
     )
+
+
+def _refuse_local_operator(directory: Path) -> None:
+    """Its process has the old code, and ends with the supervisor that an upgrade replaces. Raises ClusterError."""
+    if has_running_operator(directory):
+        raise ClusterError(
+            f"an upgrade would end the operator that runs for cluster {directory.name}: run "
+            f"{advised_command(directory, 'down')}, and then repeat your `up` with --install, which keep its data"
+        )
