@@ -155,7 +155,8 @@ def test_unprotected_path_that_cannot_be_evaluated_closes_nothing():
     [
         ("/login", "ImplementationSpecific", False, ["/login", "/login.php", "/LOGIN"]),
         ("/login", "Prefix", False, ["/login"]),
-        ("/login", "Prefix", True, ["/login", "/LOGIN"]),
+        ("/login", "Prefix", True, ["/login", "/login.php", "/LOGIN"]),
+        ("/login", "Exact", True, ["/login", "/login.php", "/LOGIN"]),
         ("/v./admin", "ImplementationSpecific", False, []),
         ("/v./admin", "ImplementationSpecific", True, ["/v1/admin"]),
         ("/v(?!2)", "ImplementationSpecific", True, ["/v1/admin"]),
@@ -169,6 +170,17 @@ def test_protected_path_gets_all_requests_that_it_would_get_in_ingress_nginx(
     found = table(public, ingress(("h", path, "b"), annotations=annotations, path_type=path_type))
     paths = ["/login", "/login.php", "/LOGIN", "/login/help", "/v1/admin", "/shop"]
     assert [path for path in paths if found.find_route("h", path).options.is_protected] == protected
+
+
+@pytest.mark.parametrize("path_type", ["Prefix", "Exact"])
+@pytest.mark.parametrize("regex", [{NGINX + "use-regex": "true"}, {NGINX + "rewrite-target": "/"}])
+def test_protected_regular_expression_gets_all_paths_that_begin_with_it(path_type: str, regex: dict[str, str]):
+    protected = ingress(
+        ("h", "/log[io]n", "b"), annotations={NGINX + "auth-type": "basic"} | regex, path_type=path_type
+    )
+    found = table(ingress(("h", "/", "a"), ("h", "/login/manual", "a")), protected)
+    paths = ["/login", "/login/", "/login.php", "/login/manual", "/log"]
+    assert [path for path in paths if found.find_route("h", path).options.is_closed] == paths[:3]
 
 
 def test_canary_closes_no_further_paths():

@@ -124,7 +124,7 @@ def _wider_protected_routes(routes: list[IngressRoute]) -> list[IngressRoute]:
     applying = {(route.rule.path, route.rule.type): route for route in reversed(routes)}  # The oldest has a path.
     wider = []
     for route in applying.values():
-        if route.options.is_protected and not route.rule.is_regex:
+        if route.options.is_protected:
             rule = route.rule.as_in_ingress_nginx(host_has_regex=host_has_regex)
             if rule != route.rule:
                 wider.append(msgspec.structs.replace(route, rule=rule))

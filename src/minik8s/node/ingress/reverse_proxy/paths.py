@@ -45,16 +45,19 @@ class PathRule(msgspec.Struct, frozen=True):
         )
 
     def as_in_ingress_nginx(self, *, host_has_regex: bool) -> PathRule:
-        """Returns a rule that matches all that this literal one matches in ingress-nginx.
+        """Returns a rule that matches all that this one matches in ingress-nginx.
 
-        There, ImplementationSpecific is a prefix of characters, and one regular expression turns all paths of its host
-        into such.
+        There, ImplementationSpecific is a prefix of characters. One regular expression turns all paths of its host into
+        regular expressions for such a prefix, whatever their type.
         """
         path = self.path.rstrip("/")
         if not path or not (host_has_regex or self.type == "ImplementationSpecific"):
             return self
-        pattern = self.path if host_has_regex and _is_pattern(self.path) else literal_regex(self.path)
-        rule = PathRule(pattern, self.type, is_regex=True, replaced_path=path)
+        if self.is_regex:
+            rule = msgspec.structs.replace(self, type="ImplementationSpecific")
+        else:
+            pattern = self.path if host_has_regex and _is_pattern(self.path) else literal_regex(self.path)
+            rule = PathRule(pattern, "ImplementationSpecific", is_regex=True, replaced_path=path)
         try:
             rule.check_regex()
         except ValueError:
