@@ -111,7 +111,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--minik8s-isolate",
         action="store_true",
         help="Take your kubeconfig, a pod's variables and the endpoints of your store out of the environment, before "
-        "any conftest.py or test is imported. Any other option of minik8s does that, too, and so does a test file of "
+        "any conftest.py or test is imported. Any other option of minik8s does that, too, and so does a file of "
         "the project that uses a fixture or a cluster of minik8s.",
     )
     group.addoption(
@@ -404,15 +404,13 @@ def _test_files(config: pytest.Config) -> list[str]:
 
 
 def _has_test_with_minik8s(config: pytest.Config) -> bool:
-    """Whether the source of a test file of the project uses minik8s."""
+    """Whether the source of the project uses minik8s."""
     from minik8s.testing.project_signs import project_uses_minik8s
 
-    skipped = config.getini("norecursedirs")
     others = config.pluginmanager.get_plugins() - {sys.modules[__name__]}
     has_other_namespace = any("namespace" in dir(plugin) for plugin in others)
-    files = {os.path.realpath(file) for plugin in others if (file := getattr(plugin, "__file__", None))}
     return _may_isolate_run(config) and project_uses_minik8s(
-        config.rootpath, _test_files(config), skipped, has_other_namespace=has_other_namespace, plugin_files=files
+        config.rootpath, _test_files(config), has_other_namespace=has_other_namespace
     )
 
 

@@ -1,53 +1,44 @@
-"""Tells from the source of a project's tests whether it uses minik8s, so that the plugin can act before any import."""
+"""Tells from the source of a project whether it uses minik8s, so that the plugin can act before any import.
+
+All Python files count, whichever pytest would import. Where the source leaves a doubt, the answer is yes: a needless
+isolation fails a test, but a missing one lets it change the user's cluster.
+"""
 
 import ast
 import os
 import re
 import warnings
 from collections import deque
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from fnmatch import fnmatch
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
 
 _FIXTURES = {"minik8s", "minik8s_store"}
 _FIXTURE_REQUESTS = ("usefixtures", "getfixturevalue")
 _STARTERS = {"Cluster", "StoreCluster", "sweep"}  # the names of `minik8s.testing` that start a cluster or a store
-_PROJECT_MARKS = {".git", "conda-meta", "pyproject.toml", "pytest.ini", "pyvenv.cfg", "setup.py"}
+_PROJECT_MARKS = {".git", "conda-meta", "pyproject.toml", "pyvenv.cfg"}
+_INSTALLED_FOLDERS = (".", "node_modules", "site-packages", "__pycache__")  # the beginnings of their names
 _OWN_PACKAGE = f"{Path(__file__).parents[1]}/"
 _NAMESPACE_FIXTURE = re.compile(rb"""def namespace\(|name ?= ?["']namespace["']""")
 _NAMESPACE_ARGUMENT = re.compile(rb"(def \w+|usefixtures|getfixturevalue)\([^)]*\bnamespace\b")
 _FOREIGN_FIXTURES = re.compile(rb"pytest_plugins|pytest_generate_tests|import (\*|(\([^)]*|.*)\bnamespace\b)")
 _FILES_MAX = 20_000
-"""The root directory may be a whole home. Files beyond this number are examined only when pytest collects them."""
+"""The root directory may be a whole home. Entries beyond this number are examined only when pytest collects them."""
 
 
-def project_uses_minik8s(
-    root: Path,
-    file_patterns: Sequence[str],
-    skipped_folders: Sequence[str],
-    *,
-    has_other_namespace: bool = False,
-    plugin_files: Collection[str] = (),
-) -> bool:
-    """Whether one of the files with these names uses minik8s, by itself or by a module, whichever are selected.
+def project_uses_minik8s(root: Path, file_patterns: Sequence[str], *, has_other_namespace: bool = False) -> bool:
+    """Whether a file of the project uses minik8s. `file_patterns` are for the names of the files that have tests.
 
-    `has_other_namespace` is true if another plugin has a fixture `namespace`. Those `plugin_files` that are in the
-    project count as its test files.
+    `has_other_namespace` is true if another plugin has a fixture `namespace`.
     """
     sources: dict[Path, bytes] = {}
-    tests: set[Path] = set()
-    for file in _python_files(root, skipped_folders):
+    for file in _python_files(root):
         sources[file] = _read_source(file)
-        if any(map(file.match, file_patterns)) or str(file) in plugin_files:
-            tests.add(file)
-            if _names_minik8s(sources[file]):
-                return True
-    if _imports_user_of_minik8s(tests, sources):
-        return True
+        if _names_minik8s(sources[file]):
+            return True
     if has_other_namespace or any(_may_define_namespace(file, source) for file, source in sources.items()):
         return False
-    return any(_requests_namespace(sources[file]) for file in tests)
+    return any(_requests_namespace(source) for file, source in sources.items() if any(map(file.match, file_patterns)))
 
 
 def uses_minik8s(file: Path) -> bool:
@@ -56,8 +47,10 @@ def uses_minik8s(file: Path) -> bool:
 
 
 def _names_minik8s(source: bytes) -> bool:
-    nodes = _parse(source) if b"minik8s" in source else []
-    return _requests_fixture(nodes) or _imports_starter(nodes)
+    if b"minik8s" not in source:
+        return False
+    nodes = _parse(source)
+    return not nodes or _requests_fixture(nodes) or _imports_starter(nodes)
 
 
 def _read_source(file: Path) -> bytes:
@@ -75,19 +68,19 @@ def _parse(source: bytes) -> list[ast.AST]:
         return []
 
 
-def _python_files(root: Path, skipped_folders: Sequence[str]) -> Iterator[Path]:
+def _python_files(root: Path) -> Iterator[Path]:
     """Without a configuration file, pytest's root is the current directory, which may be only a part of the project."""
     marked = (
         folder for folder in (root, *root.parents) if any(os.path.lexists(folder / mark) for mark in _PROJECT_MARKS)
     )
     for top in dict.fromkeys([root, next(marked, root)]):
-        for entry in islice(_project_files(top, skipped_folders), _FILES_MAX):
+        for entry in islice(_project_files(top), _FILES_MAX):
             if entry.name.endswith(".py") and not entry.path.startswith(_OWN_PACKAGE):
                 yield Path(entry)
 
 
-def _project_files(root: Path, skipped_folders: Sequence[str]) -> Iterator[os.DirEntry[str]]:
-    """Yield the entries below `root`, the nearest first, without those of other projects and of environments."""
+def _project_files(root: Path) -> Iterator[os.DirEntry[str]]:
+    """Yield the folders and Python files below `root`, the nearest first, without other projects and environments."""
     folders = deque([str(root)])
     while folders:
         folder = folders.popleft()
@@ -98,9 +91,11 @@ def _project_files(root: Path, skipped_folders: Sequence[str]) -> Iterator[os.Di
         if folder != str(root) and any(entry.name in _PROJECT_MARKS for entry in entries):
             continue
         for entry in entries:
-            yield entry
-            if entry.is_dir(follow_symlinks=False) and not any(fnmatch(entry.name, name) for name in skipped_folders):
+            if entry.name.endswith(".py"):
+                yield entry
+            elif entry.is_dir(follow_symlinks=False) and not entry.name.startswith(_INSTALLED_FOLDERS):
                 folders.append(entry.path)
+                yield entry
 
 
 def _requests_fixture(nodes: Sequence[ast.AST]) -> bool:
@@ -127,34 +122,6 @@ def _imports_starter(nodes: Sequence[ast.AST]) -> bool:
         "minik8s" in modules and "testing" in imported
     )
     return has_package and not _STARTERS.isdisjoint(imported | attributes)
-
-
-def _imports_user_of_minik8s(tests: Collection[Path], sources: Mapping[Path, bytes]) -> bool:
-    """Whether a chain of imports leads from a test file to a module that uses minik8s."""
-    users = [file for file, source in sources.items() if file not in tests and _names_minik8s(source)]
-    for user in users:  # The list grows.
-        module = user.parent if user.stem == "__init__" else user.with_suffix("")
-        for file, source in sources.items():
-            if file not in users and os.fsencode(module.name) in source and _imports(_parse(source), module):
-                if file in tests:
-                    return True
-                users.append(file)
-    return False
-
-
-def _imports(nodes: Sequence[ast.AST], module: Path) -> bool:
-    """Whether an import or `pytest_plugins` has a name with which the path of the module ends."""
-    names = []
-    for node in nodes:
-        match node:
-            case ast.Import():
-                names += [alias.name for alias in node.names]
-            case ast.ImportFrom():
-                package = node.module or ""
-                names += [package, *(f"{package}.{alias.name}".lstrip(".") for alias in node.names)]
-            case ast.Assign(targets=[ast.Name("pytest_plugins")]) | ast.AnnAssign(target=ast.Name("pytest_plugins")):
-                names += _texts_in(node)
-    return any(".".join(module.parts).endswith(f".{name}") for name in names)
 
 
 def _may_define_namespace(file: Path, source: bytes) -> bool:
