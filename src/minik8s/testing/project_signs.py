@@ -21,7 +21,6 @@ _INSTALLED_FOLDERS = (".", "node_modules", "site-packages", "__pycache__")  # th
 _OWN_PACKAGE = f"{Path(__file__).parents[1]}/"
 _NAMESPACE_FIXTURE = re.compile(rb"""def namespace\(|name ?= ?["']namespace["']""")
 _NAMESPACE_ARGUMENT = re.compile(rb"(def \w+|usefixtures|getfixturevalue)\([^)]*\bnamespace\b")
-_FOREIGN_FIXTURES = re.compile(rb"pytest_plugins|pytest_generate_tests|import (\*|(\([^)]*|.*)\bnamespace\b)")
 _FILES_MAX = 20_000
 """The root directory may be a whole home. Entries beyond this number are examined only when pytest collects them."""
 
@@ -36,7 +35,7 @@ def project_uses_minik8s(root: Path, file_patterns: Sequence[str], *, has_other_
         sources[file] = _read_source(file)
         if _names_minik8s(sources[file]):
             return True
-    if has_other_namespace or any(_may_define_namespace(file, source) for file, source in sources.items()):
+    if has_other_namespace or any(_defines_namespace(file, source) for file, source in sources.items()):
         return False
     return any(_requests_namespace(source) for file, source in sources.items() if any(map(file.match, file_patterns)))
 
@@ -124,32 +123,34 @@ def _imports_starter(nodes: Sequence[ast.AST]) -> bool:
     return has_package and not _STARTERS.isdisjoint(imported | attributes)
 
 
-def _may_define_namespace(file: Path, source: bytes) -> bool:
-    """Many projects have a fixture `namespace` of their own, or from a library. Only the collection can tell then."""
-    if file.name == "conftest.py" and _FOREIGN_FIXTURES.search(source):
+def _defines_namespace(file: Path, source: bytes) -> bool:
+    """Many projects have a fixture `namespace` of their own."""
+    if file.name == "conftest.py" and b"namespace" in source and _supplies_namespace(_parse(source)):
         return True
     return b"fixture" in source and bool(_NAMESPACE_FIXTURE.search(source))
 
 
-def _requests_namespace(source: bytes) -> bool:
-    """Whether a test or a fixture asks for `namespace`, and nothing in its file could supply it."""
-    if not _NAMESPACE_ARGUMENT.search(source) or _FOREIGN_FIXTURES.search(source):
-        return False
-    nodes = _parse(source)
+def _supplies_namespace(nodes: Sequence[ast.AST]) -> bool:
+    """Whether an import or a parametrization has this name."""
+    names = [node.asname or node.name for node in nodes if isinstance(node, ast.alias)]
     for node in nodes:
-        if isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "parametrize":
-            has_unknown_names = not all(map(_texts_in, node.args[:1]))
-            if has_unknown_names or any("namespace" in text for text in _texts_in(node)):
-                return False
+        if isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "parametrize" and node.args:
+            names += ",".join(_texts_in(node.args[0])).replace(" ", "").split(",")
+    return "namespace" in names
+
+
+def _requests_namespace(source: bytes) -> bool:
+    """Whether a test or a fixture asks for `namespace`, and its file does not supply it."""
+    nodes = _parse(source) if _NAMESPACE_ARGUMENT.search(source) else []
     functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
-    return "namespace" in _requested_by_name(nodes).union(*map(_fixture_arguments, functions))
+    requested = _requested_by_name(nodes).union(*map(_fixture_arguments, functions))
+    return "namespace" in requested and not _supplies_namespace(nodes)
 
 
 def _fixture_arguments(function: ast.FunctionDef | ast.AsyncFunctionDef) -> list[str]:
-    """Return the arguments that pytest fills in. Other decorators than its own, such as `patch`, may pass any."""
-    decorators = [ast.unparse(decorator) for decorator in function.decorator_list]
-    is_called_by_pytest = function.name.startswith("test") or any("fixture" in text for text in decorators)
-    if not is_called_by_pytest or not all(text.startswith(("pytest", "fixture", "mark.")) for text in decorators):
+    """Return the arguments that pytest may fill in."""
+    is_fixture = any("fixture" in ast.unparse(decorator) for decorator in function.decorator_list)
+    if not (is_fixture or function.name.startswith("test")):
         return []
     signature = function.args
     positional = signature.args[: len(signature.args) - len(signature.defaults)]
