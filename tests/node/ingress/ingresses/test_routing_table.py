@@ -206,6 +206,20 @@ def test_protection_of_a_whole_host_closes_its_other_ingresses(annotation: str, 
     assert any("default/api" in error for error in found.errors.get("default/public", [])) == closes_host
 
 
+def test_each_host_of_each_ingress_with_client_certificates_is_closed():
+    annotations = {NGINX + "auth-tls-secret": "default/ca"}
+    public = ingress(*((host, "/", "a") for host in "xyz"), name="public")
+    first = ingress(("x", "/api", "b"), ("y", "/api", "b"), name="first", annotations=annotations)
+    found = table(public, first, ingress(("z", "/api", "b"), name="second", annotations=annotations))
+    assert [host for host in "xyz" if found.find_route(host, "/").options.is_closed] == ["x", "y", "z"]
+
+
+def test_escapes_in_a_protected_path_do_not_let_it_outrank_a_longer_open_one():
+    annotations = {NGINX + "auth-type": "basic"}
+    protected = ingress(("h", "/v1.0", "b"), annotations=annotations, path_type="ImplementationSpecific")
+    assert answers(table(ingress(("h", "/v1.0/x", "a")), protected), "h/v1.0/x") == "a"
+
+
 def test_host_with_explicit_rules_does_not_inherit_tls_from_a_catch_all_ingress():
     tls = [{"secretName": "web"}]
     plain, secure = ingress(("plain.example", "/", "b")), ingress(("s.example", "/", "c"), tls=tls)
