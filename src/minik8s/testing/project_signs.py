@@ -49,7 +49,7 @@ def _names_minik8s(source: bytes) -> bool:
     if b"minik8s" not in source:
         return False
     nodes = _parse(source)
-    return not nodes or _requests_fixture(nodes) or _imports_starter(nodes)
+    return not nodes or _requests_fixture(nodes) or _names_starter(nodes)
 
 
 def _read_source(file: Path) -> bytes:
@@ -98,10 +98,8 @@ def _project_files(root: Path) -> Iterator[os.DirEntry[str]]:
 
 
 def _requests_fixture(nodes: Sequence[ast.AST]) -> bool:
-    """A file that defines a function with the name of a fixture has a fixture of its own."""
     requested = {node.arg for node in nodes if isinstance(node, ast.arg)} | _requested_by_name(nodes)
-    functions = {node.name for node in nodes if isinstance(node, ast.FunctionDef)}
-    return not _FIXTURES.isdisjoint(requested - functions)
+    return not _FIXTURES.isdisjoint(requested)
 
 
 def _requested_by_name(nodes: Sequence[ast.AST]) -> set[str]:
@@ -112,15 +110,11 @@ def _requested_by_name(nodes: Sequence[ast.AST]) -> set[str]:
     return requested
 
 
-def _imports_starter(nodes: Sequence[ast.AST]) -> bool:
+def _names_starter(nodes: Sequence[ast.AST]) -> bool:
     """A project that only records its calls to a store starts none, and may mean its own."""
-    imported = {node.name for node in nodes if isinstance(node, ast.alias)}
-    modules = {node.module or "" for node in nodes if isinstance(node, ast.ImportFrom)}
-    attributes = {node.attr for node in nodes if isinstance(node, ast.Attribute)}
-    has_package = any(name.startswith("minik8s.testing") for name in imported | modules) or (
-        "minik8s" in modules and "testing" in imported
-    )
-    return has_package and not _STARTERS.isdisjoint(imported | attributes)
+    names = {text for node in nodes for _, text in ast.iter_fields(node) if isinstance(text, str)}
+    has_package = names >= {"minik8s", "testing"} or any(name.startswith("minik8s.testing") for name in names)
+    return has_package and not _STARTERS.isdisjoint(names)
 
 
 def _defines_namespace(file: Path, source: bytes) -> bool:
