@@ -36,6 +36,12 @@ from tests.node.ingress.factories import NGINX
         ("higress.io/auth-url", "https://login.example"),
         ("k8s.ngrok.com/traffic-policy", "login"),
         ("bunkerweb.io/USE_AUTH_BASIC", "yes"),
+        ("alb.ingress.kubernetes.io/conditions.web", '[{"field": "source-ip"}]'),
+        ("haproxy-ingress.github.io/config-backend", "http-request deny"),
+        ("k8s.apisix.apache.org/http-block-methods", "GET"),
+        ("konghq.com/unheard-of", "yes"),
+        (NGINX + "configuration-snippet", "rewrite ^/admin /404 last;"),
+        (NGINX + "server-snippet", "location = /.well-known/caldav { return 301 /dav; }"),
     ],
 )
 def test_unsupported_protection_closes_the_ingress(key: str, value: str):
@@ -52,11 +58,12 @@ def test_unsupported_protection_closes_the_ingress(key: str, value: str):
         {NGINX + "enable-modsecurity": "false", NGINX + "auth-url": ""},
         {NGINX + "configuration-snippet": "# deny nothing;\nproxy_set_header Upgrade $http_upgrade;"},
         {NGINX + "configuration-snippet": 'add_header Link "</a>; rel=preload";'},
-        {NGINX + "configuration-snippet": "if ($host = www.a.example) { return 301 https://a.example; }"},
-        {NGINX + "server-snippet": "location = /.well-known/caldav { return 301 /dav; }"},
         {NGINX + "whitelist-source-range": "::/0", "ingress.kubernetes.io/whitelist-source-range": "::/0"},
         {"cert-manager.io/cluster-issuer": "a", "example.com/author": "b", "helm.sh/resource-policy": "keep"},
         {"traefik.ingress.kubernetes.io/router.tls": "true", "zalando.org/aws-load-balancer-scheme": "internal"},
+        {f"alb.ingress.kubernetes.io/{name}": "a" for name in ("scheme", "group.name", "healthcheck-path", "tags")},
+        {"traefik.ingress.kubernetes.io/router.entrypoints": "web", "konghq.com/strip-path": "true"},
+        {"kubernetes.io/ingress.class": "nginx", "ingress.kubernetes.io/ssl-redirect": "true"},
         {"ingress.pomerium.io/allow_public_unauthenticated_access": "true"},
     ],
 )

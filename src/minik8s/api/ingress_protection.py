@@ -1,7 +1,7 @@
 """Decides which unsupported annotations of an Ingress may protect its backend, and so must not be ignored. Pure.
 
-An annotation of ingress-nginx is harmless only if it is listed here. An annotation of another controller counts as
-protection if its name speaks of one, because the controller of minik8s also serves Ingresses that name no class.
+An annotation of a controller is harmless only if it is listed here. That also holds for other controllers than
+ingress-nginx, because the controller of minik8s serves Ingresses that name no class.
 """
 
 import re
@@ -23,32 +23,34 @@ _TUNING = """
     enable-global-auth
 """
 _OFF = ("", "false", "off", "none")
-_OTHER_CONTROLLERS = re.compile(
-    r"ingress|nginx|traefik|haproxy|kong|apisix|contour|pomerium|zalando|higress|ngrok|bunker"
+_CONTROLLERS = re.compile(
+    r"ingress|nginx|traefik|haproxy|kong|apisix|contour|pomerium|zalando|higress|ngrok|bunker|f5\.com"
 )
-_OTHER_PROTECTION = re.compile(
-    r"auth|jwt|oidc|(allow|white|deny|black|block)-?list|source-range|inbound-cidrs|security-groups|waf|middlewares"
-    r"|plugin|polic(y|ies)$|rate-?limit|snippet|limit-(rp[sm]|req|connections)|client-ca$|tls\.options|^allowed_|filter"
-)
-_HARMLESS_OF_OTHERS = re.compile(r"ssl-policy|auth-realm|unauthenticated")
+# Further names with which other controllers tune, set up a load balancer or its certificates, or report their state.
+_TUNING_OF_OTHERS = """
+    router.entrypoints router.tls router.tls.certresolver router.tls.domains.* router.priority router.pathmatcher
+    service.* frontend-entry-points rule-type priority preserve-host pass-host-header preserve_host_header
+    scheme target-type listen-ports ip-address-type subnets tags group.* load-balancer-name aws-load-balancer-scheme
+    *-attributes success-codes *health* *-threshold-count certificate-arn pre-shared-cert ssl-policy *ssl-cert*
+    backend-protocol* protocol protocols *-protocol ssl-backend *ssl-services grpc-services server-ssl server-proto
+    strip-path backend-path-prefix use-regex regex-priority app-root *cors* timeout* *-timeout-* *retries retry-*
+    lb-method balance-algorithm *cookie* connection-draining* allow-http http-to-https max-conns max-fails
+    backends forwarding-rule https-forwarding-rule target-proxy https-target-proxy url-map static-ip
+    ingress.class loadbalancer-mode service-type allow_public_unauthenticated_access
+"""
 
-# Statements of nginx that neither refuse a request, nor keep a header of the client from the backend.
+# Statements of nginx that neither refuse or divert a request, nor keep a header of the client from the backend.
 _TUNING_STATEMENT = re.compile(
     r"""
     (?:\w+_timeout|\w*buffer\w*|client_max_body_size|gzip\w*|brotli\w*|keepalive\w*|proxy_http_version|proxy_redirect
       |proxy_cache_bypass|proxy_cookie_\w+|proxy_next_upstream\w*|chunked_transfer_encoding|underscores_in_headers
-      |ignore_invalid_headers|sub_filter\w*|access_log|expires|charset|rewrite|set|if|location|return\ 30\d
+      |ignore_invalid_headers|sub_filter\w*|access_log|expires|charset|set
       |(?:add_header|more_set_headers)(?!.*(?:security|x-frame|x-xss|x-content-type|-policy))
       |(?:proxy|grpc)_set_header\ ["']?(?:upgrade|connection|host|origin|accept-encoding|l5d-[\w-]+|x-real-ip|x-scheme
         |x-script-name|x-forwarded-(?:for|host|port|prefix|proto|scheme|server|ssl))
     )(?![\w-])
     """,
     re.VERBOSE | re.IGNORECASE,
-)
-# A redirect for only some clients or paths can be a gate, such as one to a login. Hosts and schemes select no client.
-_REDIRECT = re.compile(r"(?:return|rewrite)\b")
-_SELECTION = re.compile(
-    r"if\b(?! ?\( ?\$(?:host|http_host|scheme|http_x_forwarded_proto)\b)|location\b(?!.*\.well-known)"
 )
 _SNIPPET_PART = re.compile(r"""("[^"]*"|'[^']*'|\$\{\w+\})|(?<!\S)#[^\n]*|([;{}])""")
 
@@ -66,12 +68,8 @@ def missing_protection(annotations: Mapping[str, str], supported: Collection[str
             continue
         if name.endswith(("snippet", "snippets")) and _only_tunes(value):
             continue
-        if key.startswith(NGINX_PREFIX):
-            may_protect = not any(fnmatchcase(name, pattern) for pattern in _TUNING.split())
-        else:
-            is_for_controller = _OTHER_CONTROLLERS.search(prefix) and not _HARMLESS_OF_OTHERS.search(name)
-            may_protect = bool(is_for_controller and _OTHER_PROTECTION.search(name.lower()))
-        if may_protect:
+        tuning = _TUNING if key.startswith(NGINX_PREFIX) else _TUNING + _TUNING_OF_OTHERS
+        if _CONTROLLERS.search(prefix) and not any(fnmatchcase(name, pattern) for pattern in tuning.split()):
             missing.append(key)
     return missing
 
@@ -84,6 +82,4 @@ def _only_tunes(snippet: str) -> bool:
         return quoted or ("\0" if separator else "")  # The rest is a comment.
 
     texts = (" ".join(text.split()) for text in _SNIPPET_PART.sub(simplified, snippet).split("\0"))
-    statements = list(filter(None, texts))
-    may_be_gate = any(map(_REDIRECT.match, statements)) and any(map(_SELECTION.match, statements))
-    return not may_be_gate and all(map(_TUNING_STATEMENT.match, statements))
+    return all(map(_TUNING_STATEMENT.match, filter(None, texts)))
