@@ -54,6 +54,7 @@ def unpack_source(release: Release, folder: Path) -> None:
     release.unpack(folder, "src", "pyproject.toml")
     metadata = folder / "src" / f"minik8s-{release.version}.dist-info"  # Otherwise it reports the installed version.
     metadata.mkdir(exist_ok=True)
+    shutil.copy(Path(__file__).with_name("missing_calls.py"), folder / "src/sitecustomize.py")
     (metadata / "METADATA").write_text(f"Metadata-Version: 2.1\nName: minik8s\nVersion: {release.version}\n")
 
 
