@@ -87,7 +87,7 @@ def test_older_image_is_found_while_a_post_start_hook_keeps_its_container_out_of
         RuntimeStateStore(tmp_path / "runtime-node-1").save_container(record)
     pods = [running(uid, "", phase="Pending", uid=uid) for uid in (*containers, "not-created")]
     api = SimpleNamespace(get=lambda path, _timeout_s: {"items": pods if path.endswith("/pods") else []})
-    monkeypatch.setattr(workload_restart, "load_cluster", lambda _: SimpleNamespace(node_names=["n"]))
+    monkeypatch.setattr(workload_restart, "load_cluster", lambda _: SimpleNamespace(registered_names=["n"]))
     monkeypatch.setattr(workload_restart, "is_running", lambda _: True)
     monkeypatch.setattr(workload_restart, "admin_api", lambda *_: api)
     assert [workload.subject for workload in workload_restart.read_outdated_workloads(tmp_path, [NEW])] == ["pod/old"]

@@ -48,15 +48,22 @@ def report_outdated_workloads(directory: Path, images: Sequence[Image]) -> None:
 def _restart_outdated_workloads(directory: Path, images: Sequence[Image]) -> None:
     """Rolls out the workloads that run an older version of the images. Raises ClickException if one keeps it."""
     try:
-        workloads = read_outdated_workloads(directory, images)
+        if load_cluster(directory) is None:
+            raise ClusterError("--restart works only on a machine of the control plane: use kubectl rollout restart")
+        workloads = read_outdated_workloads(directory, images, on_all_machines=True)
         if not workloads:
             click.echo("no workload runs an older image")
             return
         _restart(directory, [workload for workload in workloads if workload.is_restartable])
-        remaining = read_outdated_workloads(directory, images)
+        remaining = read_outdated_workloads(directory, images, on_all_machines=True)
+        remaining_here = read_outdated_workloads(directory, images) if remaining else []
     except ClusterError as error:
         raise click.ClickException(str(error)) from error
-    _print_workloads(directory, remaining)
+    _print_workloads(directory, remaining_here)
+    for workload in remaining:
+        if workload not in remaining_here:
+            problem = f"{workload.subject} in namespace {workload.namespace} runs another {workload.image}"
+            click.echo(f"{problem} on another machine. Load the image there, too, and repeat this command.", err=True)
     if subjects := [workload.subject for workload in remaining if workload.kind in ROLLED_OUT_KINDS]:
         raise click.ClickException(f"the new image does not run in all pods of {', '.join(subjects)}")
 

@@ -69,7 +69,7 @@ def _read_outdated_workloads(
     except CommandError, OSError, DataFormatTooNewError:  # The user may only be allowed to read the object.
         return
     pods_by_name = {(namespace_of(pod), name_of(pod)): pod for pod in pods}
-    for workload in find_outdated_workloads(pods, replica_sets, images, cluster.record.node_names, volume_layers):
+    for workload in find_outdated_workloads(pods, replica_sets, images, cluster.record.registered_names, volume_layers):
         yield workload, [pods_by_name[workload.namespace, name] for name in workload.pods]
 
 

@@ -68,18 +68,18 @@ def find_outdated_workloads(
     pods: Iterable[Document],
     replica_sets: Iterable[Document],
     images: Sequence[Image],
-    nodes: Collection[str],
+    nodes: Collection[str] | None,
     volume_layers: VolumeLayers = MappingProxyType({}),
     live_containers: LiveContainers = MappingProxyType({}),
 ) -> list[OutdatedWorkload]:
-    """Returns the workloads that run another image under a name of these `images`, which are those of `nodes`."""
+    """Returns the workloads that run another image under a name of these `images` on `nodes`; None: on any node."""
     images_by_tag = {tag: image for image in images for tag in image.repo_tags}
     local_names = {name for image in images for name in image.local_names}
     owners = {replica_set["metadata"]["uid"]: controller_of(replica_set) for replica_set in replica_sets}
     workloads: dict[tuple[str, str, str], OutdatedWorkload] = {}
     for pod in pods:
         outdated = next(_outdated_images(pod, images_by_tag, volume_layers, live_containers), None)
-        if outdated is None or not is_active(pod) or node_of(pod) not in nodes:
+        if outdated is None or not is_active(pod) or (nodes is not None and node_of(pod) not in nodes):
             continue
         owner = controller_of(pod) or {"kind": "Pod", "name": name_of(pod), "uid": ""}
         owner = owners.get(owner["uid"]) or owner

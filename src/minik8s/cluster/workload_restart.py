@@ -31,22 +31,25 @@ _CRASHES_MAX = 2  # A program may fail at first because another one restarts, to
 _FINAL_REASONS = ("ImagePullBackOff", "ErrImageNeverPull", "CreateContainerConfigError")
 
 
-def read_outdated_workloads(directory: Path, images: Sequence[Image]) -> list[OutdatedWorkload]:
+def read_outdated_workloads(
+    directory: Path, images: Sequence[Image], *, on_all_machines: bool = False
+) -> list[OutdatedWorkload]:
     """Return the workloads with an older version of these images; none if no cluster runs. Raises ClusterError."""
     cluster = load_cluster(directory)
     if cluster is None or not is_running(directory):
         return []
+    nodes = None if on_all_machines else cluster.registered_names
     api = admin_api(cluster, directory)
     try:
         pods = api.get(PODS.path(), _LIST_TIMEOUT_S)["items"]
         volume_layers = ImageRecords(directory / "images").volume_layers()
         containers = _read_live_containers(directory)
-        if not find_outdated_workloads(pods, (), images, cluster.node_names, volume_layers, containers):
+        if not find_outdated_workloads(pods, (), images, nodes, volume_layers, containers):
             return []
         replica_sets = api.get(REPLICASETS.path(), _LIST_TIMEOUT_S)["items"]
     except API_FAILURES as error:
         raise ClusterError(f"cannot find out which images pods run: {error}") from error
-    return find_outdated_workloads(pods, replica_sets, images, cluster.node_names, volume_layers, containers)
+    return find_outdated_workloads(pods, replica_sets, images, nodes, volume_layers, containers)
 
 
 def _read_live_containers(directory: Path) -> LiveContainers:

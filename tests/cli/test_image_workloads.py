@@ -1,0 +1,77 @@
+"""What `minik8s image` and `minik8s why` say about a DaemonSet with an older image, wherever its pod runs."""
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from click.testing import CliRunner, Result
+
+from minik8s.cli import image_workloads, why_images
+from minik8s.cli.main import main
+from minik8s.cluster import workload_restart
+from minik8s.cluster.directory.cluster import save_cluster
+from minik8s.cluster.directory.record import KindNodeRecord
+from minik8s.tools.why.diagnosis import Diagnosis
+from tests.cluster.factories import recorded
+from tests.helpers.factories import pod_document
+from tests.node.runtime.images.tars import entry, image, oci_archive, tar
+
+CLUSTER = recorded(nodes=1, kind_nodes=[KindNodeRecord(name="ci-control-plane")])
+
+
+@pytest.fixture
+def pod(tmp_path, monkeypatch):
+    """The only pod of the running cluster in `tmp_path`. No rollout changes it."""
+    pod = pod_document("web-1")
+    owner = {"kind": "DaemonSet", "name": "web", "uid": "web", "controller": True}
+    pod["metadata"] |= {"namespace": "default", "ownerReferences": [owner]}
+    pod["spec"] = {"nodeName": "ci-control-plane", "containers": [{"name": "c", "image": "shop:dev"}]}
+    pod["status"] = {"phase": "Running", "containerStatuses": [{"name": "c", "imageID": "sha256:old"}]}
+    api = SimpleNamespace(get=lambda path, _timeout_s: {"items": [pod] if path.endswith("/pods") else []})
+    save_cluster(CLUSTER, tmp_path)
+    monkeypatch.setattr(workload_restart, "is_running", lambda _: True)
+    monkeypatch.setattr(workload_restart, "admin_api", lambda *_: api)
+    monkeypatch.setattr(image_workloads, "current_context", lambda: CLUSTER.context)
+    monkeypatch.setattr(image_workloads, "_restart", lambda *_: None)
+    return pod
+
+
+def load(directory: Path, *flags: str) -> Result:
+    oci_archive(directory / "a.tar", *image([tar(entry("new"))]), name="shop:dev")
+    return CliRunner().invoke(main, ["image", "load", str(directory / "a.tar"), "--root", str(directory), *flags])
+
+
+def test_older_image_is_found_on_a_node_that_kind_has_named(tmp_path, monkeypatch, pod):
+    assert "daemonset/web in namespace default runs an older shop:dev" in load(tmp_path).output
+
+    def get(path):
+        if path == "web":
+            return {"kind": "DaemonSet"}
+        return {"items": [pod] if path.endswith("/pods") else []}
+
+    resource = SimpleNamespace(is_namespaced=True, url_path=lambda _namespace, name: name)
+    kubectl = SimpleNamespace(
+        namespace="default",
+        rest=SimpleNamespace(url=SimpleNamespace(netloc=""), get=get),
+        discovery=SimpleNamespace(find_resource=lambda _: resource),
+    )
+    monkeypatch.setattr(why_images, "find_local_cluster", lambda _: SimpleNamespace(record=CLUSTER, directory=tmp_path))
+    healthy = SimpleNamespace(is_current_problem=False, details=())
+    diagnosis = why_images.with_older_image(healthy, kubectl, "daemonset", "web")
+    assert isinstance(diagnosis, Diagnosis)
+    assert "runs an older image" in diagnosis.cause
+
+
+@pytest.mark.parametrize(("node", "advice"), [("ci-control-plane", "rollout restart"), ("joined", "Load the image")])
+def test_restart_fails_while_a_pod_on_any_machine_keeps_another_image(tmp_path, pod, node, advice):
+    pod["spec"]["nodeName"] = node
+    done = load(tmp_path, "--restart")
+    assert done.exit_code == 1
+    assert advice in done.output
+    assert "does not run in all pods of daemonset/web" in done.output
+
+
+def test_restart_fails_where_no_workloads_can_be_read(tmp_path):
+    done = load(tmp_path, "--restart")
+    assert done.exit_code == 1
+    assert "only on a machine of the control plane" in done.output
