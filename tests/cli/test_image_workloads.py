@@ -75,3 +75,16 @@ def test_restart_fails_where_no_workloads_can_be_read(tmp_path):
     done = load(tmp_path, "--restart")
     assert done.exit_code == 1
     assert "only on a machine of the control plane" in done.output
+
+
+def test_restart_leaves_the_workloads_of_another_tag_of_the_same_image_alone(tmp_path, pod):
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app/page").touch()
+    build = ["image", "build", "--root", str(tmp_path), "--restart"]
+    assert CliRunner().invoke(main, [*build, "shop:dev", str(tmp_path / "app")]).exit_code == 1
+    done = CliRunner().invoke(main, [*build, "shop:next", str(tmp_path / "app")])
+    assert done.output.startswith("loaded docker.io/library/shop:next\n")
+    assert done.exit_code == 0
+
+    assert load(tmp_path, "--restart").exit_code == 1
+    assert load(tmp_path, "--restart", "--tag=shop:next").exit_code == 0

@@ -15,6 +15,8 @@ from functools import partial
 from pathlib import Path
 from typing import BinaryIO
 
+from msgspec.structs import replace
+
 from minik8s.kit.rootless.files_of_other_users import delete_tree_of_any_owner
 from minik8s.node.runtime.errors import CriCallError, invalid_argument, not_found, operation_failed
 from minik8s.node.runtime.id_prefixes import expand_prefix
@@ -289,11 +291,12 @@ class ImageStore:
                 await asyncio.to_thread(renew_file_times, layer)
 
     def _assign_names(self, image_id: str, references: Sequence[str], *, is_pulled: bool = False) -> Image:
+        """Returns the image without its other tags, whose workloads are not meant by the caller."""
         for reference in references:
             self._records.assign_name(reference, image_id, is_pulled=is_pulled)
         image = self._records.find(image_id)
         assert image, "it was saved just now"
-        return image
+        return replace(image, repo_tags=tuple(tag for tag in image.repo_tags if tag in references))
 
     async def _add_image(
         self, source: LayerSource, digest: str, scratch: Path, progress: PullProgress, *, is_pull: bool = False
