@@ -98,3 +98,10 @@ def test_workload_that_always_pulls_gets_a_newer_pulled_image_by_a_restart():
     pod["spec"]["containers"][0]["imagePullPolicy"] = "Always"
     (workload,) = find_outdated_workloads([pod], [], [msgspec.structs.replace(NEW, local_names=())], ["n"])
     assert workload.is_restartable
+
+
+def test_pod_whose_init_container_has_an_older_image_is_outdated():
+    pod = running("web", "sha256:server", image="server:1")
+    pod["spec"]["initContainers"] = [{"name": "i", "image": "shop:dev"}]
+    pod["status"]["initContainerStatuses"] = [{"name": "i", "imageID": "sha256:old"}]
+    assert [workload.image for workload in find_outdated_workloads([pod], [], [NEW], ["n"])] == ["shop:dev"]

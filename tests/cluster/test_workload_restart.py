@@ -36,6 +36,7 @@ class OnePodApi:
         (0, {"state": {"waiting": {"reason": "ImagePullBackOff"}}}, "web-1 of deployment/web is in ImagePullBackOff"),
         (0, {"state": {"running": {}}, "restartCount": 2}, "web-1 of deployment/web is in CrashLoopBackOff"),
         (1, {"state": {"terminated": {"exitCode": 1}}}, "a new container of deployment/web has exited"),
+        (1, {"state": {"waiting": {}}, "lastState": {"terminated": {}}}, "deployment/web has exited"),
     ],
 )
 def test_new_pod_that_fails_ends_the_wait_with_its_reason(available, container, message):
