@@ -196,8 +196,8 @@ def remove(image: str, open_store: OpenStore) -> None:
         store = open_store()
         if store.find_even_if_damaged(image) is None:
             return ""
-        if other_tags := store.remove_spare_tag(image):
-            return f"removed {image}; the image stays as {', '.join(other_tags)}"
+        if other_names := store.remove_spare_name(image):
+            return f"removed {image}; the image stays as {', '.join(other_names)}"
         await store.remove(image)
         return f"removed {image}"
 

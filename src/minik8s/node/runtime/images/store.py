@@ -200,14 +200,19 @@ class ImageStore:
             self._records.remove_image(image.id)
             await self.collect_garbage()
 
-    def remove_spare_tag(self, name: str) -> builtins.list[str]:
-        """Removes `name` if it is one of several tags of an image, and returns the others; otherwise none."""
+    def remove_spare_name(self, name: str) -> builtins.list[str]:
+        """Removes `name` if the image stays under other names, and returns those; otherwise none.
+
+        For a tag, all other tags count. For a digest, only the names of loads and builds do.
+        """
         image = self.find_even_if_damaged(name)
-        tag = "" if parse_id(name) else str(parse_reference(name))
-        if not image or tag not in image.repo_tags or len(image.repo_tags) == 1:
+        reference = "" if parse_id(name) else str(parse_reference(name))
+        if not image or reference not in (*image.repo_tags, *image.repo_digests):
             return []
-        self._records.remove_name(tag)
-        return [other for other in image.repo_tags if other != tag]
+        others = [other for other in (image.local_names if "@" in reference else image.repo_tags) if other != reference]
+        if others:
+            self._records.remove_name(reference)
+        return others
 
     def replaced_images(self) -> builtins.list[Image]:
         """Returns the images whose names all went to others, and that no container uses, running or not."""
