@@ -78,6 +78,7 @@ class RuntimeService:
         if isinstance(engine, PortSharingEngine):
             self._port_conflict = engine.port_conflict
             engine.watch_port_conflicts(self._on_port_conflict_changed)
+            engine.watch_network_losses(self._on_network_lost)
 
     async def restore_state(self, spawn: Spawn) -> None:
         """Restores the sandboxes and containers of an earlier server. `spawn` runs the tasks of containers."""
@@ -387,7 +388,13 @@ class RuntimeService:
             is_ready = False
             with _logging_failure("failed to adopt sandbox", sandbox=sandbox.record.id):
                 is_ready = await self._engine.adopt_sandbox(sandbox.record)
-            sandbox.record.ready = is_ready
+            if not is_ready:
+                self._give_up_sandbox(sandbox)
+
+    def _give_up_sandbox(self, sandbox: Sandbox) -> None:
+        sandbox.record.ready = False
+        with _logging_failure("failed to save sandbox", sandbox=sandbox.record.id):
+            self._state.save_sandbox(sandbox.record)
 
     async def _stop_sandbox(self, sandbox: Sandbox) -> None:
         """Has the engine stop a sandbox. A start in progress finishes first, or its resources would be left behind."""
@@ -425,6 +432,21 @@ class RuntimeService:
         for container in self._index.sandbox_containers(sandbox_id):
             if container.record.state == "running":
                 self._publish_event(container, cri.ContainerEventType.CONTAINER_STARTED_EVENT)
+
+    def _on_network_lost(self, sandbox_id: str) -> None:
+        """Lets the kubelet replace the sandbox. The event is the one that containerd sends for its pause container."""
+        sandbox = self._index.sandboxes.get(sandbox_id)
+        if sandbox is None or sandbox.is_ending:
+            return
+        self._give_up_sandbox(sandbox)
+        self._events.publish(
+            cri.ContainerEventResponse(
+                container_id=sandbox_id,
+                container_event_type=cri.ContainerEventType.CONTAINER_STOPPED_EVENT,
+                created_at=self._now_ns(),
+                pod_sandbox_status=sandbox.status(),
+            )
+        )
 
     def _publish_event(self, container: Container, kind: cri.ContainerEventType) -> None:
         sandbox = self._index.sandboxes.get(container.record.sandbox_id)

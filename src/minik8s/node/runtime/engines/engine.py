@@ -140,6 +140,9 @@ class PortSharingEngine(Protocol):
     def watch_port_conflicts(self, on_change: Callable[[str], None]) -> None:
         """Calls `on_change` with the ID of each sandbox whose `port_conflict` changes. Call it before pods start."""
 
+    def watch_network_losses(self, on_loss: Callable[[str], None]) -> None:
+        """Calls `on_loss` with the ID of each sandbox that has lost its network for good. Call it before pods start."""
+
 
 class Engine(Protocol):
     """The interface of container engines. Methods that are not async may block; slow ones run in threads."""

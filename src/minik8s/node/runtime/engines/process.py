@@ -102,7 +102,11 @@ class ProcessEngine:
         self._addresses.reserve_existing(record)
         config = PodSandboxConfig.FromString(record.config)
         self._pods[record.id] = pod_network_settings(record.ip, config, self._policy_table)
-        if self._images.has_pod(record.id) and not self._confinement:
+        if not self._images.has_pod(record.id):
+            return True
+        if not self._images.has_running_first_process(record.id):  # as after a reboot
+            return False
+        if not self._confinement:
             await self._images.ensure_pod_first_process(record.id, self._pods[record.id])
         return True
 
@@ -123,6 +127,9 @@ class ProcessEngine:
 
     def watch_port_conflicts(self, on_change: Callable[[str], None]) -> None:
         self._images.on_port_conflict_changed = on_change
+
+    def watch_network_losses(self, on_loss: Callable[[str], None]) -> None:
+        self._images.on_network_lost = on_loss
 
     def close(self) -> None:
         self._memory_limits.close()

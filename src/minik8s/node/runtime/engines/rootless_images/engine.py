@@ -11,10 +11,11 @@ import signal
 import socket
 import subprocess
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 
+from minik8s.kit.linux import system_calls
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.python_command import BARE_PYTHON, PYTHON
 from minik8s.kit.rootless import id_mappings, pod, run_as_namespace_root
@@ -74,6 +75,7 @@ class RootlessImageEngine:
         self._exec_count = 0
         self._cpu_totals = CpuTotals()
         self.on_port_conflict_changed: Callable[[str], None] = lambda sandbox_id: None
+        self.on_network_lost: Callable[[str], None] = lambda sandbox_id: None
 
     async def ensure_pod_first_process(self, sandbox_id: str, around: PodNetworkSettings) -> ProcessIdentity:
         """Returns the pod's first process, and starts it if necessary. Raises ProgramStartError, OSError."""
@@ -89,7 +91,8 @@ class RootlessImageEngine:
                 gate, port = SocketBroker(home / pod.GATE), pod.relay_port(first_process.pid)
                 relay = PodNetworkRelay(gate, around, first_process.pid, sockets, on_change, port)
                 self._relays[sandbox_id] = relay
-                self._relay_tasks[sandbox_id] = asyncio.create_task(_run_pod_network(relay, sandbox_id))
+                relaying = _run_pod_network(relay, sandbox_id, first_process, self.on_network_lost)
+                self._relay_tasks[sandbox_id] = asyncio.create_task(relaying)
                 await asyncio.sleep(0)  # The relay must listen before a container starts.
         return first_process
 
@@ -101,6 +104,11 @@ class RootlessImageEngine:
     def has_pod(self, sandbox_id: str) -> bool:
         """Returns whether the pod has got its first process, possibly from an earlier run of the runtime."""
         return (self._state.sandbox_directory(sandbox_id) / _FIRST).exists()
+
+    def has_running_first_process(self, sandbox_id: str) -> bool:
+        """Returns whether the process runs that has the pod's network and its /dev/shm."""
+        first_process = read_process_identity(self._state.sandbox_directory(sandbox_id) / _FIRST)
+        return first_process is not None and first_process.is_alive()
 
     def stop_pod_process_and_network(self, sandbox_id: str) -> None:
         """Ends the pod's first process and network. Does nothing if the pod has none."""
@@ -255,13 +263,29 @@ def _request_relay_sockets(home: Path) -> pod.RelaySockets | None:
         return None
 
 
-async def _run_pod_network(relay: PodNetworkRelay, sandbox_id: str) -> None:
+async def _run_pod_network(
+    relay: PodNetworkRelay, sandbox_id: str, first_process: ProcessIdentity, on_lost: Callable[[str], None]
+) -> None:
+    """Runs the relay until cancelled. Calls `on_lost` if it fails, or if the first process ends."""
+    loop = asyncio.get_running_loop()
+
+    def notice_exit() -> None:
+        loop.remove_reader(pidfd)
+        log.warning("pod has lost its network", sandbox=sandbox_id, error="its first process has ended")
+        on_lost(sandbox_id)
+
     try:
-        await relay.run()
+        with ExitStack() as cleanup:
+            pidfd = system_calls.pidfd_open(first_process.pid)
+            cleanup.callback(os.close, pidfd)
+            loop.add_reader(pidfd, notice_exit)
+            cleanup.callback(loop.remove_reader, pidfd)
+            await relay.run()
     except* OSError as error:
         log.warning("pod has lost its network", sandbox=sandbox_id, error=str(error.exceptions[0]))
     except* Exception:  # Nothing awaits this task.
         log.error("pod has lost its network", sandbox=sandbox_id, exc_info=True)
+    on_lost(sandbox_id)
 
 
 async def _wait_until_started(home: Path) -> None:
