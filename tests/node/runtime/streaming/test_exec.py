@@ -118,6 +118,15 @@ def test_exec_tty_handles_resize_and_ctrl_c(shared):
     shared.run(scenario)
 
 
+def test_terminal_of_exec_has_a_name_in_the_container(shared):
+    async def scenario(runtime, container):
+        url = await runtime.client.exec_url(container, ["sh", "-c", 'echo reopened >"$(tty)"'], ON_TERMINAL)
+        async with remote_command(url, "stdin", "stdout", "resize") as command:
+            assert await command.read() == b"reopened\r\n"
+
+    shared.run(scenario)
+
+
 def test_exec_shell_with_a_tty_exits_when_the_client_disconnects(shared):
     async def scenario(runtime, container):
         url = await runtime.client.exec_url(container, ["sh", "-c", "echo $$; exec sh"], ON_TERMINAL)

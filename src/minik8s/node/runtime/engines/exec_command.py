@@ -5,12 +5,13 @@ writing output fails with a broken pipe. On a terminal it gets SIGHUP, which end
 """
 
 import asyncio
+import fcntl
 import os
 import shutil
 import signal
 import subprocess
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import IO, Any
 
@@ -24,6 +25,8 @@ from minik8s.node.runtime.engines.pipes import PipeReader, PipeWriter, wait_read
 from minik8s.node.runtime.errors import CriCallError, operation_failed
 
 OUTPUT_BYTES_MAX = 16 * 1024 * 1024  # the limit of `run_to_completion` for stdout and for stderr; as containerd
+_TIOCSPTLCK = 0x40045431  # The module `termios` lacks these two requests.
+_TIOCGPTPEER = 0x5441
 
 
 class ExecSpec(msgspec.Struct, frozen=True):
@@ -37,6 +40,8 @@ class ExecSpec(msgspec.Struct, frozen=True):
     env: Mapping[str, str]
     pid_file: Path | None = None
     """If `argv` starts the command as a child process, as runc does: the file to which it writes the command's PID."""
+    ptmx: Path | None = None
+    """The file that creates terminals in the container. Programs find the name only of such a terminal."""
 
 
 class CommandResult(msgspec.Struct, frozen=True):
@@ -127,7 +132,7 @@ def start_on_terminal(task: ExecSpec, size: bytes = b"") -> RunningCommand:
     setsid = shutil.which("setsid", path=followed_by_own_path("/usr/bin:/bin"))
     if setsid is None:
         raise operation_failed("setsid is not installed on the host; it is needed for terminals")
-    master, slave = os.openpty()
+    master, slave = _open_terminal(task.ptmx)
     if size:
         terminal.resize(master, size)
     with os.fdopen(slave, "rb", 0):
@@ -169,6 +174,20 @@ async def run_to_completion(task: ExecSpec, timeout_s: float) -> CommandResult:
     if not command.was_started:
         raise operation_failed(f"failed to exec in container: {stderr.decode(errors='replace').strip()}")
     return CommandResult(stdout=stdout, stderr=stderr, exit_code=exit_code)
+
+
+def _open_terminal(ptmx: Path | None) -> tuple[int, int]:
+    """Returns master and slave. They are the machine's if `ptmx` does not work, as with a hostPath at /dev."""
+    flags = os.O_RDWR | os.O_NOCTTY | os.O_CLOEXEC
+    if ptmx:
+        with suppress(OSError), ExitStack() as on_failure:
+            master = os.open(ptmx, flags | os.O_NOFOLLOW)
+            on_failure.callback(os.close, master)
+            fcntl.ioctl(master, _TIOCSPTLCK, bytes(4))  # unlocks the slave
+            slave = fcntl.ioctl(master, _TIOCGPTPEER, flags)
+            on_failure.pop_all()
+            return master, slave
+    return os.openpty()
 
 
 def _spawn(task: ExecSpec, *prefix: str, **popen_options: Any) -> subprocess.Popen[bytes]:

@@ -202,7 +202,8 @@ class RootlessImageEngine:
             "--",
             *argv,
         ]
-        return ExecSpec(command_line, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)}, started_file)
+        ptmx = Path(f"/proc/{program.pid}/root/dev/pts/ptmx")
+        return ExecSpec(command_line, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)}, started_file, ptmx)
 
     def terminate(self, bundle: EngineContainerSpec) -> bool:
         if program := _main_process(bundle.home):
