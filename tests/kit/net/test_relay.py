@@ -100,6 +100,17 @@ def test_stream_does_not_look_complete_if_its_relay_is_killed():
 
 
 @pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
+def test_reset_is_passed_on_by_a_relay_that_resets_at_its_exit(loop):
+    with relay_process(loop) as (_, client, server):
+        server.send(b"part")
+        assert client.recv(100) == b"part"
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
+        server.close()
+        with pytest.raises(ConnectionResetError):
+            client.recv(100)
+
+
+@pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
 def test_reader_gets_all_data_that_was_on_its_way_when_both_sides_had_ended(loop):
     data = bytes(500_000)  # more than the client's buffer takes
     with relay_process(loop) as (process, client, server):

@@ -164,6 +164,20 @@ def test_connections_leave_the_runtime_descriptors_for_its_containers(tmp_path):
     asyncio.run(scenario())
 
 
+def test_datagrams_leave_the_runtime_descriptors_for_its_containers(tmp_path):
+    async def scenario():
+        async with pod_network(tmp_path):
+            with udp_socket(None, ("127.78.2.3", 0)) as server, udp_socket(tmp_path) as client:
+                client.connect(server.getsockname())
+                with only_free_descriptors(100):
+                    client.send(b"ask")
+                    await until(lambda: select.select([client, server], [], [], 0)[0])
+                with pytest.raises(ConnectionRefusedError):
+                    client.recv(1)
+
+    asyncio.run(scenario())
+
+
 def test_pod_keeps_its_network_if_its_ports_cannot_be_read_for_a_while(tmp_path, monkeypatch):
     failures = []
 
