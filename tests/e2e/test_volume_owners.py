@@ -73,7 +73,7 @@ class Account(Rootless):
 
 @pytest.fixture(scope="module")
 def account() -> Iterator[Account]:
-    """A cluster with subordinate IDs. Five claims and OWN_PATH were filled while it had none."""
+    """A cluster with subordinate IDs. Six claims and OWN_PATH were filled while it had none."""
     directory = Path(tempfile.mkdtemp(prefix="m8s-"))
     cluster = Account(directory, has_ids=False)
     for name in ("own", "open", "outside"):
@@ -84,7 +84,7 @@ def account() -> Iterator[Account]:
         cluster.up("--stores=1", "--apiservers=1", "--nodes=1", *mounts)
         for name, source in (("early", None), ("mounted", {"local": {"path": "/own"}})):
             assert cluster.output(name, WRITE, cluster.claim(name, source), USER) == ["row", "1001:1002"]
-        for name in ("lent", "beside", "named"):
+        for name in ("read", "checked", "beside", "named"):
             assert cluster.output(name, WRITE, cluster.claim(name), USER) == ["row", "1001:1002"]
         assert cluster.output("own-path", WRITE, OWN_PATH, USER) == ["row", "1001:1002"]
         cluster.down()
@@ -112,6 +112,13 @@ def test_writer_gets_its_files_although_a_container_of_root_comes_first(account:
     assert account.words_of("second") == ["row", "row", "1001:1002"]
 
 
+def test_init_container_reads_the_files_of_the_writer_in_its_pod(account: Account) -> None:
+    check = container("cat /v/db/f", readOnly=True) | {"name": "check"}
+    volume = {"persistentVolumeClaim": {"claimName": "checked"}}
+    account.start("checking", container(WRITE), volume, securityContext=USER, initContainers=[check])
+    assert account.words_of("checking") == ["row", "row", "1001:1002"]
+
+
 @pytest.mark.skipif(not shutil.which("busybox"), reason="needs busybox")
 def test_user_whom_an_image_names_gets_its_files(account: Account) -> None:
     programs = [link(f"bin/{name}", "busybox") for name in ("sh", "mkdir", "cat", "stat")]
@@ -123,9 +130,11 @@ def test_user_whom_an_image_names_gets_its_files(account: Account) -> None:
     assert account.words_of("app") == ["row", "row", "472:473"]
 
 
-def test_reader_only_borrows_the_files_that_were_written_without_subordinate_ids(account: Account) -> None:
-    volume = {"persistentVolumeClaim": {"claimName": "lent"}}
-    assert account.output("borrower", "cat /v/db/f", volume, OTHER, readOnly=True) == ["row"]
+def test_pod_that_only_reads_changes_no_owner(account: Account) -> None:
+    volume = {"persistentVolumeClaim": {"claimName": "read"}}
+    read_only = {"persistentVolumeClaim": {"claimName": "read", "readOnly": True}}
+    assert account.output("by-mount", "stat -c %u /v/db", volume, OTHER, readOnly=True) == ["0"]
+    assert account.output("by-claim", "stat -c %u /v/db", read_only, OTHER) == ["0"]
     assert account.output("writer", WRITE, volume, USER) == ["row", "row", "1001:1002"]
     assert account.output("latecomer", "stat -c %u /v/db", volume, OTHER) == ["1001"]
 

@@ -19,5 +19,5 @@ def test_writer_gets_no_files_of_other_users_and_no_open_directory(
         file.touch()
     os.chown(files[1], 2001, 2001)
     tmp_path.chmod(mode)
-    single_id_volumes.hand_over(tmp_path, 1001, 1002, is_writer=True)
+    single_id_volumes.hand_over(tmp_path, 1001, 1002)
     assert [path.stat().st_uid for path in (tmp_path, *files)] == [owner, 1001, 2001]

@@ -184,17 +184,16 @@ async def hand_over_volumes(
         return
     ids = await node.cri.container_user(container_id)
     for volume in unsettled:
-        if ids and await _is_user_of_main_writer(node, pod, user, volume.name):
-            await asyncio.to_thread(single_id_volumes.hand_over, volume.path, *ids, is_writer=volume.is_written)
+        if ids and user == await _user_of_main_writer(node, pod, volume.writers):
+            await asyncio.to_thread(single_id_volumes.hand_over, volume.path, *ids)
 
 
-async def _is_user_of_main_writer(node: LaunchContext, pod: Pod, user: int | str, name: str) -> bool:
-    """Whether no other user writes to a volume in an earlier regular container. Root needs no files of its own."""
-    for writer in pod.spec.containers:
-        is_writer = any(mount.name == name and not mount.readOnly for mount in writer.volumeMounts or ())
-        if is_writer and (writer_user := await _requested_user(node, pod, writer)) != 0:
-            return writer_user == user
-    return True
+async def _user_of_main_writer(node: LaunchContext, pod: Pod, writers: Sequence[Container]) -> int | str | None:
+    """Returns the first user of `writers` other than root, who needs no files of its own; None if there is none."""
+    for writer in writers:
+        if (user := await _requested_user(node, pod, writer)) != 0:
+            return user
+    return None
 
 
 async def _requested_user(node: LaunchContext, pod: Pod, container: Container) -> int | str | None:

@@ -2,7 +2,7 @@
 
 That is so without uidmap, also for the files that a restore writes, and for programs of the machine in release 0.10.0.
 With subordinate IDs, these files would be root's. The first container that may write to their volume gets them for
-good. One that only reads borrows them.
+good. Only root's files change their owner, and never for a pod that only reads.
 
 Only containers fill an emptyDir or a claim of the default class, so such a volume is concerned unless it was empty with
 subordinate IDs. But the user also prepares the files of a node, and these must keep their owner. So a directory of a
@@ -25,7 +25,7 @@ _SETTLED = "user.minik8s.subordinate-ids"
 """The extended attribute of a volume in which the files of the cluster's user are those of the containers' root."""
 
 _UNSETTLED = "user.minik8s.single-id"
-"""The extended attribute of a directory whose files wait for their writer. Its value is USER:GROUP of their holder."""
+"""The extended attribute of a directory whose files wait for their writer. Its value is their USER:GROUP."""
 
 _ROOT = b"0:0"
 
@@ -73,10 +73,10 @@ def is_unsettled(volume: Path) -> bool:
     return False
 
 
-def hand_over(volume: Path, user: int, group: int, *, is_writer: bool) -> None:
-    """Gives the files of an unsettled volume to the user of a container. Raises OSError."""
+def hand_over(volume: Path, user: int, group: int) -> None:
+    """Gives root's files in an unsettled volume to the user of a container. Raises OSError."""
     if subordinate_ids.are_mapped(user, group):  # Otherwise the runtime refuses the container.
-        subordinate_ids.change_as_root(_hand_over, str(volume), user, group, is_writer)
+        subordinate_ids.change_as_root(_hand_over, str(volume), user, group)
 
 
 def _mark(directory: Path, folder: Path) -> None:
@@ -106,22 +106,17 @@ def _is_never_settled(volume: Path) -> bool:
 # The step that runs as root of the user namespace.
 
 
-def _hand_over(volume: str, user: int, group: int, is_writer: bool) -> None:
+def _hand_over(volume: str, user: int, group: int) -> None:
     root = Path(volume)
-    holder = os.getxattr(root, _UNSETTLED) if _UNSETTLED in _attributes(root) else _ROOT
-    taker = b"%d:%d" % (user, group)
-    if holder == taker and not is_writer:
-        return
-    holder_user, holder_group = map(int, holder.split(b":"))
     for path, status in _files_to_give(root):
-        if status.st_uid in (0, holder_user):
-            subordinate_ids.change_owner(path, user, group if status.st_gid in (0, holder_group) else -1)
+        if status.st_uid == 0:
+            subordinate_ids.change_owner(path, user, group if status.st_gid == 0 else -1)
 
     # The marks come last, so that an interrupted change is repeated.
     for entry in walk_tree(root):
         if stat.S_ISDIR(entry.status.st_mode) and _UNSETTLED in _attributes(entry.handle):
-            _record_holder(entry.handle, taker, is_writer=is_writer)
-    _record_holder(root, taker, is_writer=is_writer)
+            _settle(entry.handle)
+    _settle(root)
 
 
 def _files_to_give(root: Path) -> Iterator[tuple[Path, os.stat_result]]:
@@ -132,10 +127,7 @@ def _files_to_give(root: Path) -> Iterator[tuple[Path, os.stat_result]]:
         yield root, status
 
 
-def _record_holder(directory: Path, holder: bytes, *, is_writer: bool) -> None:
-    if not is_writer:
-        os.setxattr(directory, _UNSETTLED, holder)
-        return
+def _settle(directory: Path) -> None:
     os.setxattr(directory, _SETTLED, b"")
     if _UNSETTLED in _attributes(directory):
         os.removexattr(directory, _UNSETTLED)

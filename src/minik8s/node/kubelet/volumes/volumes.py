@@ -303,9 +303,8 @@ def _prepare_sub_path(volume: Volume, path: Path, sub_path: str, bind_target: Pa
 class UnsettledVolume(msgspec.Struct, frozen=True, kw_only=True):
     """A volume of a container whose files are from the time of a single user ID."""
 
-    name: str
     path: Path
-    is_written: bool  # by this container
+    writers: tuple[Container, ...]  # of the regular containers, and then this one
 
 
 def volumes_to_hand_over(
@@ -318,14 +317,18 @@ def volumes_to_hand_over(
     """
     unsettled = []
     for volume in pod.spec.volumes or ():
-        mounts = [mount for mount in container.volumeMounts or () if mount.name == volume.name]
-        if not mounts or not (volume.emptyDir or volume.hostPath or _is_claim(volume)):
+        is_mounted = any(mount.name == volume.name for mount in container.volumeMounts or ())
+        if not is_mounted or not (volume.emptyDir or volume.hostPath or _is_claim(volume)):
             continue
         path = host_path(home, volume).readlink() if _is_claim(volume) else host_path(home, volume)
-        writes = not all(_is_readonly(mount, volume) for mount in mounts)
-        if _is_unsettled(volume, path, local_volumes, has_own_files=has_own_files, is_written=writes):
-            unsettled.append(UnsettledVolume(name=volume.name, path=path, is_written=writes))
+        writers = tuple(other for other in (*pod.spec.containers, container) if _writes_to(other, volume))
+        if _is_unsettled(volume, path, local_volumes, has_own_files=has_own_files, is_written=bool(writers)):
+            unsettled.append(UnsettledVolume(path=path, writers=writers))
     return unsettled
+
+
+def _writes_to(container: Container, volume: Volume) -> bool:
+    return any(mount.name == volume.name and not _is_readonly(mount, volume) for mount in container.volumeMounts or ())
 
 
 def _is_unsettled(
