@@ -20,3 +20,9 @@ def test_only_bound_claims_whose_own_volumes_are_missing_are_named(tmp_path: Pat
         volume("elsewhere", "nfs.example.com"),
     ]
     assert claims_without_data(volumes, tmp_path, ["node-0"]) == ["shop/lost", "shop/lost-disk"]
+
+
+def test_node_affinity_counts_instead_of_a_tie(tmp_path: Path) -> None:
+    lost = volume("lost", LOCAL_DIRECTORY, node="node-0")
+    lost["metadata"]["annotations"]["minik8s.io/node"] = "node-1"
+    assert claims_without_data([lost], tmp_path, ["node-1"]) == []

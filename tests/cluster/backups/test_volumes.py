@@ -96,13 +96,20 @@ def test_a_refused_attribute_is_reported_and_the_file_is_restored(tmp_path, caps
 )
 def test_a_file_whose_owner_the_machine_lacks_keeps_mode_and_time_and_waits_for_its_writer(tmp_path, directory, marked):
     file = entry(f"{directory}/run")
-    file.uid, file.mode, file.mtime = 2**40, 0o4750, 5
+    file.uid, file.mode, file.mtime = 2**40, 0o6750, 5
     file.pax_headers = {"SCHILY.xattr.user.a": "b"}
     volumes.restore_volumes(packed(file, entry("pvc-2/of-root"), entry("host-paths-node-0/srv/site/page")), tmp_path)
     status = (tmp_path / file.name).stat()
     assert (status.st_mode & 0o7777, status.st_mtime, os.getxattr(tmp_path / file.name, "user.a")) == (0o750, 5, b"b")
     with_mark = [path for path in sorted(tmp_path.glob("**")) if "user.minik8s.single-id" in os.listxattr(path)]
     assert with_mark == [tmp_path / name for name in marked]
+
+
+def test_an_empty_directory_whose_owner_the_machine_lacks_waits_for_its_writer(tmp_path):
+    directory = entry("host-paths-node-0/srv/db", tarfile.DIRTYPE)
+    directory.uid = 2**40
+    volumes.restore_volumes(packed(directory), tmp_path)
+    assert "user.minik8s.single-id" in os.listxattr(tmp_path / directory.name)
 
 
 @pytest.mark.long

@@ -59,6 +59,12 @@ def test_path_of_a_volume_is_read_only_if_its_pods_only_read(home, field, read_o
     assert flags(converted(home, *users, volumes=[volume_at(home / "shop", field)])) == [f"{home}/shop{suffix}"]
 
 
+def test_path_of_a_volume_stays_writable_for_its_recycler(home):
+    volume = volume_at(home / "shop")
+    volume["spec"]["persistentVolumeReclaimPolicy"] = "Recycle"
+    assert flags(converted(home, user_of(CLAIMED, readOnly=True), volumes=[volume])) == [f"{home}/shop"]
+
+
 def test_path_stays_writable_for_a_pod_that_has_a_directory_around_it(home):
     paths = converted(home, user_of(home / "shop"), user_of(home / "shop/data", readOnly=True))
     assert not any(mount.is_read_only for mount in paths.mounts)

@@ -52,3 +52,9 @@ def test_neither_a_recorded_volume_nor_one_that_was_never_mounted_is_annotated(t
     write_files(tmp_path, "node-1")
     write_record(tmp_path, "node-1", "data", recorded_since_s=0)
     assert annotations(tmp_path, data="node-0", unused="") == {}
+
+
+def test_volume_is_not_tied_to_the_folder_that_another_volume_has_got(tmp_path):
+    for home in ("node-1", "volume_gone_1"):
+        write_files(tmp_path, home)
+    assert annotations(tmp_path, data="") == {"data": OLD | {TIE: "node-1"}}
