@@ -7,6 +7,8 @@ event, no change of a condition, and no write.
 import re
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from minik8s.api.documents import Document, name_of, namespace_of, status_of
 from minik8s.api.nodes.runtime_version import has_pod_networks
 from minik8s.kubectl.commands.events import last_seen
@@ -35,7 +37,7 @@ def with_current_warning(
     subject = display_name(document)
     reason = warning.get("reason")
     if diagnosis.is_past:
-        return diagnosis.with_symptom(f"{subject} has the warning {reason}")
+        return replace(diagnosis, is_past=False, is_unknown=True).with_symptom(f"{subject} has the warning {reason}")
     warned = unknown_diagnosis(f"{subject} passes the checks, but has the warning {reason}")
     return warned.with_details(*diagnosis.details)
 

@@ -112,11 +112,11 @@ def _find_problem(document: Document, objects: ClusterObjects, resource: str) ->
         if resource not in QUESTIONS:
             return diagnose_named_services(document, objects) or diagnose_conditions(document, objects)
         diagnosis = QUESTIONS[resource](document, objects)
-        if broken and diagnosis.is_healthy:
+        if broken and diagnosis.has_passed:
             return broken
         may_have_more = objects.is_asked_about(document) and not diagnosis.is_current_problem
         failure = diagnose_services_of(document, objects) if may_have_more else None
-        if failure and (failure.is_problem or diagnosis.is_healthy):
+        if failure and (failure.is_current_problem or diagnosis.has_passed):
             state = f"{display_name(document)} is running" if diagnosis.is_healthy else diagnosis.cause
             return failure.with_symptom(state).with_details(*diagnosis.details)
         return diagnosis

@@ -96,8 +96,7 @@ def _find_pod_problem(pod: Document, objects: ClusterObjects) -> Diagnosis:
     if troubled.is_past and not (present := _diagnose_present_state(pod, objects)).is_healthy:
         if present.is_problem:
             return present
-        if is_ready and not troubled.fix:
-            return msgspec.structs.replace(present, cause=f"{present.cause}. Earlier, {troubled.cause}")
+        return msgspec.structs.replace(present, cause=f"{present.cause}. Earlier, {troubled.cause}")
     return troubled.with_subject(f"{subject} {_describe_state(pod)}")
 
 
@@ -195,7 +194,9 @@ def _diagnose_start(pod: Document, objects: ClusterObjects) -> Diagnosis:
 
     status = status_of(pod)
     waiting = list(filter(is_being_created, status.get("containerStatuses") or ()))
-    is_pending = status.get("phase") == "Pending" or bool(waiting)  # A pod that has run before keeps its phase.
+    # A pod that has run before keeps its phase, and its containers stay terminated until it has a sandbox again.
+    lacks_sandbox = condition_or_empty(pod, "PodReadyToStartContainers").get("status") == "False"
+    is_pending = status.get("phase") == "Pending" or bool(waiting) or lacks_sandbox
     if is_pending:
         obstacle = (
             diagnose_attachments(pod, objects)
@@ -235,7 +236,9 @@ def _diagnose_missing_node(pod: Document, objects: ClusterObjects) -> Diagnosis:
 
 def _diagnose_set_up(pod: Document, waiting: list[Document], objects: ClusterObjects) -> Diagnosis | None:
     """Returns why the kubelet cannot set up the volumes or the sandbox of a pod whose containers wait for them."""
-    failures = event_messages(pod, objects, "FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
+    ends = [(status["state"].get("terminated") or {}).get("finishedAt") or "" for status in container_statuses(pod)]
+    reasons = "FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"
+    failures = event_messages(pod, objects, *reasons, since=max(ends, default=""))
     if is_condition_true(pod, "PodReadyToStartContainers"):  # Only the containers' states show which still apply.
         messages = [container["state"]["waiting"].get("message") for container in waiting]
         failures = [failure for failure in failures if failure in messages]

@@ -35,7 +35,13 @@ from minik8s.tools.why.network_policies import POLICIES, diagnose_admitted_clien
 from minik8s.tools.why.observations import NOT_TRIED, connection_to, is_loopback, listeners_of
 from minik8s.tools.why.pod_template import template_of, workloads_of
 from minik8s.tools.why.pods import diagnose_pod
-from minik8s.tools.why.service_addresses import external_name, is_headless, load_balancer_addresses, service_ports_of
+from minik8s.tools.why.service_addresses import (
+    external_name,
+    is_headless,
+    load_balancer_addresses,
+    service_ports_of,
+    tcp_ports,
+)
 from minik8s.tools.why.service_connections import diagnose_connections, tried_connections
 from minik8s.tools.why.service_ports import declares_ports, diagnose_ports
 from minik8s.tools.why.start_times import while_starting
@@ -125,7 +131,7 @@ def _diagnose_crashing_pod(service: Document, ready: Sequence[Document], objects
         statuses = status_of(pod).get("containerStatuses") or ()
         has_restarted = any(status.get("restartCount", 0) > 1 for status in statuses)
         is_suspect = (has_restarted or not is_ready(pod)) and listeners_of(pod, objects) == []
-        if is_suspect and service_ports_of(service) and (failure := diagnose_pod(pod, objects)).is_problem:
+        if is_suspect and tcp_ports(service) and (failure := diagnose_pod(pod, objects)).is_problem:
             subject = f"{display_name(service)} has a pod that listens on no TCP port"
             return replace(failure, is_past=False).with_subject(subject)
     return None

@@ -74,7 +74,7 @@ def _weigh_against(findings: Sequence[Diagnosis], observed: ObservedRequest) -> 
     first = findings[0]
     if first.is_healthy and observed.outcome is RequestOutcome.WORKED and observed.is_asked_for:
         return replace(first, checked=("this request", *first.checked))
-    if (first.is_healthy or first.is_note) and observed.outcome is RequestOutcome.UNCLEAR:
+    if first.has_passed and observed.outcome is RequestOutcome.UNCLEAR:
         return _with_result(unknown_diagnosis(first.cause, _ASK_FOR_URL).with_details(*first.details), observed, "but")
     if not _is_refuted(first, observed):
         return first

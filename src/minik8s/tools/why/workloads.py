@@ -77,12 +77,7 @@ def diagnose_workload(workload: Document, objects: ClusterObjects) -> Diagnosis:
     pods = _pods_of(workload, objects)
     if not diagnosis.is_current_problem and objects.is_asked_about(workload):
         mistake = _diagnose_working_workload(workload, pods, objects)
-        hides_doubt = mistake and mistake.is_note and diagnosis.is_unknown
-        if (
-            mistake
-            and not hides_doubt
-            and (mistake.is_current_problem or mistake.fails_requests or not diagnosis.is_past)
-        ):
+        if mistake and (diagnosis.is_healthy or not mistake.has_passed):
             diagnosis = mistake
         if diagnosis.has_passed and workload["kind"] != "Job" and (broken := _diagnose_next_pod(workload, objects)):
             diagnosis = broken.with_subject(f"{display_name(workload)} cannot start its next pod")
@@ -101,12 +96,12 @@ def _diagnose_working_workload(workload: Document, pods: list[Document], objects
     ready = ready or [pod for pod in pods if status_of(pod).get("phase") == "Succeeded"]
     mistake = diagnose_ready_pods(ready, objects)
     mistake = mistake.with_subject(display_name(workload)) if mistake else None
-    if mistake and mistake.is_problem:
+    if mistake and mistake.is_current_problem:
         return mistake
     if workload["kind"] == "DaemonSet":
         tainted = _diagnose_tainted_nodes(workload, {pod["spec"].get("nodeName") for pod in pods}, objects)
-        return mistake if mistake and not mistake.is_past else tainted or mistake
-    return mistake or broken or _diagnose_autoscaled(workload, objects)
+        return current_first((mistake, broken, tainted))
+    return current_first((mistake, broken)) or _diagnose_autoscaled(workload, objects)
 
 
 def _diagnose_shared_claim(workload: Document, objects: ClusterObjects) -> Diagnosis | None:
@@ -178,8 +173,6 @@ def _diagnose_rollout(workload: Document, wanted: int, objects: ClusterObjects) 
         return outdated
     if (failed := condition_or_empty(workload, "Progressing")).get("status") == "False":
         return Diagnosis(f"{subject}: {failed.get('message')}", advice="See its pods and events below.")
-    if problem:
-        return problem.with_subject(subject)
     ready = sum(is_active(pod) and is_ready(pod) for pod in _pods_of(current, objects))
     active = sum(map(is_active, _pods_of(workload, objects)))
     if not ready == active == _updated_replicas(workload) == wanted:
@@ -187,6 +180,8 @@ def _diagnose_rollout(workload: Document, wanted: int, objects: ClusterObjects) 
         if seconds := spec.get("minReadySeconds"):
             state += f", and each counts after its minReadySeconds of {seconds}"
         return _unknown_cause_diagnosis(state, current, objects)
+    if problem:
+        return problem.with_subject(subject)
     checked = "the number and the revision of its pods", "their conditions and containers"
     return healthy_diagnosis(f"{subject} is complete: {ready} pods are ready", *checked)
 
@@ -285,7 +280,8 @@ def _diagnose_job(job: Document, objects: ClusterObjects) -> Diagnosis:
     if spec.get("parallelism") == 0:
         return Diagnosis(f"{subject} does not run: its parallelism is 0", advice="Raise its parallelism.")
     remaining = (spec.get("completions") or 1) - status_of(job).get("succeeded", 0)
-    if problem := _diagnose_pods(job, job, min(spec.get("parallelism", 1), remaining), objects):
+    problem = _diagnose_pods(job, job, min(spec.get("parallelism", 1), remaining), objects)
+    if problem and not problem.is_past:
         return problem.with_subject(subject)
     active = list(filter(is_active, _pods_of(job, objects)))
     if active and all(is_ready(pod) for pod in active):
@@ -293,6 +289,8 @@ def _diagnose_job(job: Document, objects: ClusterObjects) -> Diagnosis:
             why = f"{subject} only completes when all containers of its pods end, but {endless}"
             advice = "Let the program end, or make it a sidecar, and create the Job again. A Deployment is for servers."
             return hint_diagnosis(why, advice=advice)
+        if problem:
+            return problem.with_subject(subject)
         return healthy_diagnosis(f"{subject} is running with {len(active)} pods", "its conditions", "those of its pods")
     return _unknown_cause_diagnosis(f"{subject} has not completed", job, objects)
 
@@ -303,7 +301,7 @@ def _diagnose_failed_job(job: Document, condition: Document, objects: ClusterObj
     why = f"{display_name(job)} has failed: {condition.get('message')}"
     if reason == "DeadlineExceeded":
         why += f" (its activeDeadlineSeconds are {spec.get('activeDeadlineSeconds')}, for all its pods together)"
-    elif problem := _diagnose_pods(job, job, 0, objects):
+    elif (problem := _diagnose_pods(job, job, 0, objects)) and not problem.is_past:
         return problem.with_subject(why)
     advice = "A Job that has failed does not run again: correct it, and create it again."
     if reason == "BackoffLimitExceeded" and spec["template"]["spec"].get("restartPolicy") == "OnFailure":
@@ -336,13 +334,10 @@ def diagnose_cronjob(cronjob: Document, objects: ClusterObjects) -> Diagnosis:
         return piled_up.with_subject(subject)
     if broken := _diagnose_next_pod(cronjob, objects):
         return broken.with_subject(f"{subject} cannot run its next Job")
-    if problem:
-        return problem
-    if job and (mistake := _diagnose_working_workload(job, _pods_of(job, objects), objects)):
-        return mistake.with_subject(subject)
-    if short := _diagnose_short_deadline(cronjob):
-        return short.as_hint()
-    return _describe_schedule(cronjob, has_job=job is not None)
+    mistake = _diagnose_working_workload(job, _pods_of(job, objects), objects) if job else None
+    short = _diagnose_short_deadline(cronjob)
+    findings = problem, mistake and mistake.with_subject(subject), short and short.as_hint()
+    return current_first(findings) or _describe_schedule(cronjob, has_job=job is not None)
 
 
 def _diagnose_earlier_runs(cronjob: Document, jobs: list[Document], objects: ClusterObjects) -> Diagnosis | None:
