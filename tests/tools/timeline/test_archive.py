@@ -81,6 +81,17 @@ def test_gap_between_archive_and_store_is_filled_with_the_net_changes() -> None:
     ]
 
 
+def test_versions_that_a_restore_brings_back_follow_those_that_it_undoes() -> None:
+    saved = [put("same", 1), put("changed", 2), put("deleted", 3)]
+    earlier = [*saved, put("changed", 4), ObjectVersion("deleted", 5, b""), put("new", 6)]
+    assert join_versions(earlier, ObjectVersionRange(saved, 0, 1000, oldest=1000)) == [
+        *earlier,
+        ObjectVersion("changed", 1000, b'{"a":2}', follows_gap=True),
+        ObjectVersion("deleted", 1000, b'{"a":3}', follows_gap=True),
+        ObjectVersion("new", 1000, b""),
+    ]
+
+
 def test_lease_renewals_and_non_object_keys_are_not_archived() -> None:
     versions = [
         version(1, "leases/kube-system/a", {"spec": {"holderIdentity": "a", "renewTime": at(1)}}),

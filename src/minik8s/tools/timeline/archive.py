@@ -126,8 +126,11 @@ def join_versions(earlier: Iterable[ObjectVersion], later: ObjectVersionRange) -
     # The store has compacted the revisions up to `start`, so only the state at that revision is known.
     archived_revisions = _revisions_of_existing_objects(kept)
     at_start = {version.key: version for version in later.versions if version.revision <= start}
+    last_revisions = {version.key: version.revision for version in kept}
     changed = [
         msgspec.structs.replace(version, follows_gap=True)
+        if version.revision > last_revisions.get(key, 0)
+        else ObjectVersion(key, start, version.value, follows_gap=True)  # A restore has brought it back.
         for key, version in at_start.items()
         if archived_revisions.get(key) != version.revision
     ]
