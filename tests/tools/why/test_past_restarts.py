@@ -59,6 +59,15 @@ def test_pod_that_is_not_ready_again_does_not_pass() -> None:
     assert answer.is_unknown and not answer.has_passed and "restart of the cluster" in answer.cause
 
 
+@pytest.mark.parametrize("is_ready", [True, False])
+def test_container_that_a_restore_has_lost_has_not_crashed(is_ready: bool) -> None:
+    lost = {"reason": "ContainerStatusUnknown", "exitCode": 137, "finishedAt": "2030-01-01T00:00:00Z"}
+    web = pod(state=RESTARTED | {"ready": is_ready, "lastState": {"terminated": lost}})
+    answer = ask([web])
+    assert "no longer on its node" in answer.cause and not answer.may_recur_until_s
+    assert answer.has_passed == is_ready and not answer.is_current_problem
+
+
 def test_restarted_replica_does_not_hide_one_that_is_not_ready() -> None:
     answer = ask(after_restart(*workload("Deployment", pod("web-1", state=RESTARTED), pod("web-2", state=UNREADY))))
     assert not answer.has_passed and "1 of 2 pods are ready" in answer.cause

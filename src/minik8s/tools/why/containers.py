@@ -38,6 +38,7 @@ from minik8s.tools.why.spec_edits import REMOVE, FieldEdit
 from minik8s.tools.why.start_times import while_recurring, while_starting
 
 _NOT_STARTED = ("CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun")
+_LOST = "ContainerStatusUnknown"  # The message and the exit code of such a termination are the kubelet's.
 _SIGNALS = {137: "SIGKILL", 139: "SIGSEGV", 143: "SIGTERM"}  # by exit code
 _KILLED = (137, 143)
 _STOPPED = (0, *_KILLED, 255)  # the exit codes that a container can have after it was stopped from outside
@@ -63,7 +64,8 @@ def _diagnose_container(pod: Document, status: Document, objects: ClusterObjects
     running = status["state"].get("running")
     termination = _last_termination(container, status)
     was_stopped = _has_ended_with_sandbox(container, termination)
-    has_crashed = bool(termination) and not was_stopped
+    is_replaced = bool(running) and termination.get("reason") == _LOST
+    has_crashed = bool(termination) and not (was_stopped or is_replaced)
 
     if running and not status.get("ready"):
         since = running.get("startedAt") or ""
@@ -82,7 +84,7 @@ def _diagnose_container(pod: Document, status: Document, objects: ClusterObjects
     if was_stopped:
         finished_at = termination.get("finishedAt")
         return ContainerFact(ContainerFault.SANDBOX_RESTART, container, finished_at=finished_at).diagnosis()
-    return None
+    return ContainerFact(ContainerFault.LOST, container).diagnosis().as_past() if is_replaced else None
 
 
 def _diagnose_waiting(container: ContainerContext, status: Document) -> Diagnosis | None:
@@ -203,7 +205,7 @@ def _diagnose_termination(container: ContainerContext, status: Document, termina
         return _diagnose_start_failure(container.with_log([message]), message)
     if killed := _diagnose_kubelet_kill(container, termination):
         return killed
-    if termination.get("reason") == "ContainerStatusUnknown":  # Its message and exit code are the kubelet's.
+    if termination.get("reason") == _LOST:
         return ContainerFact(ContainerFault.LOST, container).diagnosis()
     log = container.objects.container_log(container.pod, container.name) or message.strip().splitlines()
     return _diagnose_exit(container.with_log(log), status, termination)
