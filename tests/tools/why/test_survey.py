@@ -267,6 +267,20 @@ def test_paused_deployment_is_a_problem_only_if_a_change_waits(has_change: bool)
     assert affected(result.problems if has_change else result.notes) == [["Deployment shop/web"]]
 
 
+def test_paused_deployment_stays_a_note_after_a_restart() -> None:
+    web = workload("Deployment", restarted("web-1", count=1, last_start="2029-12-31T23:59:10Z"), spec="paused: true")
+    web[0]["status"] |= {"readyReplicas": 1}
+    result = survey(web)
+    assert result.is_healthy and "it is paused" in format_survey_text(result)
+
+
+def test_pause_does_not_hide_a_missing_object() -> None:
+    web = workload("Deployment", pod("web-1", "envFrom: [{secretRef: {name: login}}]"), spec="paused: true")
+    web[0]["status"] |= {"readyReplicas": 1}
+    result = survey(web)
+    assert result.problems and "no Secret shop/login" in format_survey_text(result)
+
+
 @pytest.mark.parametrize(("after_s", "is_problem"), [(10, False), (61, True)])
 def test_deletion_that_waits_for_a_finalizer_is_a_problem_after_a_minute(after_s: int, is_problem: bool) -> None:
     stuck = pod(deletionTimestamp="2030-01-01T00:00:00Z", finalizers=["example.com/cleanup"])

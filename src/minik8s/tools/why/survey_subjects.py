@@ -71,7 +71,7 @@ class SurveySubject(NamedTuple):
         if self.resource == "nodes":
             return bool(spec.get("unschedulable")) and is_ready(self.document)
         if self.resource in WORKLOADS and self.resource != "cronjobs.batch":  # A suspended one can still have Jobs.
-            return bool(spec.get("replicas") == 0 or spec.get("suspend") or (spec.get("paused") and self.is_settled))
+            return bool(spec.get("replicas") == 0 or spec.get("suspend"))
         return self.resource in _LIMITING and phase_of(self.document) != "Failed"
 
 

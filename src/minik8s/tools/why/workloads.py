@@ -81,6 +81,8 @@ def diagnose_workload(workload: Document, objects: ClusterObjects) -> Diagnosis:
             diagnosis = mistake
         if diagnosis.has_passed and workload["kind"] != "Job" and (broken := _diagnose_next_pod(workload, objects)):
             diagnosis = broken.with_subject(f"{display_name(workload)} cannot start its next pod")
+        if workload["spec"].get("paused") and diagnosis.has_passed and not diagnosis.may_recur_until_s:
+            diagnosis = msgspec.structs.replace(_diagnose_pause(workload), is_as_requested=True)
     diagnosis = diagnosis.with_origin(key_of(template_of(workload, objects).owner))
     rows = tuple((name_of(pod), status_of(pod).get("phase") or "-", _ready_column_text(pod)) for pod in pods)
     table = DetailsTable("Pods", ("POD", "PHASE", "READY"), rows[:_PODS_MAX])
@@ -144,11 +146,12 @@ def _find_workload_problem(workload: Document, objects: ClusterObjects) -> Diagn
     kind = workload["kind"]
     if kind == "Job":
         return _diagnose_job(workload, objects)
-    if workload["spec"].get("paused"):
-        return Diagnosis(f"{subject} does not roll out: it is paused", rollout_command("resume", workload))
+    wanted = _desired_replicas(workload)
+    counts = {_updated_replicas(workload), status_of(workload).get("replicas", 0)}
+    if workload["spec"].get("paused") and counts != {wanted}:
+        return _diagnose_pause(workload)
     if not is_spec_observed(workload):
         return outdated_diagnosis(subject)
-    wanted = _desired_replicas(workload)
     if not wanted and kind == "DaemonSet":
         return _diagnose_no_daemonset_nodes(workload, objects).with_subject(f"{subject} has no pods")
     if not wanted and (owner := controller_of(workload)):
@@ -156,6 +159,11 @@ def _find_workload_problem(workload: Document, objects: ClusterObjects) -> Diagn
     if not wanted:
         return Diagnosis(f"{subject} has no pods: it is scaled to 0", PodTemplate(workload).scale_command(1))
     return _diagnose_rollout(workload, wanted, objects)
+
+
+def _diagnose_pause(deployment: Document) -> Diagnosis:
+    why = f"{display_name(deployment)} does not roll out: it is paused"
+    return Diagnosis(why, rollout_command("resume", deployment))
 
 
 def _diagnose_rollout(workload: Document, wanted: int, objects: ClusterObjects) -> Diagnosis:
