@@ -68,6 +68,15 @@ def test_container_that_a_restore_has_lost_has_not_crashed(is_ready: bool) -> No
     assert answer.has_passed == is_ready and not answer.is_current_problem
 
 
+def test_power_cut_is_no_crash_but_a_pod_that_has_failed_by_it_is_a_problem() -> None:
+    ended = ENDED | {"exitCode": 255, "message": "the program's end was not observed: the host restarted"}
+    answer = ask([pod(state=RESTARTED | {"lastState": {"terminated": ended}})])
+    assert answer.has_passed and not answer.may_recur_until_s and "restart of the cluster" in answer.cause
+    failed = pod(spec="restartPolicy: Never", state={"state": {"terminated": ended}})
+    failed["status"]["phase"] = "Failed"
+    assert ask([failed]).is_current_problem
+
+
 def test_restarted_replica_does_not_hide_one_that_is_not_ready() -> None:
     answer = ask(after_restart(*workload("Deployment", pod("web-1", state=RESTARTED), pod("web-2", state=UNREADY))))
     assert not answer.has_passed and "1 of 2 pods are ready" in answer.cause

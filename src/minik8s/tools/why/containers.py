@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, status_of
 from minik8s.api.refused_containers import REFUSAL
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.scheduler.pod_info import MEMORY
@@ -39,6 +39,7 @@ from minik8s.tools.why.start_times import while_recurring, while_starting
 
 _NOT_STARTED = ("CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun")
 _LOST = "ContainerStatusUnknown"  # The message and the exit code of such a termination are the kubelet's.
+_HOST_RESTARTED = "the program's end was not observed: the host restarted"  # as the runtime of minik8s reports it
 _SIGNALS = {137: "SIGKILL", 139: "SIGSEGV", 143: "SIGTERM"}  # by exit code
 _KILLED = (137, 143)
 _STOPPED = (0, *_KILLED, 255)  # the exit codes that a container can have after it was stopped from outside
@@ -182,8 +183,10 @@ def _last_termination(container: ContainerContext, status: Document) -> Document
 def _has_ended_with_sandbox(container: ContainerContext, termination: Document) -> bool:
     """A container that has ended together with its pod's sandbox was stopped from outside, whatever its log says."""
     started_at = termination.get("startedAt")
-    if not started_at:
+    if not started_at or status_of(container.pod).get("phase") == "Failed":  # A failed pod does not get over it.
         return False
+    if termination.get("message") == _HOST_RESTARTED:
+        return True
     finished_at = termination.get("finishedAt") or ""
     events = events_of(container.pod, container.objects)
     restarts = [last_seen(event) for event in events if event.get("reason") == "SandboxChanged"]
