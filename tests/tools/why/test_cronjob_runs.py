@@ -118,3 +118,22 @@ def test_missing_pull_secret_does_not_keep_the_next_job_from_running() -> None:
     backup = cronjob()
     backup["spec"]["jobTemplate"]["spec"]["template"]["spec"]["imagePullSecrets"] = [{"name": "registry"}]
     assert ask([backup]).is_healthy
+
+
+def test_missed_run_is_over_once_a_later_one_has_started() -> None:
+    backup = cronjob(lastScheduleTime=LATER, lastSuccessfulTime=LATER)
+    backup["spec"]["startingDeadlineSeconds"] = 5
+    assert ask([backup, event(backup, "MissSchedule", "Missed scheduled time")]).is_hint
+
+
+def test_success_since_the_start_of_the_oldest_run_counts() -> None:
+    backup = cronjob(lastScheduleTime=LATER, lastSuccessfulTime=BETWEEN)
+    runs = [*job(backup, "first", EARLIER), *job(backup, "second", LAST), *job(backup, "third", LATER)]
+    assert ask([backup, *runs]).is_healthy
+
+
+def test_completed_job_needs_no_next_pod() -> None:
+    done, *_ = job(cronjob(), "first", EARLIER, "Complete")
+    done["spec"]["template"] = cronjob("envFrom: [{secretRef: {name: db}}]")["spec"]["jobTemplate"]["spec"]["template"]
+    del done["metadata"]["ownerReferences"]
+    assert ask([done]).is_healthy

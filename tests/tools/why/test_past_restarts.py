@@ -54,6 +54,11 @@ def test_secret_that_was_deleted_while_the_pod_ran_is_named() -> None:
     assert answer.is_current_problem and "no Secret shop/login" in answer.cause
 
 
+def test_restart_does_not_hide_what_the_next_pod_lacks() -> None:
+    web = pod(container="envFrom: [{secretRef: {name: login}}]", state=RESTARTED)
+    assert "cannot start its next pod" in ask(after_restart(*workload("Deployment", web))).cause
+
+
 def test_pod_that_is_not_ready_again_does_not_pass() -> None:
     answer = ask(after_restart(pod(state=RESTARTED | {"ready": False})))
     assert answer.is_unknown and not answer.has_passed and "restart of the cluster" in answer.cause
@@ -95,13 +100,13 @@ def test_earlier_lack_of_memory_does_not_hide_present_errors() -> None:
     assert not answer.has_passed and "shelf is empty" in answer.cause and "9Mi" in answer.cause
 
 
-@pytest.mark.parametrize(("condition", "cause"), [("Suspended", None), ("FailureTarget", "has failed")])
-def test_restarted_pod_does_not_let_its_job_pass(condition: str, cause: str | None) -> None:
+@pytest.mark.parametrize(("is_failing", "cause"), [(False, "has not completed"), (True, "has failed")])
+def test_restarted_pod_does_not_let_its_job_pass(is_failing: bool, cause: str) -> None:
     job = document("batch/v1/Job", "work", "spec: {parallelism: 2, completions: 2, template: {spec: {containers: []}}}")
-    job["status"] = {"conditions": [{"type": condition, "status": str(cause is not None)}]}
+    job["status"] = {"conditions": [{"type": "FailureTarget", "status": str(is_failing)}]}
     pods = owned(pod("work-1", state=RESTARTED), job), owned(pod("work-2", state=UNREADY), job)
     answer = ask(after_restart(job, *pods))
-    assert not answer.has_passed and (cause or "has not completed") in answer.cause
+    assert not answer.has_passed and cause in answer.cause
 
 
 def test_restart_does_not_hide_a_current_warning() -> None:

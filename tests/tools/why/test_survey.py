@@ -312,9 +312,10 @@ def test_ready_workload_whose_configmap_was_deleted_is_a_problem(kind: str) -> N
     assert survey([*running, document("ConfigMap", "settings")]).is_healthy
 
 
-def test_webhook_with_a_ready_service_is_not_known_to_work() -> None:
+@pytest.mark.parametrize("kind", ["Mutating", "Validating"])
+def test_webhook_with_a_ready_service_is_not_known_to_work(kind: str) -> None:
     hook = "webhooks: [{name: a.b.c, clientConfig: {service: {namespace: shop, name: web, port: 80}}}]"
-    configuration = document("admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration", "guard", hook)
+    configuration = document(f"admissionregistration.k8s.io/v1/{kind}WebhookConfiguration", "guard", hook)
     served = [*workload("Deployment", pod("web-1")), *service()]
     assert survey(served).is_healthy
     [entry] = survey([*served, configuration]).unclear
