@@ -59,6 +59,15 @@ def test_host_path_resolves_in_the_node_directory_and_leaves_the_machine_unchang
     assert sorted(machine.rglob("*")) == before
 
 
+def test_new_link_of_the_machine_does_not_hide_a_directory_of_the_node(files: NodeFiles, machine: Path) -> None:
+    place = locate(files, machine / "data/db")
+    for name in ("data", "other"):
+        (machine / name).symlink_to(machine / "disk")
+    assert locate(files, machine / "data/db") == place
+    assert locate(files, machine / "data/logs") == place.with_name("logs")
+    assert locate(files, machine / "other/db") == locate(files, machine / "disk/db")
+
+
 def test_node_has_the_usual_directories(files: NodeFiles) -> None:
     assert locate(files, "/", "Directory") == files.directory
     assert locate(files, "/run/xtables.lock", "FileOrCreate").is_file()

@@ -97,8 +97,17 @@ class NodeFiles(msgspec.Struct, frozen=True):
         return self.isolation.machine_path(path) is not None if self.isolation else os.access(path, os.F_OK)
 
     def own_path(self, path: Path) -> Path:
-        """Returns where the node would keep a path. The machine's links apply, so /var/run and /run are the same."""
-        return self.directory / os.path.realpath(path).lstrip("/")
+        """Returns where the node would keep a path. The machine's links apply, so /var/run and /run are the same.
+
+        But a link does not hide a directory that the node already has in its place. Raises OSError.
+        """
+        place = _ROOT
+        for name in Path(os.path.normpath(path)).parts[1:]:
+            place /= name
+            on_node = self.directory / place.relative_to(_ROOT)
+            if place.is_symlink() and not stat.S_ISDIR(owned_paths.file_mode(on_node)):
+                place = place.resolve()
+        return self.directory / place.relative_to(_ROOT)
 
     def other_directories(self) -> list[Path]:
         """Returns the `directory` of the machine's other nodes, also of former ones."""
