@@ -55,16 +55,21 @@ def test_pod_is_isolated_before_the_api_has_its_address():
     assert table_with(pod_at(CLIENT)).allows_outgoing(CLIENT, CLIENT, SERVICE, "TCP")
 
 
-@pytest.mark.parametrize(("excepted", "reaches_pods"), [("10.0.0.0/8", False), ("169.254.169.254/32", True)])
-def test_block_that_excepts_private_networks_excepts_pods_on_loopback(excepted: str, reaches_pods: bool) -> None:
-    peers = [{"ipBlock": {"cidr": "0.0.0.0/0", "except": [excepted]}}]
+@pytest.mark.parametrize(
+    ("excepted", "reaches_pods", "reaches_machine"),
+    [(["10.0.0.0/8", "172.16.0.0/12"], False, False), (["10.244.0.0/16"], False, True), (["192.0.2.9/32"], True, True)],
+)
+def test_block_that_excepts_private_networks_excepts_their_places_on_loopback(
+    excepted: list[str], reaches_pods: bool, reaches_machine: bool
+) -> None:
+    peers = [{"ipBlock": {"cidr": "0.0.0.0/0", "except": excepted}}]
     client, server = "127.2.0.2", "127.2.1.2"
     for rules in ({"egress": [{"to": peers}]}, {"ingress": [{"from": peers}]}):
         policies = [for_loopback_pods(policy(**rules))]
         table = build_policy_table(policies, [pod_at(client), pod_at(server)], {}, BuiltInServices())
         assert table.allows_outgoing(client, client, (server, 80), "TCP") == reaches_pods
         assert table.allows_outgoing(client, client, ("192.0.2.1", 80), "TCP")
-        is_isolated = "egress" in rules and not reaches_pods
+        is_isolated = "egress" in rules and not reaches_machine
         assert table.allows_outgoing(client, client, ("127.0.0.1", 20053), "UDP") != is_isolated
 
 
