@@ -68,6 +68,20 @@ def test_new_link_of_the_machine_does_not_hide_a_directory_of_the_node(files: No
     assert locate(files, machine / "other/db") == locate(files, machine / "disk/db")
 
 
+def test_new_link_of_the_machine_does_not_hide_a_file_of_the_node(files: NodeFiles, machine: Path) -> None:
+    locate(files, machine)
+    place = locate(files, machine / "settings", "FileOrCreate")
+    (machine / "settings").symlink_to(machine / "notes")
+    assert locate(files, machine / "settings", "File") == place
+
+
+@pytest.mark.parametrize("link", ["var/run", "lib"])
+def test_directory_that_a_pod_creates_at_a_system_link_hides_no_volume(files: NodeFiles, link: str) -> None:
+    place = locate(files, f"/{link}/app")
+    (files.directory / link / "secrets").mkdir(parents=True)
+    assert locate(files, f"/{link}/app") == place
+
+
 def test_node_has_the_usual_directories(files: NodeFiles) -> None:
     assert locate(files, "/", "Directory") == files.directory
     assert locate(files, "/run/xtables.lock", "FileOrCreate").is_file()

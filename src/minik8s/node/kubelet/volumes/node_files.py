@@ -37,6 +37,8 @@ _ROOT = Path("/")
 _CREATING_TYPES = ("", "DirectoryOrCreate", "FileOrCreate")
 _MACHINE_ID = Path("/etc/machine-id")
 _DOCKER_LOGS = Path("/var/lib/docker/containers")
+# They are older than any node. A pod that mounts their parent can create a directory in their place.
+_SYSTEM_LINKS = ("/bin", "/lib", "/lib64", "/sbin", "/var/lock", "/var/run")
 _REMOVABLE_MEDIA = ("/media", "/run/media")  # Their mount points vanish with the disks.
 # With an empty directory in their place, a driver would start, and silently miss its devices or volumes.
 _PODS = Path("/var/lib/kubelet/pods")
@@ -99,13 +101,13 @@ class NodeFiles(msgspec.Struct, frozen=True):
     def own_path(self, path: Path) -> Path:
         """Returns where the node would keep a path. The machine's links apply, so /var/run and /run are the same.
 
-        But a link does not hide a directory that the node already has in its place. Raises OSError.
+        But a link that may be new does not hide what the node already has in its place. Raises OSError.
         """
         place = _ROOT
         for name in Path(os.path.normpath(path)).parts[1:]:
             place /= name
             on_node = self.directory / place.relative_to(_ROOT)
-            if place.is_symlink() and not stat.S_ISDIR(owned_paths.file_mode(on_node)):
+            if place.is_symlink() and (str(place) in _SYSTEM_LINKS or not owned_paths.file_mode(on_node)):
                 place = place.resolve()
         return self.directory / place.relative_to(_ROOT)
 
