@@ -52,6 +52,7 @@ HELPER = "@pytest.fixture\ndef cluster(minik8s): pass"
         ({"test_a.py": f"@pytest.mark.parametrize('pod', PODS)\n{WITH_NAMESPACE}"}, True),
         ({"test_a.py": f"@pytest.mark.parametrize('file', ['namespace.yaml'])\n{WITH_NAMESPACE}"}, True),
         ({"test_a.py": f"@pytest.mark.parametrize(('pod', 'namespace'), [])\n{WITH_NAMESPACE}"}, False),
+        ({"test_a.py": f"@pytest.mark.parametrize(argvalues=[], argnames='namespace')\n{WITH_NAMESPACE}"}, False),
         ({"test_a.py": WITH_NAMESPACE, "conftest.py": "def hook(meta): meta.parametrize('namespace', [])"}, False),
         ({"test_a.py": "pytestmark = pytest.mark.usefixtures('namespace')"}, True),
         ({"test_a.py": "def test_it(*, namespace): pass"}, True),

@@ -128,8 +128,9 @@ def _supplies_namespace(nodes: Sequence[ast.AST]) -> bool:
     """Whether an import or a parametrization has this name."""
     names = [node.asname or node.name for node in nodes if isinstance(node, ast.alias)]
     for node in nodes:
-        if isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "parametrize" and node.args:
-            names += ",".join(_texts_in(node.args[0])).replace(" ", "").split(",")
+        if isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "parametrize":
+            for argument in node.args[:1] or [keyword.value for keyword in node.keywords if keyword.arg == "argnames"]:
+                names += ",".join(_texts_in(argument)).replace(" ", "").split(",")
     return "namespace" in names
 
 
