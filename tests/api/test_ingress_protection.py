@@ -63,6 +63,7 @@ def test_unsupported_protection_closes_the_ingress(key: str, value: str):
         {"traefik.ingress.kubernetes.io/router.tls": "true", "zalando.org/aws-load-balancer-scheme": "internal"},
         {f"alb.ingress.kubernetes.io/{name}": "a" for name in ("scheme", "group.name", "healthcheck-path", "tags")},
         {"traefik.ingress.kubernetes.io/router.entrypoints": "web", "konghq.com/strip-path": "true"},
+        {"hongkong.example.com/team": "a"},
         {"kubernetes.io/ingress.class": "nginx", "ingress.kubernetes.io/ssl-redirect": "true"},
         {"ingress.pomerium.io/allow_public_unauthenticated_access": "true"},
     ],

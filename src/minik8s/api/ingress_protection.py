@@ -24,7 +24,7 @@ _TUNING = """
 """
 _OFF = ("", "false", "off", "none")
 _CONTROLLERS = re.compile(
-    r"ingress|nginx|traefik|haproxy|kong|apisix|contour|pomerium|zalando|higress|ngrok|bunker|f5\.com"
+    r"\b(?:ingress|nginx|traefik|haproxy|kong|apisix|(?:project)?contour|pomerium|zalando|higress|ngrok|bunker|f5\.com)"
 )
 # Further names with which other controllers tune, set up a load balancer or its certificates, or report their state.
 _TUNING_OF_OTHERS = """
