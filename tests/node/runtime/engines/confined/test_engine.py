@@ -127,6 +127,13 @@ def test_volume_is_refused_with_the_remedy(source: str) -> None:
         confinement().check_container(container_with(source), is_any=True)
 
 
+def test_block_volume_is_refused_with_the_remedy() -> None:
+    config = cri.ContainerConfig(devices=[{"container_path": "/dev/data", "host_path": "/dev/loop7"}])
+    container = EngineContainerSpec("c", Path(), config, "s", cri.PodSandboxConfig())
+    with pytest.raises(CriCallError, match=r'cannot mount the volume at "/dev/data".*sudo allow$'):
+        confinement().check_container(container, is_any=True)
+
+
 @pytest.mark.parametrize(
     ("field", "security", "sandbox"),
     [
