@@ -124,6 +124,16 @@ def test_removal_of_a_digest_keeps_a_loaded_tag_of_the_same_image(tmp_path):
     assert [(kept.repo_tags, kept.repo_digests) for kept in store.list()] == [(("docker.io/library/mine:1",), ())]
 
 
+def test_removal_of_a_digest_keeps_another_loaded_digest_of_the_same_image(tmp_path):
+    store = ImageStore(tmp_path / "images")
+    archive = oci_archive(tmp_path / "a.tar", *image([tar(entry("a"))]))
+    removed, other = (f"test.local/{name}@sha256:{'a' * 64}" for name in ("shop", "mine"))
+    for name in (removed, other):
+        asyncio.run(store.load(archive, name))
+    CliRunner().invoke(main, ["image", "remove", removed, "--root", str(tmp_path)])
+    assert [kept.repo_digests for kept in store.list()] == [(other,)]
+
+
 def test_archive_is_built_on_a_base_that_is_only_loaded(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("page").write_text("page")
