@@ -71,6 +71,15 @@ def test_restart_fails_while_a_pod_on_any_machine_keeps_another_image(tmp_path, 
     assert "does not run in all pods of daemonset/web" in done.output
 
 
+def test_restart_only_gives_advice_for_a_pod_without_an_owner(tmp_path, monkeypatch, pod):
+    restarted = []
+    monkeypatch.setattr(image_workloads, "_restart", lambda _directory, workloads: restarted.extend(workloads))
+    del pod["metadata"]["ownerReferences"]
+    done = load(tmp_path, "--restart")
+    assert (done.exit_code, restarted) == (0, [])
+    assert "pod/web-1 in namespace default runs an older shop:dev. Delete it, and create it again." in done.output
+
+
 def test_restart_fails_where_no_workloads_can_be_read(tmp_path):
     done = load(tmp_path, "--restart")
     assert done.exit_code == 1
