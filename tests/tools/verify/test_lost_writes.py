@@ -49,6 +49,15 @@ def test_lost_write_and_a_later_repetition_of_its_value_are_one_late_write():
     assert "(18) was acknowledged before it was applied" in mistake.text
 
 
+def test_applied_writes_with_an_unknown_outcome_do_not_shift_the_blame_for_a_lost_one():
+    run = Run()
+    for number in range(120):
+        request = Put("ab"[number % 2], STATES[number // 2 % len(STATES)])
+        outcome = "unknown" if number in (18, 19) else "ok"
+        run.call(request, attempts=0 if number == 60 else 1, outcome=outcome, answer=CallResponse(), source=str(number))
+    assert accused(run) == {60: MistakeKind.MISSING}
+
+
 if __name__ == "__main__":
     counts: Counter[str] = Counter()
     for seed in range(*map(int, sys.argv[1:])):
