@@ -36,3 +36,13 @@ async def test_list_with_an_index_applies_the_whole_selector():
         assert await names(labelSelector="group=3,odd!=0") == ["c13", "c33", "c53"]
         assert await names(labelSelector="group in (3)", limit="2") == ["c03", "c13"]
         assert await names(labelSelector="group=none") == []
+
+
+@scenario
+async def test_long_list_finds_a_label_with_an_empty_value():
+    async with local_api() as api:
+        client = Client(api)
+        for number in range(70):
+            await client.create(f"c{number:02}", role="" if number == 7 else "worker")
+        found = await client.call("list", labelSelector="role=")
+        assert [item["metadata"]["name"] for item in found["items"]] == ["c07"]
