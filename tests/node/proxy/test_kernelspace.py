@@ -5,6 +5,7 @@ import random
 import shutil
 import subprocess
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
@@ -23,7 +24,7 @@ from minik8s.node.proxy.rules import FrontendRule, Rules, ServiceFrontend
 from minik8s.node.proxy.userspace import UserspaceProxy
 from tests.helpers.waiting import until
 from tests.node import sctp
-from tests.node.networks import FIRST, NODE, OUTSIDE, PODS, SECOND, Networks, UserPlace, needs_networks
+from tests.node.networks import FIRST, NODE, OUTSIDE, PODS, SECOND, Networks, Place, UserPlace, needs_networks
 
 pytestmark = [pytest.mark.long, needs_networks]
 
@@ -56,6 +57,15 @@ class Kernel(Networks):
         """What a program prints on the node."""
         done = self.node.call(lambda: subprocess.run(command, input=stdin, text=True, check=True, capture_output=True))
         return done.stdout
+
+    @contextmanager
+    def unreachable(self, ip: str) -> Iterator[None]:
+        """Drop all answers of a pod."""
+        self.pods[ip].ip(f"rule add from {ip} blackhole")
+        try:
+            yield
+        finally:
+            self.pods[ip].ip(f"rule del from {ip} blackhole")
 
 
 @pytest.fixture(scope="module", params=BACKENDS)
@@ -289,6 +299,7 @@ def test_large_table_is_loaded_and_replaced_in_a_user_namespace(
 
 def test_client_of_an_endpoint_on_an_unreachable_node_is_rerouted(networks: Kernel) -> None:
     heard: list[frozenset[str]] = [frozenset()]
+    pings = answered_pings(networks.pods[SECOND])
 
     def ask() -> str:
         return networks.ask(networks.outside, WEB.ip, WEB.port)[0]
@@ -300,19 +311,26 @@ def test_client_of_an_endpoint_on_an_unreachable_node_is_rerouted(networks: Kern
         node_liveness.set_nodes({FIRST: 8080, SECOND: 8080})
         asking = asyncio.ensure_future(node_liveness.run())
         proxy.apply({WEB: FrontendRule("d/w", (B,))})
-        assert await until(lambda: asyncio.to_thread(ask), failures=OSError) == SECOND
-        networks.pods[SECOND].ip(f"rule add from {SECOND} blackhole")
-        client = asyncio.ensure_future(asyncio.to_thread(ask))
-        await until(lambda: "SYN_SENT" in networks.run(*conntrack.LIST["TCP"]) and heard[-1] == {SECOND})
-        proxy.apply({WEB: FrontendRule("d/w", (A,))})
-        proxy.reroute_unanswered_connections()
-        assert await client == FIRST
-        networks.pods[SECOND].ip(f"rule del from {SECOND} blackhole")
+        # Only a node that has answered a ping can become silent.
+        await until(lambda: not proxy.sync_delay_s() and answered_pings(networks.pods[SECOND]) > pings)
+        assert await asyncio.to_thread(ask) == SECOND
+        with networks.unreachable(SECOND):
+            client = asyncio.ensure_future(asyncio.to_thread(ask))
+            await until(lambda: f"dst={WEB.ip} " in networks.run(*conntrack.LIST["TCP"]) and heard[-1] == {SECOND})
+            proxy.apply({WEB: FrontendRule("d/w", (A,))})
+            proxy.reroute_unanswered_connections()
+            assert await client == FIRST
         await until(lambda: not heard[-1])
         asking.cancel()
         await asyncio.wait([asking])
 
     networks.node.call(lambda: asyncio.run(with_proxy(networks.mode, scenario)))
+
+
+def answered_pings(place: Place) -> int:
+    lines = place.call(Path("/proc/thread-self/net/snmp").read_text).splitlines()
+    names, counts = (line.split() for line in lines if line.startswith("Icmp:"))
+    return int(counts[names.index("OutEchoReps")])
 
 
 @pytest.mark.parametrize("is_reloading", [False, True], ids=["alone", "with the periodic reload"])
@@ -335,11 +353,8 @@ def test_unanswered_connection_to_a_removed_endpoint_reaches_the_next_one(
         proxy.apply({WEB: FrontendRule("d/w", (A,))})
         assert await client == FIRST
 
-    networks.pods[SECOND].ip(f"rule add from {SECOND} blackhole")
-    try:
+    with networks.unreachable(SECOND):
         networks.node.call(lambda: asyncio.run(with_proxy(networks.mode, scenario)))
-    finally:
-        networks.pods[SECOND].ip(f"rule del from {SECOND} blackhole")
 
 
 def test_rules_of_another_proxy_mode_are_removed(networks: Kernel) -> None:
