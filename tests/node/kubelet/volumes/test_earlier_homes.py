@@ -29,6 +29,11 @@ def test_volume_with_files_per_node_keeps_them_apart(tmp_path, fields):
     assert [home_of(tmp_path, node, is_per_node=True) for node in (0, 1)] == ["node-0", "node-1"]
 
 
+def test_recorded_volume_keeps_its_home_when_a_link_on_its_path_is_removed(tmp_path):
+    write_record(tmp_path, "node-0", "data", node="node-0")
+    assert home_of(tmp_path, 1, path="/no/link") == "node-0"
+
+
 def test_volume_that_is_created_again_for_another_host_has_the_files_of_that_host(tmp_path):
     write_record(tmp_path, "node-0", "data", node="node-0", only_node="node-0")
     assert home_of(tmp_path, 1, only_node="node-1") == "node-1"

@@ -68,6 +68,32 @@ def test_new_link_of_the_machine_does_not_hide_a_directory_of_the_node(files: No
     assert locate(files, machine / "other/db") == locate(files, machine / "disk/db")
 
 
+@pytest.mark.parametrize("later_target", [None, "other"], ids=["removed", "changed"])
+@pytest.mark.parametrize("volume", ["data", "data/db", "data/inner/db"])
+def test_volume_keeps_its_directory_when_a_link_of_the_machine_on_its_path_changes(
+    files: NodeFiles, machine: Path, volume: str, later_target: str | None
+) -> None:
+    (machine / "disks/big").mkdir(parents=True)
+    links = {machine / "data/inner": machine / "small", machine / "data": machine / "disks/big"}
+    for link, target in reversed(links.items()):
+        link.symlink_to(target)
+    place = locate(files, machine / volume)
+    for link in links:
+        link.unlink()
+    if later_target:
+        (machine / "data").symlink_to(later_target)
+    assert locate(files, machine / volume) == place
+
+
+def test_link_is_not_copied_to_the_machine_through_a_link_of_a_pod(files: NodeFiles, machine: Path) -> None:
+    for name in ("outer", "private"):
+        (machine / name).mkdir()
+    (machine / "outer/data").symlink_to(machine / "disk")
+    (locate(files, machine) / "outer").symlink_to(machine / "private")
+    locate(files, machine / "outer/data")
+    assert not any((machine / "private").iterdir())
+
+
 def test_new_link_of_the_machine_does_not_hide_a_file_of_the_node(files: NodeFiles, machine: Path) -> None:
     locate(files, machine)
     place = locate(files, machine / "settings", "FileOrCreate")

@@ -127,6 +127,8 @@ def recorded_since_s(cluster_directory: Path, records: Iterable[VolumeRecord]) -
 def _recorded_homes(records: dict[Path, VolumeRecord], volume: VolumeIdentity, path: Path, node: str) -> list[Path]:
     """Returns the folders that have files of a volume for a pod on this node."""
     own = {file: record for file, record in records.items() if (record.name, Path(record.path)) == (volume.name, path)}
+    if not own and volume.uid:  # A volume's path is immutable, so a link on its way has changed.
+        own = {file: record for file, record in records.items() if record.uid == volume.uid}
     if any(record.uid == volume.uid for record in own.values()):
         # Release 0.9.0 has kept the record of a deleted volume whose name has since got other files.
         own = {file: record for file, record in own.items() if record.node or record.uid == volume.uid}

@@ -103,13 +103,7 @@ class NodeFiles(msgspec.Struct, frozen=True):
 
         But a link that may be new does not hide what the node already has in its place. Raises OSError.
         """
-        place = _ROOT
-        for name in Path(os.path.normpath(path)).parts[1:]:
-            place /= name
-            on_node = self.directory / place.relative_to(_ROOT)
-            if place.is_symlink() and (str(place) in _SYSTEM_LINKS or not owned_paths.file_mode(on_node)):
-                place = place.resolve()
-        return self.directory / place.relative_to(_ROOT)
+        return self._follow_links(path)[0]
 
     def other_directories(self) -> list[Path]:
         """Returns the `directory` of the machine's other nodes, also of former ones."""
@@ -163,12 +157,37 @@ class NodeFiles(msgspec.Struct, frozen=True):
         if path.is_relative_to(_PODS) or path == _PODS.parent:
             raise ContainerConfigError(f'the node has no "{path}": the directory of its kubelet is {self.root}')
 
-        node_path = self.own_path(path)
+        node_path, machine_links = self._follow_links(path)
         if self._leaves_node(node_path):
             raise ContainerConfigError(f'hostPath "{path}" leads through a link that leaves the files of the node')
         self._create_usual_directories(path)
-        if owned_paths.exists(node_path):
-            return node_path
+        if not owned_paths.exists(node_path):
+            self._create_isolated(use, node_path)
+        # With its own copies, the node keeps the path if a link changes. An inner one may create an outer one's target.
+        for link, target in reversed(machine_links.items()):
+            if owned_paths.exists(target) and not self._leaves_node(link):
+                owned_paths.make_link(link, target)
+        return node_path  # The caller reports it if it is missing.
+
+    def _follow_links(self, path: Path) -> tuple[Path, dict[Path, Path]]:
+        """Returns the `own_path`, and the targets of the machine's links on its way, all within `directory`."""
+        on_node, machine_links = self.directory, {}
+        for name in Path(os.path.normpath(path)).parts[1:]:
+            on_node /= name
+            place = _ROOT / on_node.relative_to(self.directory)
+            is_of_system = str(place) in _SYSTEM_LINKS
+            if place.is_symlink() and (is_of_system or not owned_paths.file_mode(on_node)):
+                target = self.directory / place.resolve().relative_to(_ROOT)
+                if not is_of_system and target != on_node:
+                    machine_links[on_node] = target
+                on_node = target
+            if on_node.is_symlink() and not self._leaves_node(on_node):
+                on_node = self.directory / owned_paths.real_path(on_node).relative_to(self.directory.resolve())
+        return on_node, machine_links
+
+    def _create_isolated(self, use: HostPathUse, node_path: Path) -> None:
+        """Creates a missing path of the node, if its type asks for that. Raises ContainerConfigError or OSError."""
+        path = use.normalized_path
         if use.type in _CREATING_TYPES and self._is_lost_by_restore(use):
             raise ContainerConfigError(
                 f'no node has "{path}", and its volume is older than the restore or upgrade of this cluster. Restore a '
@@ -178,7 +197,6 @@ class NodeFiles(msgspec.Struct, frozen=True):
             self.create_directory(path)
         elif use.type == "FileOrCreate" and stat.S_ISDIR(owned_paths.file_mode(node_path.parent)):
             owned_paths.make_file(node_path)
-        return node_path  # The caller reports it if it is missing.
 
     def _prepare_in_mount(
         self, isolation: NodeIsolation, use: HostPathUse, machine_path: Path, warn: Callable[[str], None]

@@ -6,6 +6,7 @@ the rights of the containers' root. All functions block.
 
 import errno
 import os
+from contextlib import suppress
 from pathlib import Path
 
 from minik8s.kit.linux import durable_files
@@ -52,6 +53,11 @@ def make_file(path: Path) -> None:
     call_as_root_if_denied(_make_file, str(path))
 
 
+def make_link(link: Path, target: Path) -> None:
+    """Creates a relative link with its parents, so that it outlasts a power cut. Raises OSError."""
+    call_as_root_if_denied(_make_link, str(link), str(target))
+
+
 def _mode(path: str) -> int:
     return Path(path).stat().st_mode
 
@@ -75,3 +81,11 @@ def _make_directory(path: str) -> None:
 
 def _make_file(path: str) -> None:
     Path(path).touch()
+
+
+def _make_link(link: str, target: str) -> None:
+    parent = Path(link).parent
+    _make_directory(str(parent))
+    with suppress(FileExistsError):  # Another pod has the same path.
+        Path(link).symlink_to(Path(target).resolve().relative_to(parent.resolve(), walk_up=True))
+    durable_files.sync_path(parent)
