@@ -142,7 +142,7 @@ if __name__ == "__main__":
     if INSIDE not in os.environ:
         script = f'mount --make-rshared / && ip link set lo up && {INSIDE}=1 exec "$@"'
         line = ["unshare", "--net", "--mount", "--propagation", "private", "sh", "-c", script, "sh", sys.executable]
-        raise SystemExit(subprocess.call([*line, *sys.argv]))
+        raise SystemExit(subprocess.call([*line, *sys.orig_argv[1:]]))
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=50)
     parser.add_argument("--only", default="oci,rootless,containerd", help="Which, by name.")

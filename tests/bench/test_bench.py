@@ -2,6 +2,11 @@
 
 import argparse
 import asyncio
+import json
+import os
+import shutil
+import subprocess
+import sys
 
 import pytest
 
@@ -209,6 +214,14 @@ def test_ui_performance_is_measured():
     found = ui.measure(2, 20, run_s=1, seconds=0.5)
     assert found["recorded"]["file_mib"] > 0 and found["live"]["server_mib"] > 0
     assert all(page["first_view_s"] > 0 and page["frames_per_s"] > 0 for page in found.values())
+
+
+@pytest.mark.long
+@pytest.mark.release
+@pytest.mark.skipif(os.getuid() != 0 or not shutil.which("containerd"), reason="needs root and containerd")
+def test_pod_benchmark_reports_the_start_with_each_runtime():
+    command = [sys.executable, "-m", "tests.bench.pods", "--rounds=1", "--json"]
+    assert json.loads(subprocess.check_output(command)).keys() == {"oci", "rootless", "containerd"}
 
 
 def test_p99_latency_counts_only_requests_between_two_metrics_scrapes():
