@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
+from minik8s.api.unobserved_exits import HOST_RESTARTED
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.error_text import describe_error
 from minik8s.kit.process.log import get_logger
@@ -188,7 +189,7 @@ class Container:
             self.record.started_at_ns = self.record.created_at_ns
             self._save_record()
         program = None
-        message = "the program's end was not observed: the host restarted"
+        message = HOST_RESTARTED
         try:
             program = self._engine.adopt_program(self.bundle)
         except OSError as error:

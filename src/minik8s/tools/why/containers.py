@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from minik8s.api.documents import Document, status_of
 from minik8s.api.refused_containers import REFUSAL
 from minik8s.api.syntax.quantity import parse
+from minik8s.api.unobserved_exits import HOST_RESTARTED
 from minik8s.control.scheduler.pod_info import MEMORY
 from minik8s.kubectl.commands.events import last_seen
 from minik8s.tools.why import images
@@ -39,7 +40,6 @@ from minik8s.tools.why.start_times import while_recurring, while_starting
 
 _NOT_STARTED = ("CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun")
 _LOST = "ContainerStatusUnknown"  # The message and the exit code of such a termination are the kubelet's.
-_HOST_RESTARTED = "the program's end was not observed: the host restarted"  # as the runtime of minik8s reports it
 _SIGNALS = {137: "SIGKILL", 139: "SIGSEGV", 143: "SIGTERM"}  # by exit code
 _KILLED = (137, 143)
 _STOPPED = (0, *_KILLED, 255)  # the exit codes that a container can have after it was stopped from outside
@@ -185,7 +185,7 @@ def _has_ended_with_sandbox(container: ContainerContext, termination: Document) 
     started_at = termination.get("startedAt")
     if not started_at or status_of(container.pod).get("phase") == "Failed":  # A failed pod does not get over it.
         return False
-    if termination.get("message") == _HOST_RESTARTED:
+    if termination.get("message") == HOST_RESTARTED:
         return True
     finished_at = termination.get("finishedAt") or ""
     events = events_of(container.pod, container.objects)
