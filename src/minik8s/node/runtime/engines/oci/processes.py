@@ -1,21 +1,23 @@
-"""Kills and measures containers that have no cgroup, by finding the processes in their mount namespaces."""
+"""Kills and measures containers that have no cgroup, by finding the processes in their mount namespaces.
+
+A container has the namespace of its first process, and those that its processes create, as `unshare -m` does.
+"""
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import reduce
 from operator import add
 
 from minik8s.node.runtime.engines.container_processes import ContainerProcess, read_stat
 from minik8s.node.runtime.engines.engine import ContainerResourceUsage
-from minik8s.node.runtime.engines.kill import kill_processes
+from minik8s.node.runtime.engines.kill import kill_processes, parent_pid
 
 
 def kill(first: int) -> None:
     """Sends SIGKILL to all processes of the container."""
-    namespace = _mount_namespace(first)
     with suppress(OSError):
-        kill_processes(_pids_by_mount_namespace().get(namespace, ()))
+        kill_processes(list_pids({"": first})[""])
 
 
 def usage(first: int) -> ContainerResourceUsage | None:
@@ -26,7 +28,10 @@ def usage(first: int) -> ContainerResourceUsage | None:
 def list_pids(first_pids: Mapping[str, int]) -> dict[str, Sequence[int]]:
     """Returns the processes of each container. It reads /proc once for all of them."""
     pids = _pids_by_mount_namespace() if first_pids else {}
-    return {container: pids.get(_mount_namespace(first_pid), ()) for container, first_pid in first_pids.items()}
+    namespaces = {container: _mount_namespace(first_pid) for container, first_pid in first_pids.items()}
+    for created, creator in _creators(pids, namespaces.values()).items():
+        pids[creator] += pids[created]
+    return {container: pids.get(namespace, ()) for container, namespace in namespaces.items()}
 
 
 def usages(first_pids: Mapping[str, int]) -> dict[str, ContainerResourceUsage]:
@@ -40,6 +45,34 @@ def usages(first_pids: Mapping[str, int]) -> dict[str, ContainerResourceUsage]:
         if process_usages:
             totals[container] = reduce(add, process_usages)
     return totals
+
+
+def _creators(pids: Mapping[str, Sequence[int]], containers: Iterable[str]) -> dict[str, str]:
+    """Returns the further mount namespaces whose processes all descend from one of `containers`, each with that one.
+
+    One such process is not enough: a container becomes the parent of the orphans of all that share its PID namespace.
+    """
+    namespace_of = {pid: namespace for namespace, members in pids.items() for pid in members}
+    owners = {namespace: namespace for namespace in containers if namespace}
+    origins = {
+        namespace: {namespace_of.get(parent, "") for parent in _parents(members)} - {namespace}
+        for namespace, members in pids.items()
+        if namespace not in owners
+    }
+    while found := [namespace for namespace, sources in origins.items() if sources <= owners.keys()]:
+        for namespace in found:
+            candidates = {owners[source] for source in origins.pop(namespace)}
+            if len(candidates) == 1:
+                owners[namespace] = candidates.pop()
+    return {namespace: owner for namespace, owner in owners.items() if namespace != owner}
+
+
+def _parents(pids: Iterable[int]) -> set[int]:
+    parents = set()
+    for pid in pids:
+        with suppress(OSError):  # It has ended.
+            parents.add(parent_pid(pid))
+    return parents
 
 
 def _pids_by_mount_namespace() -> dict[str, list[int]]:
